@@ -26,6 +26,7 @@ from .options import (
     TimingOptions,
     output_formats,
 )
+from .save_fix import SaveFix, check_fix_path, save_first_fix
 
 if TYPE_CHECKING:
     from kschedctl.whatif.changes.changes import AddNode
@@ -120,6 +121,7 @@ def capacity(
         int, typer.Option("--limit", metavar="N", min=1, help="Stop counting at this number.")
     ] = DEFAULT_MAX_SETS,
     pending: Annotated[bool, typer.Option("--pending", help="Schedule the cluster's pending pods first.")] = False,
+    save_fix: SaveFix = None,
 ) -> int:
     """Count how many more replicas fit, and show what limits each node.
 
@@ -138,6 +140,7 @@ def capacity(
     from .progress import progress_observer
     from .timings import collect_timings
 
+    check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     write_report = writer_for(WRITERS, report.output)
     manifest_paths, object_references = split_arguments(pods or [])
     manifest_paths = candidates.paths(manifest_paths)
@@ -168,6 +171,7 @@ def capacity(
         )
         capacity_report = run_request(loaded_cluster, request, stdin=sys.stdin.buffer, observer=observer)
     emit_chunks(write_report([capacity_report], display_options(report)), report)
+    save_first_fix(save_fix, capacity_report.fixes)
     return exit_code(capacity_report, report)
 
 

@@ -27,9 +27,11 @@ from .options import (
     TimingOptions,
     output_formats,
 )
+from .save_fix import SaveFix, check_fix_path
 
 if TYPE_CHECKING:
     from kschedctl.operations.node_details import NodeDetailSelection
+    from kschedctl.operations.pod_selection import PodEvaluationRequest
     from kschedctl.reports.document import ReportDocument
     from kschedctl.reports.explain.model import Explanation
 
@@ -123,6 +125,7 @@ def explain(
         ),
     ] = None,
     selector: PodSelector = None,
+    save_fix: SaveFix = None,
 ) -> int:
     """Show where a pod would be scheduled, or why it is unschedulable.
 
@@ -139,11 +142,14 @@ def explain(
 
     from .output import observer_for, writer_for
     from .pod_selection import print_pod_results, select_pods
+    from .progress import progress_observer
     from .timings import collect_timings
 
     observer = observer_for(report)
     prepared_changes = PreparedChanges.from_options(changes, option_order(context))
-    if (versions := parse_version_pair(scheduler.kubernetes_version)) is not None:
+    versions = parse_version_pair(scheduler.kubernetes_version)
+    check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes and versions is None)
+    if versions is not None:
         from .pod_selection import explain_with_versions
         from .versions import print_version_comparison
 
@@ -172,13 +178,17 @@ def explain(
             FULL_LIMITS if suggestions.suggest else default_limits_for(len(selected_pods.requests), node_count)
         )
         has_details, stuck = suggestions.suggest or nodes is not None, selected_pods.stuck
-        explain_one = partial(
-            explain_request,
-            search_limits=search_limits if selected_pods.shows_reports(report, has_details=has_details) else None,
-            fix_costs=costs,
-            detail_nodes=nodes,
-            with_node_capacities=report.includes_node_details and not selected_pods.pending,
-        )
+        searches = selected_pods.shows_reports(report, has_details=has_details)
+        with_capacities = report.includes_node_details and not selected_pods.pending
+
+        def explain_one(request: PodEvaluationRequest) -> Explanation:
+            # The display must be gone before a report is printed.
+            with progress_observer(report) as progress:
+                limits = search_limits if searches else None
+                return explain_request(
+                    request, limits, costs, nodes, with_node_capacities=with_capacities, observer=progress
+                )
+
         explanations: Iterable[Explanation]
         if any(request.base_cluster is not None for request in selected_pods.requests):
             from kschedctl.operations.shortfalls import explain_missing_first
@@ -194,6 +204,7 @@ def explain(
             report,
             has_details=has_details,
             shorten=partial(_shorten, selected_pods, costs),
+            save_fix=save_fix,
         )
 
 

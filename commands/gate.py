@@ -171,7 +171,7 @@ def gate(
             observer=observer,
             workers=Workers(jobs, folder=os.environ.get(JOBLIB_FOLDER_VARIABLE, "")),
         )
-    save_first_fix(save_fix, gate_report.fixes, has_other_scenarios=len(gate_report.scenarios) > 1)
+    save_first_fix(save_fix, gate_report.fixes)
     for file_writer, path in file_outputs:
         _write_report_file(
             path,

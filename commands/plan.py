@@ -26,6 +26,7 @@ from .options import (
     SchedulerOptions,
     output_formats,
 )
+from .save_fix import SaveFix, check_fix_path, save_first_fix
 
 if TYPE_CHECKING:
     from kschedctl.observer import Observer
@@ -135,6 +136,7 @@ def plan(
         typer.Argument(metavar="[FILE]...", help="Manifests of additional workloads to plan for.", show_default=False),
     ] = None,
     ignore_pending: IgnorePending = False,
+    save_fix: SaveFix = None,
 ) -> int:
     """Find the cheapest nodes to add, or the nodes that can be removed.
 
@@ -151,6 +153,7 @@ def plan(
     from .progress import progress_observer
 
     _check_options(prices, shrink_options, scheduler)
+    check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     write_report = writer_for(
         REPORT_KINDS["Consolidation" if shrink_options.shrink else "NodePlan"].writers, report.output
     )
@@ -179,6 +182,7 @@ def plan(
             loaded_cluster, shared_args, prices, shrink_options, observer, ignore_pending=ignore_pending
         )
     emit_chunks(write_report([plan_report], display_options(report)), report)
+    save_first_fix(save_fix, plan_report.fixes)
     return exit_code(plan_report, report)
 
 

@@ -16,7 +16,7 @@ from kschedctl.observer import SILENT
 from kschedctl.operations.pod_selection import (
     PodEvaluationRequest,
     overview_of,
-    request_for_existing,
+    request_for_reference,
     requests_for_pending_pods,
     requests_for_resizes,
     requests_from_manifests,
@@ -25,10 +25,11 @@ from kschedctl.reports.document import Headline, ReportDocument
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.explain.pending_overview import HeadlineBuilder, overview_document
 from kschedctl.reports.model import Report
+from kschedctl.reports.report_list import ReportList
+from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.tone import Tone
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
-from kschedctl.whatif.evaluation.references import resolve_reference
 from kschedctl.writers.formats import Format
 from kschedctl.writers.writer_loading import Writer
 
@@ -38,6 +39,7 @@ from .inputs import load_cluster, load_clusters, split_arguments
 from .one_screen import MAX_REPORTS, one_screen
 from .options import ClusterOptions, ManifestOptions, ReportOptions, SchedulerOptions
 from .output import ReportedAnswers, display_options, emit_chunks
+from .save_fix import save_first_fix
 
 if TYPE_CHECKING:
     from kschedctl.observer import Observer
@@ -65,6 +67,12 @@ class SelectedPods(Struct, frozen=True):
         """Return whether the reports are printed. In the default format, a long list has only its overview."""
         is_default_output = report.output is Format.TABLE and not report.quiet and not has_details
         return not (is_default_output and self.stuck is not None and self.stuck.is_long)
+
+    def shared_fixes(self) -> list[FixReport]:
+        """Search for the fixes with which all of them pass."""
+        from kschedctl.operations.shortfalls import fixes_for_selection
+
+        return fixes_for_selection(self.requests, self.stuck)
 
     def evaluate(self, evaluate_pod: Callable[[PodEvaluationRequest], A]) -> Iterable[A]:
         """Evaluate the pods. Pending pods can number thousands, so they are evaluated lazily."""
@@ -235,15 +243,7 @@ def _pod_requests(
     requests = requests_from_manifests(
         loaded_cluster, manifest_paths, namespace=namespace, stdin=stdin, observer=observer
     )
-    resolved_references = [
-        resolve_reference(loaded_cluster.objects, argument_text, namespace) for argument_text in object_references
-    ]
-    return requests + [
-        request_for_existing(
-            loaded_cluster, resolved_reference.name, resolved_reference.namespace, resolved_reference.kind
-        )
-        for resolved_reference in resolved_references
-    ]
+    return requests + [request_for_reference(loaded_cluster, text, namespace) for text in object_references]
 
 
 def _split_pod_arguments(
@@ -310,12 +310,13 @@ def print_pod_results(
     *,
     has_details: bool = False,
     shorten: Callable[[list[A]], A | ReportDocument],
+    save_fix: str | None = None,
 ) -> ExitCode:
     """Print the results and return the exit code.
 
     A list of several pending pods or stuck workloads starts with an overview. `has_details` says that an
     option asks for more. `shorten` returns the one report or summary to print if the default output would not fit
-    on a screen. It gets outlines of all but the first few reports.
+    on a screen. It gets outlines of all but the first few reports. `save_fix` is the file for the first fix.
     """
     leading_documents: list[ReportDocument] = []
     stuck, shows_reports = selection.stuck, selection.shows_reports(report, has_details=has_details)
@@ -334,11 +335,16 @@ def print_pod_results(
             summary, overview_headline = (scale_up.summarize(summary), f"{overview_headline} (with autoscaling)")
         leading_documents = [overview_document(overview, overview_headline, summary)]
     outcome_recorder = _OutcomeRecorder(pod_reports, ReportedAnswers())
-    display = display_options(report)
-    if not is_default:
-        emit_chunks(write_report(outcome_recorder, display, leading_documents), report)
+    display, report_list = display_options(report), ReportList(outcome_recorder, selection.shared_fixes)
+
+    def finish() -> ExitCode:
+        save_first_fix(save_fix, report_list.summary.fixes if save_fix else ())
         return outcome_recorder.verdicts.exit_code(report)
-    reports = [each if index < MAX_REPORTS else each.outline() for index, each in enumerate(outcome_recorder)]
+
+    if not is_default:
+        emit_chunks(write_report(report_list, display, leading_documents), report)
+        return finish()
+    reports = [each if index < MAX_REPORTS else each.outline() for index, each in enumerate(report_list)]
     if shows_reports and stuck is not None and stuck.has_several_causes:
         explanations = cast("list[Explanation]", reports)
         leading_documents = [stuck.overview_document(headline, has_details=True, reports=explanations)]
@@ -351,4 +357,4 @@ def print_pod_results(
     emit_chunks(
         one_screen(write_report, reports, display, shorten, leading_documents, is_long=not shows_reports), report
     )
-    return outcome_recorder.verdicts.exit_code(report)
+    return finish()

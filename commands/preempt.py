@@ -23,6 +23,7 @@ from .options import (
     TimingOptions,
     output_formats,
 )
+from .save_fix import SaveFix, check_fix_path
 
 WRITERS = REPORT_KINDS["Preemption"].writers
 
@@ -60,6 +61,7 @@ def preempt(
         typer.Option("--graph", metavar="FILE", help="Write the eviction graph to a .dot or .graphml file."),
     ] = None,
     selector: PodSelector = None,
+    save_fix: SaveFix = None,
 ) -> int:
     """Show which pods a pod would preempt, on which node, and what happens to them.
 
@@ -75,6 +77,7 @@ def preempt(
     from .pod_selection import print_pod_results, select_pods
     from .timings import collect_timings
 
+    check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     write_report = writer_for(WRITERS, report.output)
     with collect_timings(timing) as timings:
         selected_pods = select_pods(
@@ -90,13 +93,17 @@ def preempt(
             allowed=report.allowed,
         )
         with_free_capacity = (report.includes_node_details or not report.quiet) and not selected_pods.pending
-        preemption_reports = selected_pods.evaluate(partial(evaluate_preemption, rooms=with_free_capacity))
+        searches = len(selected_pods.requests) == 1
+        preemption_reports = selected_pods.evaluate(
+            partial(evaluate_preemption, rooms=with_free_capacity, with_fixes=searches)
+        )
         print_results = partial(
             print_pod_results,
             write_report=write_report,
             headline=preempt_headline,
             report=report,
             shorten=summary_document,
+            save_fix=save_fix,
         )
         if graph is None:
             return print_results(selected_pods, preemption_reports)

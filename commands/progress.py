@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from kschedctl.observer import Observer
@@ -23,21 +24,24 @@ def progress_observer(options: ReportOptions) -> Iterator[Observer]:
     if options.quiet or not sys.stderr.isatty():
         yield message_observer
         return
-    from rich.console import Console
-    from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
-
-    progress_columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
-    with Progress(*progress_columns, console=Console(stderr=True), transient=True) as progress_bars:
-        yield _ProgressBars(progress_bars, message_observer)
+    with ExitStack() as stack:
+        yield _ProgressBars(stack, message_observer)
 
 
 class _ProgressBars:
-    """An observer with one progress bar per task."""
+    """An observer with one progress bar per task. The display starts with the first, and ends with `stack`."""
 
-    def __init__(self, progress_bars: Progress, message_observer: Observer) -> None:
-        self._progress_bars = progress_bars
-        self._message_observer = message_observer
+    def __init__(self, stack: ExitStack, message_observer: Observer) -> None:
+        self._stack, self._message_observer = stack, message_observer
         self._task_id_by_label: dict[str, TaskID] = {}
+
+    @cached_property
+    def _progress_bars(self) -> Progress:
+        from rich.console import Console
+        from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
+
+        columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
+        return self._stack.enter_context(Progress(*columns, console=Console(stderr=True), transient=True))
 
     def progress(self, what: str, done: int, total: int | None) -> None:
         """Update the task's bar."""

@@ -27,7 +27,8 @@ SaveFix = Annotated[
 
 _PROOF_WARNINGS = {
     "some-orders": "the saved fix does not pass in every order of events",
-    "partial": "the saved fix solves only a part of the problem",
+    "partial": "the answer is still no with the saved fix, which solves only a part of the problem",
+    "one-pod": "the saved fix was verified for one pod only",
     "assumed": "the saved fix assumes that a repair works",
 }
 
@@ -46,7 +47,7 @@ def check_fix_path(path: str | None, change_files: Sequence[str] | None, *, sear
         )
 
 
-def save_first_fix(path: str | None, fixes: Sequence[FixReport], *, has_other_scenarios: bool = False) -> None:
+def save_first_fix(path: str | None, fixes: Sequence[FixReport]) -> None:
     """Write the preferred fix, and warn if the same command with that file may not say yes.
 
     Raises:
@@ -67,5 +68,3 @@ def save_first_fix(path: str | None, fixes: Sequence[FixReport], *, has_other_sc
         file.write(yaml_text(document).rstrip("\n").encode() + b"\n")
     if fix.proof in _PROOF_WARNINGS:
         print_stderr(_PROOF_WARNINGS[fix.proof], "warning")
-    if has_other_scenarios:
-        print_stderr(f"the saved fix was verified only with scenario {fix.scenario!r}", "warning")

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 from msgspec import Struct
 
-from kschedctl.errors import UsageError
+from kschedctl.errors import KschedError, UsageError
 from kschedctl.writers.formats import Format
 from kschedctl.writers.report_kinds import REPORT_KINDS
 
@@ -179,13 +179,14 @@ def info(report: Annotated[HtmlOutputOptions, output_formats(INFO_WRITERS)], inp
         from kschedctl.advice.pending_events import simulated_messages
         from kschedctl.operations.cluster import Cluster
         from kschedctl.reports.snapshot.self_check import recorded_messages, self_check
+        from kschedctl.scheduler.cycle.options import SchedulingOptions
 
-        recorded = recorded_messages(loaded_objects)
-        simulated = simulated_messages(
-            recorded, lambda options: Cluster.of(loaded_objects, inputs, options=options).session
-        )
-        if simulated is not None:
-            found = replace(found, self_check=self_check(recorded, simulated))
+        try:
+            if recorded := recorded_messages(loaded_objects):
+                session = Cluster.of(loaded_objects, inputs, options=SchedulingOptions(preemption=False)).session
+                found = replace(found, self_check=self_check(recorded, simulated_messages(recorded, session)))
+        except KschedError as error:  # the rest also describes an input that cannot be simulated
+            print_stderr(f"skipped the comparison with the recorded messages: {error.message}", "warning")
     if report.includes_node_details:
         from kschedctl.operations.node_capacity import loaded_node_capacities
 

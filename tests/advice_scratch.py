@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.fix_step import (
     ControllerEffect,
     ObjectCreation,
@@ -18,17 +19,21 @@ from kschedctl.advice.fix_step import (
     PodPatch,
     Reference,
 )
-from kschedctl.advice.group_search import GroupAdvice
-from kschedctl.advice.search import Suggestion
+from kschedctl.advice.group_screen import GroupAdvice
+from kschedctl.advice.screen import Suggestion, pod_screen
+from kschedctl.errors import Place
 from kschedctl.objects.json_patch import apply_patch
 from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.manifest_spec import with_manifest
-from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.reports.suggest.build import suggestion_reports
 from kschedctl.scheduler.cycle.apply_decision import evict_and_retry
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.store import Store
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
+from kschedctl.whatif.manifests import ManifestSet
 
 Data = dict[str, Any]
 
@@ -150,3 +155,15 @@ def selected_node(objects: Sequence[Data], pod: Data, like: Session, **more: Any
 def fix_works(objects: Sequence[Data], pod: Data, suggestion: Suggestion, like: Session) -> bool:
     """Check that applying the suggestion schedules the pod on the predicted node."""
     return selected_node(*apply_suggestion(objects, pod, suggestion), like) == suggestion.verification.node
+
+
+def suggest_fixes(session, pod, decision, **options):
+    """Return what the screen finds for one pod."""
+    return pod_screen(session, pod, decision, **options).run()
+
+
+def fix_commands(suggestion, target, objects=()):
+    """Return the commands of a suggestion for a pod that is defined in the cluster, or in the target's file."""
+    pod = Pod(metadata=ObjectMeta(name=target.target.name, namespace=target.target.namespace))
+    release = ManifestSet((pod,), (Place(target.file),)) if target.file else ManifestSet()
+    return suggestion_reports([suggestion], target, Definitions(release, Store(objects)))[0].commands

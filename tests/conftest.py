@@ -115,7 +115,7 @@ def _few_orders(request):
 def without_fixes():
     """Skip the search for fixes in the rest of a module whose tests read only verdicts and placements."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("kschedctl.advice.remedy._MAX_CYCLES", 0)
+        patch.setattr("kschedctl.advice.trials._MAX_RUNS", 0)
         yield
 
 

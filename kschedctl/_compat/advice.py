@@ -7,12 +7,12 @@ import shlex
 from collections.abc import Iterator
 
 from kschedctl.advice import kubectl
-from kschedctl.advice.fix_commands import PatchTarget
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.pvc_helpers import claim_name_patch, volume_index
 from kschedctl.advice.fix_step import FixStep, PodPatch
-from kschedctl.advice.search import Suggestion
-from kschedctl.objects.json_patch import Operation, apply_patch, remove_op, replace_op, to_document
+from kschedctl.advice.patch_target import PatchTarget
+from kschedctl.advice.screen import Suggestion
+from kschedctl.objects.json_patch import apply_patch, remove_op, replace_op, to_document
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.scheduler.volumes.catalog import StorageCatalog
 from kschedctl.scheduler.volumes.claims import ClaimUse, claim_uses
@@ -55,8 +55,10 @@ def free_claims(situation: FixContext, use: ClaimUse, catalog: StorageCatalog) -
 def pod_commands(self: PatchTarget, suggestion: Suggestion) -> Iterator[str]:
     """Yield the commands that apply a fix to every target."""
     for target in self.targets:
-        operations: list[Operation] = [op for patch in self.patches(suggestion, target) or () for op in patch]
-        if self.file is None:
-            yield from self.commands(suggestion, target, operations)
-        elif operations:
-            yield kubectl.patch_file(self.file, operations)
+        if operations := [op for patch in self.patches(suggestion.changes, target) or () for op in patch]:
+            if self.file is not None:
+                yield kubectl.patch_file(self.file, operations)
+            elif target.kind == "Pod" and self.needs_new_pod(suggestion.changes):
+                yield kubectl.recreate(target, operations)
+            else:
+                yield kubectl.patch(target, operations)

@@ -500,8 +500,8 @@ MOVED: Final = {
     "whatif.waves:Waves": "_compat.stepping",
     # Moved in 0.2.0.
     "advice.combinations": "advice.costs",
-    "advice.commands": "advice.fix_commands",
-    "advice.commands:PodHome": "advice.fix_commands:PatchTarget",
+    "advice.commands": "advice.patch_target",
+    "advice.commands:PodHome": "advice.patch_target:PatchTarget",
     "advice.json_patch": "objects.json_patch",
     "advice.json_patch:patched": "objects.json_patch:apply_patch",
     "advice.json_patch:remove": "objects.json_patch:remove_op",
@@ -519,6 +519,7 @@ MOVED: Final = {
     "advice.obstacles.written_claims:WrittenClaim": "advice.fix_generators.claim_sources:ClaimSource",
     "advice.proof": "advice.verifier",
     "advice.proof:Proof": "advice.verifier:Verification",
+    "advice.search:Suggestion": "advice.screen",
     "advice.situation": "advice.fix_context",
     "advice.situation:Situation": "advice.fix_context:FixContext",
     "live.exec_plugin:credentials_of": "_compat.live",

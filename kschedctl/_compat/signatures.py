@@ -9,6 +9,7 @@ from typing import Any, Final
 
 OLD_MEMBERS: Final = {
     "advice.fix_generators.claim_sources": {"ClaimSource.told": "label"},
+    "advice.patch_target": {"PatchTarget.commands": "advice:pod_commands"},
     "scheduler.cache.pod_table": {"PodRecord.klass": "pod_class", "PodTable.klass": "pod_class"},
     "scheduler.framework.configuration.plugin_args": {"PluginArgs.plugin": "framework:plugin_of_args"},
     "scheduler.framework.plugin": {"PluginContext.version": "gates.version"},
@@ -107,7 +108,6 @@ OLD_CALLS: Final[dict[str, dict[str, tuple[IsOldCall, str]]]] = {
     "admission.validation.tolerations": _validators("tolerations"),
     "admission.validation.topology_spread": _validators("spread_constraints"),
     "admission.validation.volumes": _validators("volumes"),
-    "advice.fix_commands": {"PatchTarget.commands": (_lacks(2, "target"), "advice:pod_commands")},
     "scheduler.framework.configuration.args_validation": {
         "validate_fit_args": (_passes_object_with("facts", 1, "version"), "framework:validate_fit_args")
     },

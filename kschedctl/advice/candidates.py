@@ -23,8 +23,8 @@ from kschedctl.advice.fix_generators.pvcs import pvc_fixes
 from kschedctl.advice.fix_generators.resources import resource_fixes
 from kschedctl.advice.fix_generators.taints import node_name_fixes, taint_fixes, uncordon_fixes
 from kschedctl.advice.fix_generators.topology_spread import spread_fixes
+from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, highest_risk
-from kschedctl.advice.risk import Risk
 from kschedctl.scheduler.cache.arrays import Ints
 
 _FixGenerator = Callable[[FixContext, Ints], Iterator[FixSteps]]

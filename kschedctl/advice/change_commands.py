@@ -2,38 +2,45 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Sequence
+from functools import cached_property
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.advice import kubectl
-from kschedctl.advice.fix_commands import IMMUTABLE_KINDS, is_allowed_pod_update
 from kschedctl.advice.fix_step import Reference
-from kschedctl.advice.manifests import manifest_files
+from kschedctl.advice.patch_target import is_allowed_pod_update
 from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.store import Store
-from kschedctl.whatif.changes.changes import Change, Cordon, Delete, EvictPod, LabelNodes, TaintNodes
+from kschedctl.sources.content import KUSTOMIZE_PREFIX
+from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, Delete, EvictPod, LabelNodes, Scale, TaintNodes
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, manifest_index, reference_key
 from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 
-_GROUPS: Final = {"NodePool": "karpenter.sh"}
-"""The API groups of the kinds whose name other operators use too."""
+IMMUTABLE_KINDS: Final = ("PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate", "StorageClass")
+"""Kinds that must be recreated to change their spec."""
 
 
 def change_target(change: Change) -> Reference | None:
     """Return the one object that a change edits, adds or deletes."""
     match change:
         case JsonPatch() | AddObject() | Delete() | EvictPod():
-            key = reference_key(change.reference)
-            return Reference(*key, group=_GROUPS.get(key.kind, ""))
+            return Reference(*reference_key(change.reference))
+        case Scale(workload):
+            return Reference(*reference_key(workload))
         case Cordon() | LabelNodes() | TaintNodes():
             return Reference("Node", "", change.nodes)
     return None
 
 
-class Definitions(Struct, frozen=True):
+class Definitions(Struct, frozen=True, dict=True):
     """Where objects are defined: in the release, or else in the cluster as it was loaded."""
 
     release: ManifestSet
@@ -41,8 +48,8 @@ class Definitions(Struct, frozen=True):
 
     def file_of(self, target: Reference) -> str | None:
         """Return the file that defines an object, if the release has it."""
-        index = manifest_index(self.release.objects, target.path)
-        return None if index is None else self.release.source_locations[index].file
+        index, places = manifest_index(self.release.objects, target.path), self.release.source_locations
+        return places[index].file if places and index is not None else None
 
     def live_object(self, target: Reference) -> TopLevel | None:
         """Return an object of the cluster."""
@@ -50,13 +57,31 @@ class Definitions(Struct, frozen=True):
         return None if kind is None else self.cluster.find(kind.type, target.name, target.namespace)
 
     def has(self, target: Reference) -> bool:
-        """Return whether a user can change an object. One that the simulation created has only a made-up name."""
-        return self.live_object(target) is not None or self.file_of(target) is not None
+        """Return whether a change can name an object. One that the simulation created has only a made-up name."""
+        return self.live_object(target) is not None or manifest_index(self.release.objects, target.path) is not None
 
-    def commands(self, change: Change) -> list[str]:
-        """Return the commands that make a change. There are none if kubectl cannot, or if it would be undone."""
+    def can_make(self, changes: Sequence[Change]) -> bool:
+        """Return whether `--changes` can make some changes."""
+        targets = (
+            Reference("Node", "", change.like) if isinstance(change, AddNode) else change_target(change)
+            for change in changes
+            if not isinstance(change, AddObject)
+        )
+        return bool(changes) and all(map(self.has, filter(None, targets)))
+
+    def pending_pods(self, workload: Reference) -> list[Pod]:
+        """Return the pods of a workload that wait for a node in the cluster."""
+        pods = self.cluster.descendant_pods(WorkloadKey(workload.kind, workload.namespace, workload.name))
+        return [pod for pod in pods if not (pod.spec.node_name or pod.is_terminating)]
+
+    def commands(self, change: Change, later: Sequence[Change] = ()) -> list[str]:
+        """Return the commands that make a change before the `later` ones.
+
+        There are none if kubectl cannot make it, or if it would be undone.
+        """
         if (target := change_target(change)) is None:
             return []
+        target = replace(target, group=self._group_of(target))
         match change:
             case JsonPatch():
                 return self._patch_commands(target, change)
@@ -64,31 +89,57 @@ class Definitions(Struct, frozen=True):
                 return [kubectl.with_stdin(manifest, "create")]
             case Delete() if target.kind == "Pod":
                 return [kubectl.delete_pending(target)]
-            case Delete():
-                return [kubectl.after_backup(target, kubectl.kubectl("delete", target))]
+            case Delete(reference):
+                # Waiting can hang if a controller recreates the object under the same name.
+                is_replaced = any(isinstance(each, AddObject) and each.reference == reference for each in later)
+                flags = [] if is_replaced else ["--wait=false"]
+                return [kubectl.after_backup(target, kubectl.kubectl("delete", target, *flags))]
             case EvictPod():
                 return [kubectl.evict(target)]
+            case Scale(_, replicas):
+                return [kubectl.kubectl("scale", target, f"--replicas={replicas}")]
             case Cordon(node, cordoned):
                 return [kubectl.kubectl("cordon" if cordoned else "uncordon", node)]
             case LabelNodes(node, key, value):
-                return [kubectl.kubectl("label", "nodes", node, f"{key}={value}", "--overwrite")]
+                old_labels = obj.metadata.labels if (obj := self.live_object(target)) else {}
+                flags = ["--overwrite"] if key in old_labels else []
+                return [kubectl.kubectl("label", "nodes", node, f"{key}={value}", *flags)]
             case TaintNodes(node, taint, remove=True):
                 return [kubectl.kubectl("taint", "nodes", node, f"{taint}-")]
         return []
 
+    def _group_of(self, target: Reference) -> str:
+        """Return the API group of a custom resource, since other operators may use the name of its kind too."""
+        kind = find_kind(target.kind)
+        api_version = kind.api_versions[0] if kind else "v1"
+        if not self.has(target):  # it may be a custom resource, for which the cluster has only a stand-in
+            owners = (obj.metadata.controller for each in WORKLOAD_TYPES for obj in self.cluster.all(each))
+            matches = (each for each in owners if each and (each.kind, each.name) == (target.kind, target.name))
+            api_version = next((each.api_version for each in matches), api_version)
+        return "" if is_upstream_group(api_version) else api_version.rpartition("/")[0]
+
+    @cached_property
+    def _unpatchable_files(self) -> set[str | None]:
+        """The inputs that `kubectl patch --local` cannot read again, or in which it would patch several objects."""
+        places = (*self.release.source_locations, *(each.place for each in self.release.skipped_objects))
+        return {
+            file
+            for file, count in Counter(place.file or "" for place in places).items()
+            if count > 1 or file == "stdin" or file.startswith((KUSTOMIZE_PREFIX, "/dev/", "/proc/"))
+        }
+
     def _patch_commands(self, target: Reference, change: JsonPatch) -> list[str]:
         if (file := self.file_of(target)) is not None:
-            can_patch = manifest_files(self.release).can_patch(file)
-            return [kubectl.patch_file(file, change.operations)] if can_patch else []
+            return [] if file in self._unpatchable_files else [kubectl.patch_file(file, change.operations)]
         obj = self.live_object(target)
-        if isinstance(obj, Pod) and not all(map(is_allowed_pod_update, change.operations)):
+        if target.kind == "Pod" and not all(map(is_allowed_pod_update, change.operations)):
             # Deleting a running pod would bypass its PDB.
-            is_replaceable = not (obj.spec.node_name or obj.metadata.controller)
-            return [kubectl.recreate(target, change.operations)] if is_replaceable else []
+            is_kept = isinstance(obj, Pod) and (obj.spec.node_name or obj.metadata.controller)
+            return [] if is_kept else [kubectl.recreate(target, change.operations)]
         if target.kind in IMMUTABLE_KINDS:
             return [kubectl.recreate(target, change.operations)]
         # A Job's template and a StatefulSet's claim templates are immutable, and an owner reverts what it controls.
-        is_immutable = target.kind == "Job" or any(
+        is_immutable = (target.kind, target.group) == ("Job", "") or any(
             "/volumeClaimTemplates" in each["path"] for each in change.operations
         )
         return [] if is_immutable or (obj and obj.metadata.controller) else [kubectl.patch(target, change.operations)]

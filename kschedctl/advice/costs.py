@@ -6,57 +6,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from heapq import heappop, heappush
 from typing import Any, Final
 
+from kschedctl.advice.fix_kinds import FIX_KINDS
 from kschedctl.advice.fix_step import FixSteps
 from kschedctl.errors import UsageError
 
-COSTS: Final[Mapping[str, float]] = {
-    "wait": 0.5,
-    "autoscale": 0.5,
-    "typo": 0.8,
-    "uncordon": 1,
-    "cordon": 1,
-    "node-repair": 1.5,
-    "gate": 1.5,
-    "device-plugin": 1.5,
-    "rollout": 1.5,
-    "new-node": 1.8,
-    "pool-limit": 1.8,
-    "quota": 1.8,
-    "scale-up": 2,
-    "pdb": 2,
-    "toleration": 2,
-    "spread-relax": 2,
-    "selector-relax": 2.5,
-    "label-node": 2.5,
-    "min-count": 3,
-    "topology-key": 3,
-    "spread-drop": 3,
-    "selector-drop": 3,
-    "affinity-relax": 2.5,
-    "affinity-drop": 3,
-    "host-port": 3,
-    "profile": 3,
-    "taint": 3,
-    "claim": 3,
-    "move": 3,
-    "request": 4,
-    "priority": 4,
-    "storage-class": 4,
-    "new-volume": 4,
-    "new-class": 4,
-    "devices": 4,
-    "scale-down": 5,
-    "pod-limit": 5,
-    "volume-limit": 5,
-    "evict": 6,
-    "new-claim": 7,
-    "device-drop": 8,
-    "data-loss": 10,
-}
-"""The relative effort of each kind of fix. A combination costs the sum, plus 1 for each additional change.
-
-`device-drop` is never suggested, but cost files may name it.
-"""
+COSTS: Final[Mapping[str, float]] = {name: kind.cost for name, kind in FIX_KINDS.items()}
+"""The relative effort of each kind of fix. A combination costs the sum, plus 1 for each additional change."""
 
 
 def fix_cost(steps: FixSteps, costs: Mapping[str, float] = COSTS) -> float:

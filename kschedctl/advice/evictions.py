@@ -7,7 +7,7 @@ from collections.abc import Collection
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.advice.risk import Risk
+from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.verifier import FixVerifier, Verification
 from kschedctl.objects.core import PodDisruptionBudget, PodDisruptionBudgetStatus
 from kschedctl.objects.pod import Pod

@@ -1,14 +1,18 @@
-"""Candidate changes and their edits to API objects."""
+"""The steps of a candidate for one pod, and their edits to API objects."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from kschedctl.advice.risk import RISK_BY_KIND, Risk
+from kschedctl.advice.fix_kinds import FIX_KINDS, Risk
 from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.meta import TopLevel
+
+if TYPE_CHECKING:
+    from kschedctl.whatif.changes.changes import Change
 
 
 class Reference(Struct, frozen=True):
@@ -83,15 +87,16 @@ class FixStep(Struct, frozen=True):
     """One change that is part of a fix.
 
     Attributes:
-        kind: A key of `COSTS` and `RISK_BY_KIND`.
+        kind: A key of `FIX_KINDS`.
         text: An instruction, such as `Uncordon n6`.
-        edits: Its changes to API objects.
+        edits: What it does to the API objects that the screen sees.
         cost_factor: A multiplier for its cost.
         node_row: The only node that it can help, if there is just one.
-        command: Its shell command. Commands for pod patches are derived from the patches instead.
+        changes: Its public changes, if `edits` only show their effect.
         note: Its consequence, if that differs from its kind's.
         dedup_key: Only the cheapest fix of each topic is reported. Defaults to the text.
         risk: Its risk, if that differs from its kind's.
+        is_manual: Whether only the user knows a value, so that there is no command.
         with_node_count: Returns the same change for another number of new nodes.
     """
 
@@ -100,10 +105,11 @@ class FixStep(Struct, frozen=True):
     edits: tuple[Edit, ...]
     cost_factor: float = 1.0
     node_row: int | None = None
-    command: str = ""
+    changes: tuple[Change, ...] = ()
     note: str = ""
     dedup_key: str = ""
     risk: Risk | None = None
+    is_manual: bool = False
     with_node_count: Callable[[int], FixStep] | None = None
 
 
@@ -113,7 +119,7 @@ FixSteps = tuple[FixStep, ...]
 
 def highest_risk(steps: FixSteps) -> Risk:
     """Return the highest risk among the changes."""
-    return max(step.risk or RISK_BY_KIND[step.kind][0] for step in steps)
+    return max(step.risk or FIX_KINDS[step.kind].risk for step in steps)
 
 
 def pod_patches(steps: FixSteps) -> list[list[Operation]]:

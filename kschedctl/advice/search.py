@@ -1,271 +1,221 @@
-"""Search for fixes by verifying candidates in order of cost."""
+"""The search for fixes. It verifies them by asking the user's question again.
+
+Steps are sought on the parts that fail, such as one drain of a gate. Once those pass, the whole question is asked
+again, also in other orders of events, and whatever fails then is worked on next.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from typing import Final
 
-from msgspec import Struct
+from msgspec.structs import replace
 
-from kschedctl.advice.candidates import CandidateGenerator
-from kschedctl.advice.costs import COSTS, fix_cost
-from kschedctl.advice.evictions import eviction_risk
-from kschedctl.advice.fix_context import FixContext, as_unbound_pod, index_workloads
-from kschedctl.advice.fix_generators.pod_settings import class_typo_fixes, preference_fixes
-from kschedctl.advice.fix_step import FixStep, FixSteps, highest_risk
-from kschedctl.advice.risk import Risk
-from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
-from kschedctl.advice.verifier import FixVerifier, Verification
-from kschedctl.advice.workload_verifier import WorkloadProgress, WorkloadVerifier
-from kschedctl.objects.json_patch import to_document
-from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.simulation.session import Session
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
+from kschedctl.advice.best_effort import candidate_errors
+from kschedctl.advice.change_step import ChangeStep, Fix, Steps
+from kschedctl.advice.confirmation import Confirmation
+from kschedctl.advice.costs import fix_cost
+from kschedctl.advice.fix_step import highest_risk
+from kschedctl.advice.pdb_steps import PdbFix, pdb_fixes, pdb_steps
+from kschedctl.advice.question import FailedPart, Failures, PodToFix, Review
+from kschedctl.advice.question_steps import (
+    autoscale_step,
+    autoscaler_steps,
+    binding_mode_steps,
+    deadlock_steps,
+    headroom_steps,
+    node_steps,
+    pool_selector_steps,
+    quota_steps,
+    stale_pod_steps,
+    surge_steps,
+    uncordon_steps,
+)
+from kschedctl.advice.screen import Suggestion
+from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, RUNS_FOR_ORDERS, Trials
+from kschedctl.advice.verifier import Verification
+from kschedctl.advice.workload_steps import nodes_may_help, workload_repairs, workload_steps
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.orders import OrderComparison, Question
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 
+_MAX_ROUNDS: Final = 12
+_MAX_ALTERNATIVES: Final = 2
 
-class Suggestion(Struct, frozen=True):
-    """A verified fix. All of its changes are needed."""
-
-    changes: FixSteps
-    cost: float
-    verification: Verification
-    risk: Risk = Risk.TRADE_OFF
-
-    @property
-    def text(self) -> str:
-        """The fix as one instruction."""
-        first_step_text, *other_step_texts = (step.text for step in self.changes)
-        return " and ".join([first_step_text, *(text[0].lower() + text[1:] for text in other_step_texts)])
-
-
-def suggest_fixes(
-    session: Session,
-    pod: Pod | PodRecord,
-    decision: Decision,
-    *,
-    limits: SearchLimits = DEFAULT_LIMITS,
-    costs: Mapping[str, float] = COSTS,
-    closed_nodes: Collection[str] = (),
-    workload_progress: WorkloadProgress | None = None,
-) -> list[Suggestion]:
-    """Return verified fixes for an unschedulable pod, cheapest first and disruptive ones last.
-
-    The cluster must be in the state in which `decision` was made, and is left unchanged. No fix reopens the
-    `closed_nodes` nodes.
-    """
-    is_gated = decision.outcome is Outcome.GATED
-    if decision.framework is None or (decision.outcome is not Outcome.UNSCHEDULABLE and not is_gated):
-        return []
-    if not session.cluster.nodes.count or _calls_extenders(session, decision):
-        return []
-    unbound_pod = as_unbound_pod(pod)
-    context, verifier = FixContext(session, unbound_pod, decision), FixVerifier(session, unbound_pod)
-    workload_verifier = WorkloadVerifier(
-        verifier, context.ownership, workload_progress or WorkloadProgress(), limits.max_scheduled_pods
-    )
-    candidates = CandidateGenerator(context, costs, frozenset(closed_nodes), allow_disruptive=limits.allow_disruptive)
-    return FixSearch(verifier, limits, costs, workload_verifier=workload_verifier).run(candidates.for_any_node())
-
-
-def suggestions_for_rejected(session: Session, pod: Pod, workload_progress: WorkloadProgress) -> list[Suggestion]:
-    """Return a verified fix for a pod that admission rejects because of a misspelled class name."""
-    typo_steps = tuple(class_typo_fixes(pod, session.cluster))
-    if not typo_steps or (session.scheduler.transport is not None and session.scheduler.configuration.extenders):
-        return []
-    verifier = FixVerifier(session, pod)
-    return FixSearch(
-        verifier,
-        DEFAULT_LIMITS,
-        workload_verifier=WorkloadVerifier(
-            verifier, index_workloads(session), workload_progress, DEFAULT_LIMITS.max_scheduled_pods
-        ),
-    ).run([typo_steps])
-
-
-def _calls_extenders(session: Session, decision: Decision) -> bool:
-    """Return whether trials would call an extender, which may have side effects."""
-    scheduler = session.scheduler
-    return scheduler.transport is not None and bool(scheduler.extenders.interested_clients(decision.pod.pod))
-
-
-def suggestions_for_node(
-    session: Session, pod: Pod | PodRecord, decision: Decision, node_row: int, *, costs: Mapping[str, float] = COSTS
-) -> list[Suggestion]:
-    """Return fixes that make one node feasible. Another node may still score higher."""
-    if _calls_extenders(session, decision):
-        return []
-    unbound_pod = as_unbound_pod(pod)
-    candidates = CandidateGenerator(FixContext(session, unbound_pod, decision), costs)
-    search = FixSearch(FixVerifier(session, unbound_pod), DEFAULT_LIMITS, costs, session.cluster.nodes.names[node_row])
-    return search.run(candidates.for_node(node_row))
-
-
-def preferences_for_node(
-    session: Session, pod: Pod | PodRecord, node_row: int, competing_rows: Sequence[int]
-) -> list[Suggestion]:
-    """Return changes that make a feasible node win: a preferred affinity, or cordoning its rivals."""
-    unbound_pod = as_unbound_pod(pod)
-    verifier, node = FixVerifier(session, unbound_pod), session.cluster.nodes.objects[node_row]
-    fixes = []
-    for steps in preference_fixes(
-        to_document(unbound_pod), node, [session.cluster.nodes.objects[r] for r in competing_rows]
-    ):
-        verification = verifier.verify(steps)
-        if verification is not None and verification.node == node.name:
-            fixes.append(Suggestion(verifier.compose_steps(steps), fix_cost(steps), verification, highest_risk(steps)))
-    return fixes
+_Generator = Callable[[Trials, Failures], Iterator[Steps]]
+_GENERATORS: Final[tuple[_Generator, ...]] = (
+    pdb_steps,
+    quota_steps,
+    stale_pod_steps,
+    uncordon_steps,
+    pool_selector_steps,
+    binding_mode_steps,
+    autoscaler_steps,
+    workload_repairs,
+    deadlock_steps,
+    node_steps,
+    workload_steps,
+    surge_steps,
+    headroom_steps,
+)
+"""In order of preference: what adding nodes cannot replace, then capacity, then what has a trade-off."""
+_FOR_OTHER_ORDERS: Final[tuple[_Generator, ...]] = (binding_mode_steps, autoscaler_steps, node_steps)
+"""A question that passes in some orders has no wrong setting."""
 
 
 class FixSearch:
-    """Tries candidates in order of cost until enough are verified.
+    """Finds the fixes of one question: for all that fails, for one workload or PDB, or for all orders of events."""
 
-    If given, `node` must become feasible, and `workload_verifier` verifies the candidates that schedule one pod.
-    """
+    def __init__(self, trials: Trials) -> None:
+        self.trials = trials
+        self._limit_steps: dict[Question, list[Steps]] = {}
 
-    def __init__(
-        self,
-        verifier: FixVerifier,
-        search_limits: SearchLimits,
-        costs: Mapping[str, float] = COSTS,
-        node: str | None = None,
-        workload_verifier: WorkloadVerifier | None = None,
-    ) -> None:
-        self._workload_verifier = workload_verifier
-        self._verifier, self._search_limits, self._cost_by_fix_kind, self._required_node = (
-            verifier,
-            search_limits,
-            costs,
-            node,
+    def for_question(self, review: Review) -> list[Fix]:
+        """Return the best fix for a failed question, and then single changes that would do instead."""
+        trials = self.trials
+        if not review.parts or trials.question.review_cycles > MAX_CYCLES or trials.runs_left < MIN_RUNS:
+            return []
+        fix, blocked = self._solve(review.parts, _GENERATORS), trials.failures(review.parts).blocked
+        if not fix.steps or (blocked and blocked <= fix.remaining):
+            return []
+        fixes = [fix, *self._alternatives(review, fix)] if fix.is_complete else [fix]
+        return [replace(each, helps=blocked - each.remaining) for each in fixes]
+
+    def for_all_orders(self, comparison: OrderComparison) -> Fix | None:
+        """Return a fix with which a question that passes in some orders passes in all that were compared."""
+        part = FailedPart(
+            comparison.question, lambda pod: not pod.was_pending, own_problem=comparison.question.problem
         )
+        parts = [self.trials.in_order(part, comparison.failure)]
+        fix = self._solve(parts, _FOR_OTHER_ORDERS)
+        is_verified = fix.is_complete and not fix.depends_on_order
+        return replace(fix, helps=self.trials.failures(parts).blocked) if is_verified else None
 
-    def run(self, candidates: Iterable[FixSteps]) -> list[Suggestion]:
-        """Return the verified fixes. Those that help only some replicas are a last resort."""
-        search_limits, verifier = self._search_limits, self._verifier
-        fixes = {
-            _dedup_key(steps): self._to_suggestion(steps, verification, Risk.SAFE)
-            for steps, verification in (self._workload_verifier.rollout_fixes() if self._workload_verifier else ())
-        }
-        ranked_candidates = [
-            ((highest_risk(candidate) is Risk.DISRUPTIVE, fix_cost(candidate, self._cost_by_fix_kind)), candidate)
-            for candidate in candidates
-        ]
-        for rank, steps in sorted(ranked_candidates, key=lambda ranked_candidate: ranked_candidate[0]):
-            complete_fixes = {
-                dedup_key: fix for dedup_key, fix in fixes.items() if not fix.verification.unscheduled_replicas
-            }
-            if sum(_fix_rank(fix) <= rank for fix in complete_fixes.values()) >= search_limits.max_fixes:
+    def for_workload(self, confirmation: Confirmation, scale_up: ScaleUpOutcome | None = None) -> list[Suggestion]:
+        """Return the fixes for one workload, best first. `scale_up` is a preview of what the autoscalers do."""
+        blocked, own = confirmation.blocked, filter(None, map(confirmation.confirm, confirmation.own_candidates()))
+        fixes = blocked.screen.run(confirmation.confirm, own) if blocked.screen else list(own)
+        for candidate in self._autoscaler_candidates(confirmation, scale_up) if blocked.screen else ():
+            if (fix := confirmation.confirm(candidate)) and not fix.verification.unscheduled_replicas:
+                fix = replace(fix, cost=fix_cost(fix.changes), risk=highest_risk(fix.changes))
+                return [fix, *(each for each in fixes if all(step.kind != "new-node" for step in each.changes))]
+        return fixes
+
+    def for_pdbs(self, part: FailedPart) -> list[PdbFix]:
+        """Return the fixes with which the pods of a PDB can leave the drained nodes."""
+        return [fix for fix in pdb_fixes(self.trials, self.trials.failures([part])) if fix.nodes]
+
+    def _autoscaler_candidates(
+        self, confirmation: Confirmation, scale_up: ScaleUpOutcome | None
+    ) -> Iterator[Suggestion]:
+        """Yield waiting for an autoscaler, and then raising the limits that stop it."""
+        part = confirmation.part
+        if scale_up is None:
+            return
+        is_own = partial(_is_pod_of, confirmation.blocked)
+        nodes = tuple(sorted({pod.node for pod in scale_up.scheduled if pod.node and is_own(pod)}))
+        is_counted = self.trials.question.session.autoscaling.enabled
+        if nodes and scale_up.scale_up.nodes and not (is_counted or any(map(is_own, scale_up.unscheduled))):
+            yield Suggestion((autoscale_step(scale_up).as_candidate(),), 0, Verification(nodes[0], nodes))
+        if part.question not in self._limit_steps and self.trials.runs_left >= MIN_RUNS:
+            failures = self.trials.attempt([part], ())
+            self._limit_steps[part.question] = list(self._candidates(autoscaler_steps, failures)) if failures else []
+        for steps in self._limit_steps.get(part.question, ()):
+            if steps[0].kind == "pool-limit":
+                yield Suggestion(tuple(step.as_candidate() for step in steps), 0, Verification("", ()))
+
+    def _solve(self, parts: Sequence[FailedPart], generators: Sequence[_Generator]) -> Fix:
+        trials, first_parts, passed_once = self.trials, parts, False
+        steps: Steps = ()
+        for _ in range(_MAX_ROUNDS):
+            if not (more_steps := self._with_next_steps(trials.failures(parts, steps), generators)):
                 break
-            if verifier.trial_count >= search_limits.max_trials and not verifier.is_cached(steps):
+            steps = more_steps
+            if trials.failures(parts, steps).any_left:
                 continue
-            if _dedup_key(steps) in complete_fixes or any(
-                _includes_steps(steps, known_fix.changes) for known_fix in complete_fixes.values()
+            review = trials.review(steps)
+            if review.is_blocked and not review.parts:
+                return Fix(self._without_spare_steps(first_parts, steps, is_complete=False), is_complete=False)
+            if review.parts:
+                parts, passed_once = review.parts, False
+            elif (passed_once or parts[0].unordered) and trials.runs_left < RUNS_FOR_ORDERS:
+                passed_once = True
+                break  # an order has failed before, and the others can no longer be tried
+            elif order_parts := trials.other_orders(parts, steps):
+                parts, passed_once = order_parts, True
+            else:
+                return Fix(self._without_spare_steps(first_parts, steps), is_complete=True)
+        if passed_once and trials.review(steps).passes:
+            return Fix(steps, is_complete=True, depends_on_order=True)
+        return self._partial_fix(parts, steps)
+
+    def _partial_fix(self, parts: Sequence[FailedPart], steps: Steps) -> Fix:
+        """Return the steps without those that only add a replica that cannot run."""
+        if not steps:
+            return Fix((), is_complete=False)
+        real_parts = [part for part in (*parts, *self.trials.review(steps).parts) if not part.is_hypothetical]
+        failures = self.trials.failures(real_parts, steps)
+        useful_steps = tuple(step for step in steps if all(step.scaled != pod.workload for pod in failures.pods))
+        if len(useful_steps) < len(steps):
+            return self._partial_fix(parts, useful_steps)
+        return Fix(steps, is_complete=False, remaining=failures.blocked)
+
+    def _without_spare_steps(self, parts: Sequence[FailedPart], steps: Steps, *, is_complete: bool = True) -> Steps:
+        """Drop each step that later ones have made unnecessary."""
+        trials = self.trials
+        for step in steps[:-1]:
+            others = tuple(other for other in steps if other is not step)
+            if not (step.text or steps[steps.index(step) + 1].text):
+                continue  # the next step adds only the nodes that this one lacked
+            if (
+                trials.runs_left > RUNS_FOR_ORDERS
+                and (failures := trials.attempt(parts, others)) is not None
+                and not failures.any_left
+                and not (review := trials.review(others)).parts
+                and not (is_complete and (review.is_blocked or trials.other_orders(parts, others)))
             ):
+                steps = others
+        return steps
+
+    def _alternatives(self, review: Review, fix: Fix) -> Iterator[Fix]:
+        """Yield the changes to a single failing workload, a PDB or the rollouts that are enough on their own."""
+        trials, failures, count = self.trials, self.trials.failures(review.parts), 0
+        tried = {_approach(step) for step in fix.steps}
+        if not tried.isdisjoint({"autoscale", "pool-limit"}):
+            tried.add("new-node")
+        generators: list[_Generator] = [pdb_steps]
+        generators += [node_steps] if "new-node" not in tried and nodes_may_help(trials, failures) else []
+        generators += [workload_steps, surge_steps] if len(failures.workloads) == 1 else [surge_steps]
+        for steps in (steps for generator in generators for steps in self._candidates(generator, failures)):
+            if _approach(steps[0]) in tried or not trials.runs_left:
                 continue
-            if (search_limits.allow_disruptive or not rank[0]) and (fix := self._verify_candidate(steps)) is not None:
-                dedup_key = _dedup_key(tuple(step for step in fix.changes if step.kind != "rollout"))
-                fixes[dedup_key] = min(
-                    fixes.get(dedup_key, fix),
-                    fix,
-                    key=lambda known_fix: known_fix.verification.unscheduled_replicas or 0,
-                )
-        ordered_fixes = sorted(fixes.values(), key=_fix_rank)
-        if self._cost_by_fix_kind == COSTS:  # a preemption never precedes a fix of equal risk that needs none
-            ordered_fixes.sort(key=lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.changes[0].kind == "priority"))
-        if any(not fix.verification.unscheduled_replicas and fix.risk is not Risk.DISRUPTIVE for fix in ordered_fixes):
-            ordered_fixes = [fix for fix in ordered_fixes if not fix.verification.unscheduled_replicas]
-        return [
-            fix for fix in ordered_fixes if not any(self._supersedes(other_fix, fix) for other_fix in ordered_fixes)
-        ][: search_limits.max_fixes]
+            if (trial := trials.attempt(review.parts, steps)) and not trial.any_left and trials.review(steps).passes:
+                tried.add(_approach(steps[0]))
+                yield Fix(steps, True, depends_on_order=bool(trials.other_orders(review.parts, steps)))
+                if (count := count + 1) == _MAX_ALTERNATIVES:
+                    return
 
-    def _supersedes(self, other_fix: Suggestion, fix: Suggestion) -> bool:
-        """Return whether `other_fix` is a part of `fix`, or by default, a cheaper alternative to a workaround."""
-        if other_fix.verification.unscheduled_replicas:
-            return False
-        fix_kind, is_cheaper = (
-            fix.changes[0].kind,
-            not self._search_limits.allow_disruptive and other_fix.cost < fix.cost,
-        )
-        if is_cheaper and (
-            fix_kind in ("spread-drop", "pod-limit")
-            or fix_kind == other_fix.changes[0].kind == "spread-relax"
-            or (fix_kind == "label-node" and other_fix.changes[0].dedup_key == "idle")
-        ):
-            return True
-        return len(other_fix.changes) < len(fix.changes) and _includes_steps(fix.changes, other_fix.changes)
+    def _with_next_steps(self, failures: Failures, generators: Sequence[_Generator]) -> Steps:
+        """Return the steps with the first candidate that gets further, or nothing if none does."""
+        for generator in generators:
+            for new_steps in self._candidates(generator, failures):
+                kept_steps = (step for step in failures.steps if not any(new.replaces(step) for new in new_steps))
+                trial = self.trials.attempt(failures.parts, more_steps := (*kept_steps, *new_steps))
+                if trial is not None and trial.improves_on(failures, new_steps[0]):
+                    return more_steps
+        return ()
 
-    def _verify_candidate(self, steps: FixSteps) -> Suggestion | None:
-        """Check a candidate for one pod, then for the pods that it evicts, then for the whole workload."""
-        verification = self._verifier.verify(steps, allow_preemption=steps[0].kind == "priority")
-        if verification is None or (self._required_node is not None and self._required_node not in verification.nodes):
-            return None
-        steps, verification = self._drop_unneeded_steps(steps, verification)
-        risk = eviction_risk(self._verifier, verification)
-        if risk is not None and steps[0].kind == "priority" and steps[0].risk is not None:
-            risk = self._preemption_risk(verification, steps[0].risk)
-        if risk is None or (risk is Risk.DISRUPTIVE and not self._search_limits.allow_disruptive):
-            return None
-        verified_fix = (
-            self._workload_verifier.verify(steps, verification) if self._workload_verifier else (steps, verification)
-        )
-        if verified_fix is None or (
-            highest_risk(verified_fix[0]) is Risk.DISRUPTIVE and not self._search_limits.allow_disruptive
-        ):
-            return None
-        return self._to_suggestion(*verified_fix, risk)
-
-    def _preemption_risk(self, verification: Verification, intended_risk: Risk) -> Risk:
-        """Rate a preemption that a fix intends. A victim without a controller would be lost."""
-        victims = (self._verifier.session.find(*victim.split("/", 1)) for victim in verification.victims)
-        is_replaced = (victim and is_recreated(victim.pod) and not is_daemon_set_pod(victim.pod) for victim in victims)
-        return intended_risk if all(is_replaced) else Risk.DISRUPTIVE
-
-    def _to_suggestion(self, steps: FixSteps, verification: Verification, risk: Risk) -> Suggestion:
-        return Suggestion(
-            self._verifier.compose_steps(steps),
-            self._final_cost(steps, verification),
-            verification,
-            max(risk, highest_risk(steps)),
-        )
-
-    def _drop_unneeded_steps(self, steps: FixSteps, verification: Verification) -> tuple[FixSteps, Verification]:
-        """Drop unnecessary changes."""
-        for step in steps if len(steps) > 1 else ():
-            fewer_steps = tuple(other_step for other_step in steps if other_step is not step)
-            reduced_result = self._verifier.verify(fewer_steps)
-            if reduced_result is not None and (
-                self._required_node is None or self._required_node in reduced_result.nodes
-            ):
-                return self._drop_unneeded_steps(fewer_steps, reduced_result)
-        return steps, verification
-
-    def _final_cost(self, steps: FixSteps, verification: Verification) -> float:
-        """Return the cost, including victims and evicted pods that stay pending."""
-        cost = fix_cost(steps, self._cost_by_fix_kind)
-        if any(step.kind == "move" for step in steps):
-            unscheduled_count = sum(
-                1 for displacement in verification.evicted_pods if displacement.target_node is None
-            )
-            cost += unscheduled_count * (self._cost_by_fix_kind["evict"] - self._cost_by_fix_kind["move"])
-        return round(cost + 0.5 * len(verification.victims), 2)
+    def _candidates(self, generator: _Generator, failures: Failures) -> Iterator[Steps]:
+        if self.trials.runs_left:
+            with candidate_errors():
+                yield from generator(self.trials, failures)
 
 
-def _dedup_key(steps: FixSteps) -> object:
-    """Return a key that is equal for the same fix on different nodes."""
-    return tuple((c.kind, "" if c.node_row is not None else c.dedup_key or c.text) for c in steps)
+def _is_pod_of(blocked: PodToFix, pod: TrackedPod) -> bool:
+    return pod.workload == blocked.workload or pod.name == blocked.pod.full_name
 
 
-def _includes_steps(steps: FixSteps, required_steps: FixSteps) -> bool:
-    """Return whether `steps` include all of `required_steps`."""
-    return all(any(_step_implies(step, other_step) for step in steps) for other_step in required_steps)
-
-
-def _step_implies(step: FixStep, other_step: FixStep) -> bool:
-    """Return whether a change implies another, as a deeper request cut does."""
-    if step.kind == other_step.kind in ("request", "node-repair") and step.dedup_key == other_step.dedup_key:
-        return step.cost_factor >= other_step.cost_factor
-    return step.text == other_step.text
-
-
-def _fix_rank(fix: Suggestion) -> tuple[bool, float]:
-    return fix.risk is Risk.DISRUPTIVE, fix.cost
+def _approach(step: ChangeStep) -> str:
+    """Return what makes a step an alternative to another, and not the same one again."""
+    return step.text if step.kind == "pdb" else step.kind

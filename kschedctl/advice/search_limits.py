@@ -13,7 +13,7 @@ class SearchLimits(Struct, frozen=True):
     Attributes:
         max_fixes: The number of fixes to report.
         max_trials: The number of candidates to try for one pod.
-        max_scheduled_pods: About how many pods to schedule while verifying fixes for the whole workload.
+        max_scheduled_pods: About how many pods to schedule while asking the question again with one workload's fixes.
         allow_disruptive: Whether to include disruptive fixes.
     """
 

@@ -70,9 +70,9 @@ class Verification(Struct, frozen=True):
         unscheduled_replicas: How many replicas stay unscheduled, or None if only one pod was verified.
         waits_for: What blocks the creation of the first remaining replica.
         restarts: How many running pods the fix's rollout replaces.
-        stale_pods: The pending pods that their controller does not replace after a template change.
         stranded_victims: How many of the preempted pods get no replacement that is scheduled.
         rescheduled_victims: How many get one, as far as that was simulated.
+        depends_on_order: Whether it schedules all replicas in some orders of events only.
     """
 
     node: str
@@ -82,9 +82,9 @@ class Verification(Struct, frozen=True):
     unscheduled_replicas: int | None = None
     waits_for: str = ""
     restarts: int = 0
-    stale_pods: tuple[str, ...] = ()
     stranded_victims: int = 0
     rescheduled_victims: int = 0
+    depends_on_order: bool = False
 
 
 class FixVerifier:

@@ -1,57 +1,185 @@
-"""Express the fix for one workload as public changes, and extend it to the workloads with the same setting."""
+"""Express a candidate for one pod as public changes to the objects that define it, and say what to expect."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import Any, Final
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
 
 import msgspec
-from msgspec.structs import replace
 
-from kschedctl.advice.change_commands import Definitions
-from kschedctl.advice.fix_commands import deployment_source
-from kschedctl.advice.fix_step import Reference
-from kschedctl.advice.remedy_parts import Failures, RemedyStep
-from kschedctl.advice.risk import RISK_BY_KIND
-from kschedctl.objects.apps import DaemonSet
-from kschedctl.objects.json_patch import Operation, apply_patch, to_document, value_at
+from kschedctl.advice.change_commands import IMMUTABLE_KINDS, Definitions, change_target
+from kschedctl.advice.change_step import ChangeStep
+from kschedctl.advice.fix_kinds import FIX_KINDS, Trait, has_trait
+from kschedctl.advice.fix_step import (
+    Edit,
+    ObjectCreation,
+    ObjectPatch,
+    ObjectReplacement,
+    PodEviction,
+    PodPatch,
+    Reference,
+    pod_patches,
+)
+from kschedctl.advice.patch_target import PatchTarget
+from kschedctl.advice.screen import Suggestion
+from kschedctl.objects.apps import CronJob, DaemonSet
+from kschedctl.objects.json_patch import Operation, add_op, apply_patch, to_document
+from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import CORDON_TAINT
-from kschedctl.whatif.changes.changes import Change, Cordon, Delete, LabelNodes, TaintNodes
-from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.changes.changes import Change, Cordon, Delete, EvictPod, LabelNodes, TaintNodes
+from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, reference_key
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.daemon_set_update import uses_on_delete_strategy
 
 _KEEP_PENDING_PODS: Final = ("StatefulSet", "ReplicaSet", "ReplicationController")
-"""The controllers that do not replace a pending pod when their template changes."""
+"""The controllers that may not replace a pending pod when their template changes."""
+ONE_POD_NOTE: Final = "verified for one pod only"
+
+
+def change_step(fix: Suggestion, target: PatchTarget, definitions: Definitions) -> ChangeStep:
+    """Return a candidate as one step. It has no changes if its pod has no template that could be patched."""
+    changes, manual = list[Change](), list[Change]()
+    nodes: dict[Reference, Node] = {}  # as the steps so far leave them
+    patches = {each: iter(target.patches(fix.changes, each) or ()) for each in target.targets}
+    for step in fix.changes if patches or not pod_patches(fix.changes) else ():
+        own = list(step.changes) or [
+            each for edit in step.edits for each in _changes(edit, patches, nodes, definitions)
+        ]
+        if step.kind == "devices":  # a pod keeps its generated claims
+            own += _renewals(target, definitions)
+        changes += own
+        manual += own if step.is_manual or has_trait(step.kind, Trait.MANUAL) else []
+    changes = _merged(changes)
+    patched_live = (each for each in changes if isinstance(each, JsonPatch) and _is_live(each, definitions))
+    if not all(map(definitions.commands, patched_live)):
+        # Without the main change, deleting or recreating other objects would do harm or nothing.
+        manual += (each for each in changes if _deletes(each) and _is_live(each, definitions))
+    manual_targets = set(map(change_target, manual)) | {each for each in target.targets if target.owner}
+    effects = list(consequences(fix, target))
+    if stale_pods := [each for each in changes if _is_pod_deletion(each) and pod_patches(fix.changes)]:
+        effects.append(f"then delete its {plural(len(stale_pods), 'pending pod')}, which would keep the old spec")
+    name = str(WorkloadKey(target.target.kind, target.target.namespace, target.target.name))
+    is_own_change = any((each := change_target(change)) and each.path == target.target.path for change in changes)
+    return ChangeStep(
+        fix.changes[0].kind,
+        fix.text,
+        tuple(changes),
+        subject=f"{name} {fix.changes[0].kind}",
+        risk=fix.risk,
+        consequence="; ".join(
+            [*effects, *filter(None, [(source := change_in(fix, target)) and f"change it in {source}"])]
+        ),
+        places=(name,) if is_own_change and target.target.name not in fix.text.split("/")[-1:] else (),
+        manual=tuple(
+            change for change in changes if change in manual or change_target(change) in manual_targets - {None}
+        ),
+    )
+
+
+def _changes(
+    edit: Edit,
+    patches: Mapping[Reference, Iterator[Sequence[Operation]]],
+    nodes: dict[Reference, Node],
+    definitions: Definitions,
+) -> Iterator[Change]:
+    match edit:
+        case PodPatch():
+            for target, remaining in patches.items():
+                yield from patch_changes(target, next(remaining), definitions)
+        case ObjectPatch(target, operations) if target.kind == "Node" and definitions.file_of(target) is None:
+            yield from _node_changes(target, operations, nodes, definitions) or [JsonPatch(target.path, operations)]
+        case ObjectPatch(target, operations):
+            yield from patch_changes(target, operations, definitions)
+        case ObjectCreation(objects):
+            yield from map(_addition, objects)
+        case ObjectReplacement(obj):
+            yield Delete((addition := _addition(obj)).reference)
+            yield addition
+        case PodEviction(target=target):
+            pod = definitions.live_object(target)
+            is_running = isinstance(pod, Pod) and pod.spec.node_name and not pod.is_terminating
+            yield EvictPod(target.path) if is_running else Delete(target.path)
+
+
+def _addition(obj: TopLevel) -> AddObject:
+    return AddObject({key: value for key, value in to_document(obj).items() if key != "status"})
+
+
+def _renewals(target: PatchTarget, definitions: Definitions) -> list[Change]:
+    """Return what replaces the pending pods without changing their spec."""
+    if target.target.kind != "Pod":
+        return _deletions(definitions.pending_pods(target.target))
+    is_live = definitions.file_of(target.target) is None and definitions.live_object(target.target)
+    return [JsonPatch(target.target.path, (add_op({}, "status"),))] if is_live else []
+
+
+def _deletions(pods: Iterable[Pod]) -> list[Change]:
+    return [Delete(Reference("Pod", pod.namespace, pod.name).path) for pod in pods]
+
+
+def _merged(changes: Sequence[Change]) -> list[Change]:
+    """Patch each object once, and then delete each pod once."""
+    merged: dict[object, Change] = {}
+    for index, change in enumerate(sorted(changes, key=_is_pod_deletion)):
+        if isinstance(change, JsonPatch) and isinstance(earlier := merged.get(change.reference), JsonPatch):
+            change = JsonPatch(change.reference, (*earlier.operations, *change.operations))
+        merged[
+            change.reference if isinstance(change, JsonPatch) else change if _is_pod_deletion(change) else index
+        ] = change
+    return list(merged.values())
+
+
+def _is_pod_deletion(change: Change) -> bool:
+    return isinstance(change, Delete) and reference_key(change.reference).kind == "Pod"
+
+
+def _deletes(change: Change) -> bool:
+    is_recreated = isinstance(change, JsonPatch) and reference_key(change.reference).kind in IMMUTABLE_KINDS
+    return is_recreated or isinstance(change, Delete)
+
+
+def _is_live(change: Change, definitions: Definitions) -> bool:
+    return (target := change_target(change)) is not None and definitions.file_of(target) is None
 
 
 def patch_changes(target: Reference, operations: Sequence[Operation], definitions: Definitions) -> list[Change]:
-    """Return a patch, followed by the deletion of the pending pods that would keep the old template."""
-    obj = definitions.live_object(target)
-    if isinstance(obj, Node) and definitions.file_of(target) is None and (changes := _node_changes(obj, operations)):
+    """Return a patch, and what keeps pending pods from staying as they are."""
+    obj, is_live = definitions.live_object(target), definitions.file_of(target) is None
+    changes: list[Change] = [JsonPatch(target.path, tuple(operations))]
+    if isinstance(obj, Pod) and is_live and (owner := obj.metadata.controller):  # the input lacks that owner
+        pods = definitions.pending_pods(Reference(owner.kind, obj.namespace, owner.name))
+        twins = (Reference("Pod", pod.namespace, pod.name) for pod in pods if pod.spec == obj.spec and pod is not obj)
+        return [*changes, *(JsonPatch(twin.path, tuple(operations)) for twin in twins)]
+    if not any("/spec/template/" in operation["path"] for operation in operations):
         return changes
-    changes = [JsonPatch(target.path, tuple(operations))]
+    if isinstance(obj, CronJob):  # its Jobs have their own copies of the template
+        job_operations = [{**each, "path": each["path"].removeprefix("/spec/jobTemplate")} for each in operations]
+        owners = dict.fromkeys(pod.metadata.controller for pod in definitions.pending_pods(target) if is_live)
+        jobs = (Reference(owner.kind, target.namespace, owner.name) for owner in owners if owner)
+        return [*changes, *(each for job in jobs for each in patch_changes(job, job_operations, definitions))]
     keeps_pods = target.kind in _KEEP_PENDING_PODS or (isinstance(obj, DaemonSet) and uses_on_delete_strategy(obj))
-    if keeps_pods and any(operation["path"].startswith("/spec/template/") for operation in operations):
-        pods = definitions.cluster.descendant_pods(WorkloadKey(target.kind, target.namespace, target.name))
-        pending_pods = (pod for pod in pods if not (pod.spec.node_name or pod.is_terminating))
-        changes += [Delete(Reference("Pod", pod.namespace, pod.name).path) for pod in pending_pods]
-    return changes
+    return [*changes, *_deletions(definitions.pending_pods(target) if keeps_pods else ())]
 
 
-def _node_changes(node: Node, operations: Sequence[Operation]) -> list[Change]:
+def _node_changes(
+    target: Reference, operations: Sequence[Operation], nodes: dict[Reference, Node], definitions: Definitions
+) -> list[Change]:
     """Name the labels, taints and cordon that a patch changes, because list indexes do not outlast a snapshot."""
-    if not all(operation["path"].startswith(("/metadata/labels", "/spec/")) for operation in operations):
+    node = nodes.get(target) or definitions.live_object(target)
+    if not isinstance(node, Node) or not all(
+        each["path"].startswith(("/metadata/labels", "/spec/")) for each in operations
+    ):
         return []
     try:
-        new = msgspec.convert(apply_patch(to_document(node), operations), Node)
+        new = nodes[target] = msgspec.convert(apply_patch(to_document(node), operations), Node)
     except LookupError:  # it was written for the node as the question's own changes leave it
         return []
     is_uncordoned = node.spec.unschedulable and not new.spec.unschedulable
     return [
-        *([Cordon(node.name, cordoned=False)] if is_uncordoned else []),
+        *([Cordon(node.name, new.spec.unschedulable)] if node.spec.unschedulable != new.spec.unschedulable else []),
         *(
             LabelNodes(node.name, *label)
             for label in sorted(new.metadata.labels.items() - node.metadata.labels.items())
@@ -64,57 +192,49 @@ def _node_changes(node: Node, operations: Sequence[Operation]) -> list[Change]:
     ]
 
 
-def for_same_setting(
-    step: RemedyStep, key: WorkloadKey, keys: Sequence[WorkloadKey], failures: Failures
-) -> RemedyStep | None:
-    """Return one step that makes the patch of workload `key` in all of `keys` that have the same setting."""
-    patches = [change for change in step.changes if not isinstance(change, Delete)]
-    if len(keys) < 2 or not all(
-        isinstance(each, JsonPatch) and each.reference == Reference(*key).path for each in patches
-    ):
-        return None
-    operations = [operation for patch in patches if isinstance(patch, JsonPatch) for operation in patch.operations]
-    definitions, documents = failures.definitions, dict(_documents(keys, failures))
-    if key not in documents or step.manual:
-        return None
-    setting = _setting(documents[key], operations)
-    sharing = [
-        other for other in documents if other.kind == key.kind and _setting(documents[other], operations) == setting
-    ]
-    if len(sharing) < 2:
-        return None
-    sources = {deployment_source(obj) for other in sharing if (obj := definitions.live_object(Reference(*other)))}
-    is_live = any(definitions.file_of(Reference(*other)) is None for other in sharing)
-    effects = [
-        RISK_BY_KIND[step.kind][1],
-        "the rollouts restart their pods" if is_live else "",
-        f"change it in {format_names(sorted(filter(None, sources)), 2)}" if any(sources) else "",
-    ]
-    return replace(
-        step,
-        changes=tuple(each for other in sharing for each in patch_changes(Reference(*other), operations, definitions)),
-        subject="",
-        consequence="; ".join(filter(None, effects)),
-        workloads=frozenset(sharing),
-        places=tuple(map(str, sharing)),
-    )
+def change_in(fix: Suggestion, target: PatchTarget) -> str:
+    """Name the owner, Helm release or GitOps source in which a change to the workload belongs, if there is one."""
+    kinds = {step.kind for step in fix.changes}
+    edits = (edit for step in fix.changes for edit in step.edits if isinstance(edit, ObjectPatch))
+    edits_workload = pod_patches(fix.changes) or any(edit.target == target.target for edit in edits)
+    return (target.owner or target.source) if edits_workload and "gate" not in kinds else ""
 
 
-def _documents(keys: Sequence[WorkloadKey], failures: Failures) -> Iterator[tuple[WorkloadKey, Any]]:
-    """Yield the workloads that a user can patch, as the failing simulations have them."""
-    for key in sorted(keys):
-        workload = failures.workloads[key][0].api_state.ownership.workload(key)
-        if workload is not None and workload.metadata.controller is None and failures.definitions.has(Reference(*key)):
-            yield key, to_document(workload)
+def is_for_one_pod(fix: Suggestion, target: PatchTarget) -> bool:
+    """Return whether other replicas may exist that a fix was not verified for."""
+    return fix.verification.unscheduled_replicas is None and (target.target.kind != "Pod" or bool(target.owner))
 
 
-def _setting(document: Any, operations: Sequence[Operation]) -> list[object]:
-    """Return what a patch overwrites, and what identifies the list entries that it edits, such as a topologyKey."""
-    setting: list[object] = []
-    for operation in operations:
-        parent_path = operation["path"].rpartition("/")[0]
-        parent = value_at(document, parent_path)
-        setting += [value_at(document, operation["path"]), parent is None]
-        if isinstance(parent, dict) and parent_path.rpartition("/")[2].isdecimal():
-            setting.append({name: value for name, value in parent.items() if name not in ("name", "labelSelector")})
-    return setting
+def consequences(fix: Suggestion, target: PatchTarget) -> list[str]:
+    """Return what to expect from a fix for one workload, as clauses."""
+    result = fix.verification
+    clauses = [*(step.note or FIX_KINDS[step.kind].consequence for step in fix.changes), *_displacements(fix)]
+    if result.restarts and target.file is None:
+        clauses.append(f"the rollout restarts {plural(result.restarts, 'pod')}")
+    if target.needs_new_pod(fix.changes):
+        is_job = target.target.kind in ("Job", "CronJob")
+        clauses.append("the Job must be recreated and its progress is lost" if is_job else "the pod must be recreated")
+    # The input does not show how many devices a plugin would advertise.
+    if all(step.kind != "device-plugin" for step in fix.changes):
+        if result.unscheduled_replicas:
+            state = f"waiting for {result.waits_for}" if result.waits_for else "unscheduled"
+            clauses.append(f"leaves {plural(result.unscheduled_replicas, 'replica')} {state}")
+        elif is_for_one_pod(fix, target):
+            clauses.append(ONE_POD_NOTE)
+    return list(dict.fromkeys(filter(None, clauses)))
+
+
+def _displacements(fix: Suggestion) -> Iterator[str]:
+    """Say what becomes of the pods that a fix evicts or preempts."""
+    result = fix.verification
+    edits = (edit for step in fix.changes if step.kind in ("move", "evict") for edit in step.edits)
+    evicted = {f"{edit.target.namespace}/{edit.target.name}" for edit in edits if isinstance(edit, PodEviction)}
+    for pod in (pod for pod in result.evicted_pods if pod.pod in evicted):
+        outcome = "is down until the autoscaler adds a node" if pod.new_node else "stays pending"
+        outcome = f"restarts on {pod.target_node}" if pod.target_node else outcome
+        yield f"{pod.pod.rpartition('/')[2]} {outcome if pod.is_recreated else 'is not recreated'}"
+    if result.victims:
+        are_rescheduled = result.rescheduled_victims == len(result.victims)
+        yield f"preempts {format_names(result.victims, 2)}{', which can be rescheduled' * are_rescheduled}"
+    if result.stranded_victims:
+        yield f"{plural(result.stranded_victims, 'preempted pod')} cannot be rescheduled"

@@ -22,6 +22,7 @@ from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 if TYPE_CHECKING:
+    from kschedctl.advice.change_step import Fix
     from kschedctl.objects.meta import TopLevel
     from kschedctl.scheduler.cache.pod_table import PodRecord
     from kschedctl.scheduler.cycle.decision import Decision
@@ -302,11 +303,13 @@ class RepeatedQuestion(Subject, frozen=True):
         comparison: The orders of events, if they disagree.
         fix: A change with which all of them pass, if one was found.
         problem_if_unreachable: Why it fails if failed nodes stay unreachable, although the user chose no fail mode.
+        changes: The changes of `fix`.
     """
 
     comparison: OrderComparison | None = None
     fix: str = ""
     problem_if_unreachable: str = ""
+    changes: Fix | None = None
 
 
 class UpgradedPools(Subject, frozen=True):

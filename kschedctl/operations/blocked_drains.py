@@ -1,4 +1,4 @@
-"""Repeat the drains that fail a gate, to find the reasons and fixes that the checks skip for speed."""
+"""Repeat the drains that fail a gate, to find the causes that the checks skip for speed."""
 
 from __future__ import annotations
 
@@ -7,27 +7,23 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.pdb_fixes import pdb_fixes
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.inspectors import add_suggestions
+from kschedctl.operations.inspectors import add_owner_causes
 from kschedctl.operations.prepared import head_of
 from kschedctl.reports.drain.build import drain_report
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.gate.sentences import drain_steps, surge_step
-from kschedctl.reports.suggest.pdb_fixes import pdb_fix_reports
-from kschedctl.simulation.controllers.node_drainer import DrainOptions
 from kschedctl.simulation.scheduler.loop import ReportingOptions
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.pending_until_node_removal import find_pending_until_node_removal
 from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.scenario import UpgradableExpectation
 from kschedctl.whatif.simulate import SimulationResult
 
-_MAX_DRAINS_WITH_FIXES: Final = 3
+_MAX_DRAINS_WITH_STEPS: Final = 3
 
 
 def with_drain_advice(
@@ -35,7 +31,6 @@ def with_drain_advice(
     upgrade_expectation: UpgradableExpectation | None,
     simulation_result: SimulationResult,
     cluster: Cluster,
-    manifest_set: ManifestSet,
 ) -> ExpectationResult:
     """Add the pods' reasons and the next steps of `drain` to a check whose findings are about drains."""
     violations, drain_reports = check_result.findings, list[Drain]()
@@ -55,13 +50,12 @@ def with_drain_advice(
                 drain_result.pdb_blocked_pods or drain_result.unscheduled or drain_result.returning_pods
             )
             is_repeat = only_unmanaged and any(report.treated("refuse") for report in drain_reports)
-            if check_result.smallest_surge is None and len(drain_reports) < _MAX_DRAINS_WITH_FIXES and not is_repeat:
-                add_suggestions(drain_result, cluster, drain_result.nodes, manifest_set)
+            if check_result.smallest_surge is None and len(drain_reports) < _MAX_DRAINS_WITH_STEPS and not is_repeat:
+                add_owner_causes(drain_result)
                 report = drain_report(
                     drain_result, head_of(cluster), after_removal=find_pending_until_node_removal(drain_result)
                 )
-                fixes = pdb_fixes(drain_result, DrainOptions()) if cluster.options.fixes else []
-                drain_reports.append(replace(report, suggestions=pdb_fix_reports(fixes)))
+                drain_reports.append(report)
     next_steps = drain_steps(drain_reports)
     if check_result.upgrade is not None and check_result.smallest_surge is not None:
         next_steps.append(surge_step(check_result.smallest_surge, check_result.upgrade.steps[-1].pool.strategy.name))
@@ -74,7 +68,7 @@ def _repeat_drain(
     upgrade_expectation: UpgradableExpectation | None,
     fork_stack: ExitStack,
 ) -> DrainSimulation:
-    """Drain or upgrade again. The fork that fails stays open in `fork_stack`, because fixes are verified in it."""
+    """Drain or upgrade again. The fork that fails stays open in `fork_stack`, because its causes are read from it."""
 
     def start_fork() -> AbstractContextManager[Simulator]:
         fork_stack.close()

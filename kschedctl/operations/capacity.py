@@ -26,6 +26,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_groups import PodGroup
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.fix_reports import node_fixes
 from kschedctl.operations.options import ChangeSet, SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation, checked_scale_up
 from kschedctl.reports.capacity.build import capacity_report, target_report
@@ -36,7 +37,8 @@ from kschedctl.reports.summaries import with_caveats
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload, scale_target
 from kschedctl.simulation.pod_groups import schedules_groups
-from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS, CapacityCounter, FillRequest
+from kschedctl.simulation.store import Store
+from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS, CapacityCounter, FillRequest, in_rotation
 from kschedctl.whatif.capacity.fill_cluster import CapacityResult as Filled
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.changes import AddNode
@@ -139,7 +141,7 @@ def capacity(
             ),
             0,
         )
-    target_result = None
+    target_result, additions = None, list[AddNode]()
     if target_sets is not None:
         current_sets = capacity_result.fill_result.sets
         missing_nodes = None
@@ -147,6 +149,7 @@ def capacity(
             missing_nodes = capacity_counter.find_missing_nodes(
                 fill_request, target_sets, node_additions, current_sets, observer
             )
+            additions = in_rotation(node_additions, missing_nodes.nodes or 0)
         for node_type in (
             node_additions if current_sets >= target_sets else ()
         ):  # report an unknown node name even if no node is needed
@@ -192,7 +195,8 @@ def capacity(
         target=target_result,
         group=None if pod_group is None else "/".join(pod_group),
     )
-    return replace(result, autoscalers=autoscaler_reaches)
+    fixes = node_fixes(additions, (each.key for each in replica_sources), cluster_summary.caveats, Store(()))
+    return replace(result, autoscalers=autoscaler_reaches, fixes=fixes)
 
 
 def _is_autoscaler(reference: str) -> bool:

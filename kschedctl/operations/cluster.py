@@ -408,3 +408,9 @@ class Cluster(Struct, frozen=True, dict=True):
     def scheduler_summary(self, profile: Profile | None) -> SchedulerSummary:
         """Return the scheduler section of a report."""
         return scheduler_summary(self.scheduler, self.options, profile.scheduler_name if profile else None)
+
+
+def announce_failure(cluster: Cluster, observer: Observer) -> None:
+    """Report a failure as progress, because the search for its causes and fixes takes longer."""
+    verdict = "" if cluster.gaps else "The answer is no. "  # pods that cannot be evaluated may leave no answer
+    observer.progress(f"{verdict}Searching for {'fixes' if cluster.options.fixes else 'causes'}", 0, None)

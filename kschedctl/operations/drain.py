@@ -18,11 +18,10 @@ from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import DrainedNodes, UpgradedPools
 from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT, Observer
-from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.inspectors import add_suggestions, announce_failure, inspector
+from kschedctl.operations.cluster import Cluster, announce_failure
+from kschedctl.operations.inspectors import add_owner_causes, inspector
 from kschedctl.operations.options import SimulationOptions
-from kschedctl.operations.orders import repeat_question
-from kschedctl.operations.pod_group_fixes import with_group_fixes
+from kschedctl.operations.orders import order_fixes, repeat_question
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.drain.build import drain_report
 from kschedctl.reports.drain.model import Drain
@@ -128,18 +127,17 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         announce_failure(cluster, observer)
     # This comes first, because a trial of a new node discards the scheduler's cached results.
     after_removal = find_pending_until_node_removal(drain_result)
-    if smallest_surge is None:  # a surge that works fixes the whole upgrade, and other fixes only one step
-        add_suggestions(drain_result, cluster, drain_result.nodes)
+    add_owner_causes(drain_result)
     uses_eviction_api = not question.disable_eviction and any(
         drained_pod.is_evictable for drained_pod in drain_result.pods
     )
     settled_cluster = prepared_simulation.settled(drain_result, Effects(drains=uses_eviction_api, changes=True))
+    main = Question(lambda *arguments: run_drain(*arguments, explains=False)[0])
+    repeated = repeat_question(main, cluster.session, options, spec, drain_result)
     report_header = prepared_simulation.checked(
         settled_cluster,
         DrainedNodes(drain_result, question.timeout, question.skip_wait_for_delete_timeout),
-        repeat_question(
-            Question(lambda *arguments: run_drain(*arguments)[0]), cluster.session, options, spec, drain_result
-        ),
+        repeated,
         *([UpgradedPools(drain_result)] if isinstance(drain_result, UpgradeSimulation) else []),
     )
     report = drain_report(
@@ -159,23 +157,18 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
             is_changed=bool(cluster.changes or spec.changes or spec.manifests or spec.pruned),
         )
         report = replace(report, scale_down=scale_down_reports(scale_down_results))
-    if drain_result.pdb_blocked_pods and options.fixes:
-        from kschedctl.advice.pdb_fixes import pdb_fixes
-        from kschedctl.reports.suggest.pdb_fixes import pdb_fix_reports
-
-        report = replace(report, suggestions=pdb_fix_reports(pdb_fixes(drain_result, drain_options)))
-    if not all(pod_group.satisfied for pod_group in report.groups):
-        report = replace(
-            report, groups=with_group_fixes(report.groups, drain_result.tasks, drain_result.session, cluster)
-        )
+    report, scale_up = replace(report, fixes=order_fixes(repeated, drain_result, prepared_simulation.release)), None
     if drain_result.pending and drain_result.session.has_autoscaler:
-        from kschedctl.operations.scale_up import with_autoscaler_advice
+        from kschedctl.operations.scale_up import with_autoscaler_preview
 
-        report = with_autoscaler_advice(report, drain_result, cluster, lambda base_session: run_drain(base_session)[0])
-    if not drain_result.succeeds and smallest_surge is None:
-        from kschedctl.operations.remedies import remedies_for
+        report, scale_up = with_autoscaler_preview(
+            report, drain_result, cluster, lambda session: run_drain(session)[0]
+        )
+    # A surge that works fixes the whole upgrade, and other fixes only one step.
+    if drain_result.succeeds or smallest_surge is not None or not options.fixes:
+        return report
+    from kschedctl.operations.fixes import Advice
 
-        main = Question(lambda *arguments: run_drain(*arguments, explains=False)[0])
-        fixes = remedies_for(prepared_simulation, options, drain_result, main)
-        report = replace(report, remedies=[each.remedy for each in fixes], fixes=[each.fix for each in fixes])
-    return report
+    advice = Advice(prepared_simulation, options, drain_result, main)
+    report = advice.with_suggestions(replace(report, suggestions=advice.for_pdbs()), scale_up)
+    return replace(report, remedies=advice.remedies, fixes=advice.fixes or report.fixes)

@@ -15,18 +15,18 @@ Each result is a `kschedctl.reports.explain.model.Explanation`, the model that `
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import nullcontext
 from typing import BinaryIO
 
-import msgspec
+from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.costs import COSTS
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, FULL_LIMITS, SearchLimits
 from kschedctl.errors import Place
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
-from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.cluster import Cluster, announce_failure
 from kschedctl.operations.feature_gate_effects import feature_gate_notes
 from kschedctl.operations.node_details import NodeDetailSelection, selected_node_details
 from kschedctl.operations.pod_selection import (
@@ -36,16 +36,14 @@ from kschedctl.operations.pod_selection import (
     requests_from_manifests,
 )
 from kschedctl.operations.spread_policies import spread_policy_notes
-from kschedctl.reports.cause.evidence import with_pool_reasons, with_records, without_workarounds
+from kschedctl.reports.cause.evidence import with_pool_reasons, with_records
 from kschedctl.reports.explain.blocked_rollout import predecessors_report
 from kschedctl.reports.explain.build import ReportHeader, bound_explanation, build_explanation, invalid_pod_explanation
 from kschedctl.reports.explain.model import Explanation, RecordReport
 from kschedctl.reports.explain.not_started import is_not_started, not_started_report
 from kschedctl.reports.explain.queue_state import queue_state, under_other_configuration
 from kschedctl.reports.explain.shortfalls import record_report
-from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.cycle.node_search import num_feasible_nodes_to_find
 from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
@@ -119,7 +117,7 @@ def explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Ex
         ClaimUsers(cluster_state),
     )
     return [
-        msgspec.structs.replace(
+        replace(
             bound_explanation(
                 not_started_report(pod_record, cluster_state, claim_users),
                 report_header,
@@ -154,6 +152,7 @@ def explain_request(
     detail_nodes: NodeDetailSelection | None = None,
     *,
     with_node_capacities: bool = True,
+    observer: Observer = SILENT,
 ) -> Explanation:
     """Explain one pod.
 
@@ -163,6 +162,7 @@ def explain_request(
         fix_costs: The cost of each kind of fix.
         detail_nodes: Nodes to report in detail.
         with_node_capacities: Whether to include every node's capacity.
+        observer: Learns of a failure before the search for fixes starts.
 
     Raises:
         UsageError: A requested node was not found.
@@ -173,48 +173,57 @@ def explain_request(
         and is_not_started(evaluation_request.pod.pod)
     ):
         return explain_bound(evaluation_request.cluster, [evaluation_request.pod])[0]
-    kueue = evaluation_request.kueue_decision()
-    if not evaluation_request.cluster.options.fixes:
-        search_limits = None
-    if kueue is not None and not kueue.admitted:
-        search_limits = None  # no change to the nodes helps, and removing Kueue's gate would bypass the quota
-    if (scale_up := evaluation_request.simulate_scale_up()) is None:
-        explanation = _explain(
-            evaluation_request, search_limits, fix_costs, detail_nodes, with_node_capacities=with_node_capacities
-        )
-        return _with_evidence(msgspec.structs.replace(explanation, kueue=kueue))
-    with scale_up.new_nodes_applied():
-        explanation = _explain(
+    kueue, scale_up = evaluation_request.kueue_decision(), evaluation_request.simulate_scale_up()
+    with scale_up.new_nodes_applied() if scale_up else nullcontext():
+        report = _explain(
             evaluation_request,
-            search_limits,
             fix_costs,
             detail_nodes,
             with_node_capacities=with_node_capacities,
-            has_new_nodes=scale_up.adds_nodes,
+            has_new_nodes=scale_up is not None and scale_up.adds_nodes,
         )
-    suggested_fixes = (
-        explanation.suggestions if search_limits is None else scale_up.merge_fixes(explanation.suggestions)
+    summary = scale_up.summarize(report.cluster) if scale_up else report.cluster
+    report = _with_evidence(replace(report, cluster=summary, kueue=kueue))
+    # No change to the nodes helps a workload that Kueue holds, and removing its gate would bypass the quota.
+    is_held = kueue is not None and not kueue.admitted
+    if search_limits is None or is_held or not evaluation_request.cluster.options.fixes:
+        return report
+    if report.outcome in ("Unschedulable", "Gated"):
+        report = replace(report, searched="fully" if search_limits is FULL_LIMITS else "briefly")
+    if not _wants_fixes(report, evaluation_request):
+        return report
+    from kschedctl.operations.pod_fixes import advice_for_pod  # only a failure needs it
+
+    announce_failure(evaluation_request.cluster, observer)
+    cause, preview = None if report.needs_preemption else report.cause, scale_up.preview if scale_up else None
+    for advice in advice_for_pod(evaluation_request, cause, report.reasons, preview, search_limits, fix_costs):
+        report = replace(report, suggestions=advice.suggestions, fixes=advice.fixes)
+    return report
+
+
+def _wants_fixes(report: Explanation, request: PodEvaluationRequest) -> bool:
+    """Check whether a pod fails. The first requested pod of a group carries the group's fixes."""
+    if report.group is None:
+        return report.outcome in ("Unschedulable", "Gated", "Invalid")
+    pod = request.pod
+    members = (
+        each for each in request.gang_candidates if isinstance(pod, Pod) and each.spec.pod_group == pod.spec.pod_group
     )
-    return _with_evidence(
-        msgspec.structs.replace(
-            explanation, cluster=scale_up.summarize(explanation.cluster), suggestions=suggested_fixes, kueue=kueue
-        )
-    )
+    return next(members, pod) == pod
 
 
 def _with_evidence(report: Explanation) -> Explanation:
-    """Sharpen the cause with the autoscalers' reasons and the records, and drop the fixes that contradict it."""
+    """Sharpen the cause with the autoscalers' reasons and the records."""
     if report.cause is None or report.needs_preemption:
         return report
     no_node = report.cluster.scale_up.no_node if report.cluster.scale_up else []
     reasons = [reason for group in no_node[:1] for reason in group.reasons]
     cause = with_records(with_pool_reasons(report.cause, reasons), report.records, reasons)
-    return msgspec.structs.replace(report, cause=cause, suggestions=without_workarounds(report.suggestions, cause))
+    return replace(report, cause=cause)
 
 
 def _explain(
     evaluation_request: PodEvaluationRequest,
-    search_limits: SearchLimits | None,
     fix_costs: Mapping[str, float],
     detail_nodes: NodeDetailSelection | None,
     *,
@@ -233,12 +242,7 @@ def _explain(
             invalid_report = invalid_pod_explanation(
                 decision, report_header, evaluation_request.pod_summary(running_on=current_node)
             )
-            suggested_fixes = (
-                [] if search_limits is None else _suggest_fixes(evaluation_request, decision, search_limits, fix_costs)
-            )
-            return msgspec.structs.replace(
-                invalid_report, suggestions=suggested_fixes, surprises=feature_gate_notes(evaluation_request, decision)
-            )
+            return replace(invalid_report, surprises=feature_gate_notes(evaluation_request, decision))
         profile = decision.framework.profile if decision.framework else None
         report_header = ReportHeader(cluster.scheduler_summary(profile), cluster_summary)
         explanation = build_explanation(
@@ -259,41 +263,32 @@ def _explain(
             percentage_to_score = _percentage_to_score(cluster.scheduler, profile)
             notes += filter(None, [unsampled_note(decision.cluster.nodes.count, percentage_to_score)])
         if notes:
-            explanation = msgspec.structs.replace(explanation, surprises=[*explanation.surprises, *notes])
-        if search_limits is not None and decision.outcome in (Outcome.UNSCHEDULABLE, Outcome.GATED):
-            explanation = msgspec.structs.replace(
-                explanation,
-                suggestions=_suggest_fixes(evaluation_request, decision, search_limits, fix_costs),
-                searched="fully" if search_limits is FULL_LIMITS else "briefly",
-            )
+            explanation = replace(explanation, surprises=[*explanation.surprises, *notes])
         if explanation.cause is not None and not explanation.needs_preemption:
             from kschedctl.operations.owner_causes import owner_cause
 
             if owner := owner_cause(cluster.session, decision.pod, explanation.reasons):
-                fixes = (
-                    without_workarounds(explanation.suggestions, owner.cause) if owner.fixes is None else owner.fixes
-                )
-                explanation = msgspec.structs.replace(explanation, cause=owner.cause, suggestions=fixes)
+                explanation = replace(explanation, cause=owner.cause)
         if with_node_capacities and explanation.nodes:
             from kschedctl.reports.free_capacity.build import current_node_capacities
 
-            explanation = msgspec.structs.replace(explanation, rooms=current_node_capacities(decision.cluster))
+            explanation = replace(explanation, rooms=current_node_capacities(decision.cluster))
         if detail_nodes is not None:
-            explanation = msgspec.structs.replace(
+            explanation = replace(
                 explanation, stories=selected_node_details(evaluation_request, decision, detail_nodes, fix_costs)
             )
         if current_node is None and isinstance(evaluation_request.pod, PodRecord):
             queue_report = queue_state(decision)
             if explanation.scheduled and any(caveat.code == "scheduler-differs" for caveat in cluster_summary.caveats):
                 queue_report = under_other_configuration(queue_report)
-            explanation = msgspec.structs.replace(
+            explanation = replace(
                 explanation, queue=queue_report, records=_records_of(cluster, evaluation_request.pod)
             )
         if (
             current_node is None
             and (event_comparison := evaluation_request.compare_with_recorded(decision)) is not None
         ):
-            explanation = msgspec.structs.replace(explanation, written=event_comparison)
+            explanation = replace(explanation, written=event_comparison)
     if current_node is None and explanation.outcome == "Unschedulable":
         from kschedctl.advice.rollout_surge import BlockedPod, blocking_old_pods
 
@@ -304,88 +299,8 @@ def _explain(
             evaluation_request.is_from_cluster,
         )
         if (old_pods := blocking_old_pods(blocked_pod)) is not None:
-            explanation = msgspec.structs.replace(explanation, predecessors=predecessors_report(old_pods))
-    if search_limits is not None and explanation.group is not None and _is_first_of_group(evaluation_request):
-        explanation = msgspec.structs.replace(
-            explanation, suggestions=_suggest_group_fixes(evaluation_request, search_limits, fix_costs)
-        )
+            explanation = replace(explanation, predecessors=predecessors_report(old_pods))
     return explanation
-
-
-@best_effort
-def _suggest_fixes(
-    evaluation_request: PodEvaluationRequest,
-    decision: Decision | AdmissionRejection,
-    search_limits: SearchLimits,
-    fix_costs: Mapping[str, float],
-) -> list[SuggestionReport]:
-    """Search for fixes for a single pod. Pod groups are searched separately."""
-    from kschedctl.advice.search import suggest_fixes, suggestions_for_rejected
-    from kschedctl.advice.workload_verifier import WorkloadProgress
-    from kschedctl.operations.patch_target import patch_target_for_request
-    from kschedctl.reports.suggest.build import suggestion_reports
-
-    session = evaluation_request.cluster.session
-    is_extra_replica = evaluation_request.is_from_cluster and isinstance(evaluation_request.pod, Pod)
-    workload_progress = WorkloadProgress(is_rolling_out=False if is_extra_replica else None)
-    if isinstance(decision, AdmissionRejection):
-        suggested_fixes = (
-            suggestions_for_rejected(session, evaluation_request.pod, workload_progress)
-            if isinstance(evaluation_request.pod, Pod)
-            else []
-        )
-    elif decision.group or not decision.pod.pod.source:
-        suggested_fixes = []
-    else:
-        suggested_fixes = suggest_fixes(
-            session,
-            evaluation_request.pod,
-            decision,
-            limits=search_limits,
-            costs=fix_costs,
-            closed_nodes=evaluation_request.cluster.closed,
-            workload_progress=workload_progress,
-        )
-    return suggestion_reports(suggested_fixes, patch_target_for_request(evaluation_request)) if suggested_fixes else []
-
-
-def _is_first_of_group(evaluation_request: PodEvaluationRequest) -> bool:
-    """Check whether this is the first requested pod of its group, whose report carries the group's fixes."""
-    pod = evaluation_request.pod
-    if isinstance(pod, PodRecord):
-        return True
-    group_members = (
-        gang_member
-        for gang_member in evaluation_request.gang_candidates
-        if gang_member.spec.pod_group == pod.spec.pod_group
-    )
-    return next(group_members, pod) == pod
-
-
-@best_effort
-def _suggest_group_fixes(
-    evaluation_request: PodEvaluationRequest, search_limits: SearchLimits, fix_costs: Mapping[str, float]
-) -> list[SuggestionReport]:
-    from kschedctl.advice.group_search import group_suggestions
-    from kschedctl.operations.patch_target import patch_target_for_members
-    from kschedctl.reports.suggest.build import suggestion_reports
-
-    cluster = evaluation_request.cluster
-    group_fixes = group_suggestions(
-        cluster.session,
-        evaluation_request.pod,
-        evaluation_request.gang_candidates,
-        search_limits=search_limits,
-        costs=fix_costs,
-        closed_nodes=cluster.closed,
-    )
-    return (
-        suggestion_reports(
-            group_fixes.fixes, patch_target_for_members(evaluation_request, group_fixes.equivalent_pods)
-        )
-        if group_fixes.fixes
-        else []
-    )
 
 
 def _percentage_to_score(scheduler: SchedulerConfiguration, profile: Profile) -> int:

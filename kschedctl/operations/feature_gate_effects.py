@@ -13,7 +13,7 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.errors import KschedError
+from kschedctl.errors import ConfigurationError, UnsupportedError, UsageError
 from kschedctl.objects.dra import DeviceClass
 from kschedctl.objects.phrases import format_names, join_with_or
 from kschedctl.objects.pod import Pod
@@ -126,8 +126,8 @@ def _toggle_note(
             return None
         with evaluate_pod(toggled_cluster.session, pod, evaluation_request.gang_candidates) as decision:
             toggled_decision = _DecisionSummary.from_decision(decision)
-    except KschedError:
-        return None
+    except (ConfigurationError, UnsupportedError, UsageError):
+        return None  # kube-scheduler would not start with that gate, or its effect is not simulated
     if toggled_decision == baseline_decision:
         return None
     default_note = " by default" if gates.version.gates[gate].default == gates[gate] else ""

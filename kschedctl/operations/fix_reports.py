@@ -1,59 +1,62 @@
-"""Report a remedy: as steps to read, and as the changes and commands behind them."""
+"""Report a fix: as steps to read, and as the changes and commands behind them."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.advice.change_commands import Definitions, change_target
+from kschedctl.advice.change_step import ChangeStep, Fix
 from kschedctl.advice.fix_generators.new_nodes import add_nodes_text
-from kschedctl.advice.remedy import Remedy
-from kschedctl.advice.remedy_parts import RemedyStep
-from kschedctl.advice.risk import RISK_BY_KIND, Risk
+from kschedctl.advice.fix_kinds import FIX_KINDS, Risk
 from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.well_known import ZONE
-from kschedctl.reports.model import NamedObject
-from kschedctl.reports.suggest.fixes import FixChange, FixReport, Proof
+from kschedctl.reports.model import Caveat, NamedObject
+from kschedctl.reports.suggest.fixes import FixChange, FixReport
 from kschedctl.reports.suggest.remedies import RemedyChange, RemedyNodes, RemedyReport
-from kschedctl.reports.suggest.sentences import ASSUMED_KINDS
+from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.autoscaler_changes import SetPoolLimit
 from kschedctl.whatif.changes.change_entries import change_entry
 from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.workloads import WorkloadKey
 
 
 class ReportedFix(Struct, frozen=True):
-    """One remedy, for the `remedies` and the `fixes` of a report."""
+    """One fix, for the `remedies` and the `fixes` of a report."""
 
     remedy: RemedyReport
     fix: FixReport
 
 
-def reported_fix(remedy: Remedy, definitions: Definitions) -> ReportedFix:
-    """Report a remedy. Equal steps for several workloads become one, and so do all new nodes."""
-    steps_by_text: dict[str, list[RemedyStep]] = {}
-    for step in (step for step in remedy.steps if step.text):
+def reported_fix(found: Fix, definitions: Definitions) -> ReportedFix:
+    """Report a fix. Equal steps for several workloads become one, and so do all new nodes."""
+    steps_by_text: dict[str, list[ChangeStep]] = {}
+    for step in (step for step in found.steps if step.text):
         steps_by_text.setdefault(step.text, []).append(step)
     steps = [
-        *_new_nodes([step for step in remedy.steps if not step.text], definitions),
+        *_new_nodes([step for step in found.steps if not step.text], definitions),
         *(_step_report(equal_steps, definitions) for equal_steps in steps_by_text.values()),
     ]
     report = RemedyReport(
         changes=steps,
-        complete=remedy.is_complete,
-        remaining=sorted(map(str, remedy.remaining)),
-        depends_on_order=remedy.depends_on_order,
+        complete=found.is_complete,
+        remaining=sorted(map(str, found.remaining)),
+        depends_on_order=found.depends_on_order,
     )
-    changes = [_change_report(change, step, definitions) for step in remedy.steps for change in step.changes]
+    changes = [change for step in found.steps for change in _change_reports(step, definitions)]
     fix = FixReport(
         text=". ".join(step.text for step in steps),
-        proof=_proof(remedy),
-        risk=str(max(map(_risk, remedy.steps))),
-        helps=[NamedObject(kind=key.kind, namespace=key.namespace, name=key.name) for key in sorted(remedy.helps)],
+        proof=found.proof,
+        risk=str(max(map(_risk, found.steps))),
+        helps=[NamedObject(kind=key.kind, namespace=key.namespace, name=key.name) for key in sorted(found.helps)],
         changes=[
             each for index, each in enumerate(changes) if "autoscale" not in each.entry or each not in changes[:index]
         ],
@@ -61,28 +64,40 @@ def reported_fix(remedy: Remedy, definitions: Definitions) -> ReportedFix:
     return ReportedFix(report, fix)
 
 
-def _proof(remedy: Remedy) -> Proof:
-    if not remedy.is_complete:
-        return "partial"
-    if any(step.kind in ASSUMED_KINDS for step in remedy.steps):
-        return "assumed"
-    return "some-orders" if remedy.depends_on_order else "passes"
+def node_fixes(
+    additions: Sequence[AddNode], helps: Iterable[WorkloadKey], caveats: Sequence[Caveat], cluster: Store
+) -> list[FixReport]:
+    """Report new nodes that a command has counted, unless an entry of `changes` cannot describe them."""
+    additions = [each for each in additions if each.count]
+    if not additions or any(each.csi_node for each in additions):
+        return []
+    step = ChangeStep("new-node", f"Add {plural(sum(each.count for each in additions), 'node')}", tuple(additions))
+    fix = Fix(
+        (step,),
+        is_complete=not any(caveat.blocks for caveat in caveats),
+        depends_on_order=any(caveat.code == "order-dependent" for caveat in caveats),
+        helps=frozenset(helps),
+    )
+    return [reported_fix(fix, Definitions(ManifestSet(), cluster)).fix]
 
 
-def _risk(step: RemedyStep) -> Risk:
-    return step.risk or RISK_BY_KIND[step.kind][0]
+def _risk(step: ChangeStep) -> Risk:
+    return step.risk or FIX_KINDS[step.kind].risk
 
 
-def _commands(change: Change, step: RemedyStep, definitions: Definitions) -> list[str]:
-    return [] if change in step.manual else definitions.commands(change)
+def _change_reports(step: ChangeStep, definitions: Definitions) -> list[FixChange]:
+    pairs = zip(step.changes, step.commands(definitions), strict=True)
+    return [_change_report(change, commands, definitions) for change, commands in pairs]
 
 
-def _change_report(change: Change, step: RemedyStep, definitions: Definitions) -> FixChange:
+def _change_report(change: Change, commands: list[str], definitions: Definitions) -> FixChange:
     target = change_target(change)
     if target is not None:
         subject = NamedObject(kind=target.kind, namespace=target.namespace or None, name=target.name)
     elif isinstance(change, AddNode):
-        subject = NamedObject(kind="NewNode", name=change.like)
+        subject = NamedObject(
+            kind="NewNode", name=change.like or change.name or (change.template.name if change.template else "")
+        )
     elif isinstance(change, SetPoolLimit):
         subject = NamedObject(kind="NodeGroup", name=change.node_group)
     else:
@@ -91,17 +106,17 @@ def _change_report(change: Change, step: RemedyStep, definitions: Definitions) -
         object=subject,
         file=definitions.file_of(target) if target and isinstance(change, JsonPatch) else None,
         patch=list(map(dict, change.operations)) if isinstance(change, JsonPatch) else [],
-        commands=_commands(change, step, definitions),
+        commands=commands,
         entry=dict(change_entry(change)),
     )
 
 
-def _step_report(steps: Sequence[RemedyStep], definitions: Definitions) -> RemedyChange:
+def _step_report(steps: Sequence[ChangeStep], definitions: Definitions) -> RemedyChange:
     """Report one step, or the same step in several workloads."""
     first, places = steps[0], sorted({place for step in steps for place in step.places})
-    changes = [(change, step) for step in steps for change in step.changes]
-    files = sorted(set(filter(None, (_change_report(*pair, definitions).file for pair in changes))))
-    effects = [first.consequence or RISK_BY_KIND[first.kind][1]]
+    changes = [change for step in steps for change in _change_reports(step, definitions)]
+    files = sorted({change.file for change in changes if change.file})
+    effects = [first.consequence or FIX_KINDS[first.kind].consequence]
     if files and not first.workloads:  # a cause names the manifest of a workload, but not that of its quota or PDB
         effects.append(f"change it in {format_names(files, 2)}")
     return RemedyChange(
@@ -110,17 +125,20 @@ def _step_report(steps: Sequence[RemedyStep], definitions: Definitions) -> Remed
         subject="" if steps[1:] else first.subject,
         risk=str(_risk(first)),
         consequence="; ".join(filter(None, effects)),
-        commands=[command for pair in changes for command in _commands(*pair, definitions)],
+        commands=[command for change in changes for command in change.commands],
     )
 
 
-def _new_nodes(steps: Sequence[RemedyStep], definitions: Definitions) -> Iterator[RemedyChange]:
+def _new_nodes(steps: Sequence[ChangeStep], definitions: Definitions) -> Iterator[RemedyChange]:
     """Add up the nodes of all steps, by type and zone."""
     nodes = {node.name: node for node in definitions.cluster.all(Node)}
     names_zones = len({node.metadata.labels.get(ZONE) for node in nodes.values()}) > 1
     counts: dict[str, Counter[str]] = {}
     for addition in (change for step in steps for change in step.changes if isinstance(change, AddNode)):
-        counts.setdefault(addition.like, Counter())[addition.labels.get(ZONE, "")] += addition.count
+        name = addition.like or addition.name.removesuffix(f"-{addition.labels.get(ZONE)}")
+        if addition.template is not None:
+            nodes[name] = replace(addition.template, metadata=ObjectMeta(name=name))
+        counts.setdefault(name, Counter())[addition.labels.get(ZONE, "")] += addition.count
     phrases: list[str] = []
     for name in sorted(counts, key=lambda name: NODE_POOL in nodes[name].metadata.labels):
         count_by_zone = counts[name]
@@ -137,7 +155,7 @@ def _new_nodes(steps: Sequence[RemedyStep], definitions: Definitions) -> Iterato
             text="; and ".join(phrases),
             subject="",
             risk=str(_risk(riskiest)),
-            consequence=riskiest.consequence or RISK_BY_KIND["new-node"][1],
+            consequence=riskiest.consequence or FIX_KINDS["new-node"].consequence,
             commands=[],
             nodes=[
                 RemedyNodes(name, zone, count)

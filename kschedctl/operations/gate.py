@@ -22,10 +22,9 @@ from kschedctl.errors import InputErrors, KschedError, UsageError, printable_pat
 from kschedctl.findings.registry import check_caveat_id
 from kschedctl.findings.subjects import CheckedScenario
 from kschedctl.observer import SILENT, Observer
-from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.cluster import Cluster, announce_failure
 from kschedctl.operations.gate_baseline import Baseline, optional_check
 from kschedctl.operations.gate_sources import repository_sources
-from kschedctl.operations.inspectors import announce_failure
 from kschedctl.operations.manifests import read_manifests
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.scenario_orders import repeat_scenario
@@ -39,7 +38,7 @@ from kschedctl.parallel import IN_PROCESS, Workers
 from kschedctl.reports.gate.build import change_impact, gate_report, scenario_error_result, scenario_result
 from kschedctl.reports.gate.model import Gate, ScenarioResult
 from kschedctl.reports.simulate.causes import volume_conflicts
-from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.suggest.fixes import FixChange, FixReport
 from kschedctl.reports.summaries import scheduler_summary
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import FailMode, RolloutMode
@@ -51,6 +50,8 @@ from kschedctl.whatif.base_revision import (
     pruned_objects,
     without_unchanged_resources,
 )
+from kschedctl.whatif.changes.change_context import ChangeContext
+from kschedctl.whatif.changes.change_entries import parse_entry
 from kschedctl.whatif.manifests import ManifestSet, with_referenced_templates
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.impact import Impact
@@ -117,32 +118,42 @@ def gate(
         raise UsageError("--base requires -f or -k", hint="If a scenario names its manifests, set base there too.")
     scenarios = load_scenarios(files, stdin) if files else [_default_scenario(shared, ignore_pending=ignore_pending)]
     stdin_stream = _BufferedStream(None if STDIN in files else stdin)
-    fixes: list[FixReport] = []
-    scenario_results, unused_manifest_caveats = [], _unused_paths(manifests, scenarios)
-    for done_count, scenario in enumerate(scenarios):
-        observer.progress("scenarios", done_count, len(scenarios))
+    unused_paths = _unused_paths(manifests, scenarios)
+
+    def run(scenario: Scenario, fix: Sequence[FixChange] | None = None) -> tuple[ScenarioResult, list[FixReport]]:
+        """Run a scenario. With a `fix`, only its verdict matters."""
         try:
             namespace = scenario.namespace or shared.namespace
-            effective_scenario = replace(
+            effective = replace(
                 _with_modes(scenario, fail_mode, rollout, namespace),
                 manifests=scenario.manifests or tuple(manifests),
                 base=scenario.base or (() if scenario.manifests else tuple(base)),
                 namespace=namespace,
                 ignore_pending=ignore_pending or scenario.ignore_pending,
             )
-            result, scenario_fixes = _run_scenario(
-                effective_scenario,
-                SimulationQuestion.of(shared, namespace=namespace).over(question_of(effective_scenario)),
-                get_cluster(scenario.cluster, scenario.autoscaling).with_allowed_caveats(*allowed_by(scenario)),
-                stdin_stream,
-                observer,
-                workers,
-                unused_manifest_caveats,
-            )
-            scenario_results.append(result)
-            fixes += [replace(fix, scenario=result.name) for fix in scenario_fixes]
+            question = SimulationQuestion.of(shared, namespace=namespace).over(question_of(effective))
+            cluster = get_cluster(scenario.cluster, scenario.autoscaling).with_allowed_caveats(*allowed_by(scenario))
+            if fix is not None:
+                entries = (entry for change in fix for entry in change.entry.items())
+                changes = [change for entry in entries for change in parse_entry(*entry, ChangeContext())]
+                question = replace(question, changes=[*question.changes, *changes], change_texts=None)
+                cluster = cluster.with_options(replace(cluster.options, fixes=False))
+            progress = observer if fix is None else SILENT
+            return _run_scenario(effective, question, cluster, stdin_stream, progress, workers, unused_paths)
         except KschedError as error:
-            scenario_results.append(scenario_error_result(scenario, error))
+            return scenario_error_result(scenario, error), []
+
+    scenario_results, fixes = [], list[FixReport]()
+    for done_count, scenario in enumerate(scenarios):
+        observer.progress("scenarios", done_count, len(scenarios))
+        result, own_fixes = run(scenario)
+        scenario_results.append(result)
+        fixes += [replace(fix, scenario=result.name) for fix in own_fixes]
+    if fixes and scenarios[1:]:
+        from kschedctl.operations.scenario_fixes import for_all_scenarios
+
+        observer.progress("Verifying the fix with all scenarios", 0, None)
+        fixes = for_all_scenarios(fixes, lambda changes: all(run(each, changes)[0].passed for each in scenarios))
     # The report shows the scheduler of the first scenario.
     scheduler = next((cluster.scheduler for cluster in clusters_by_paths.values()), None) or scheduler_of()
     return replace(gate_report(scenario_results, scheduler_summary(scheduler, options, None)), fixes=fixes)
@@ -255,7 +266,7 @@ def _run_scenario(
         from kschedctl.operations.blocked_drains import with_drain_advice  # slow to import
 
         check_results = [
-            with_drain_advice(earlier_check, expectations.upgradable, result, cluster, manifest_set)
+            with_drain_advice(earlier_check, expectations.upgradable, result, cluster)
             for earlier_check in check_results
         ]
     # With noUnread, unknown fields are violations of that expectation.
@@ -277,15 +288,18 @@ def _run_scenario(
     sources = repository_sources(gate_result, scenario, manifest_set, stdin_stream.reopen)
     gate_result = replace(gate_result, repository_sources=list(sources))
     fixes: list[FixReport] = []
-    if not all(check_result.passed for check_result in check_results):
-        from kschedctl.operations.scenario_remedies import scenario_remedies
+    if cluster.options.fixes and not all(check_result.passed for check_result in check_results):
+        from kschedctl.operations.scenario_fixes import scenario_advice, with_preemption_note
 
-        found = scenario_remedies(baseline, result, check_results)
-        remedies, fixes = [each.remedy for each in found], [each.fix for each in found]
-        if set(gate_result.blockers).difference(volume_conflicts(simulation_run.report)):
+        advice = scenario_advice(baseline, result, check_results, {each.code for each in caveats if each.blocks})
+        assert gate_result.simulation is not None
+        simulation = advice.with_suggestions(gate_result.simulation, simulation_run.scale_up)
+        remedies, fixes = advice.remedies, advice.fixes
+        if set(gate_result.blockers).difference(volume_conflicts(simulation)):
             remedies = [replace(remedy, complete=False) for remedy in remedies[:1]]
             fixes = [replace(fix, proof="partial") for fix in fixes[:1]]
-        gate_result = replace(gate_result, remedies=remedies)
+        remedies = list(map(with_preemption_note, remedies)) if expectations.no_preemption else remedies
+        gate_result = replace(gate_result, remedies=remedies, simulation=simulation)
     was_previewed = cluster_summary.scale_up is not None or not result.pending
     if (
         not (gate_result.passed or gate_result.blockers)

@@ -107,8 +107,9 @@ def _fixes_for_node(
         return []
     if node_name == decision.selected_node or decision.pod.pod.source is None or decision.extender_result is not None:
         return []
-    from kschedctl.advice.search import preferences_for_node, suggestions_for_node
-    from kschedctl.operations.patch_target import patch_target_for_request
+    from kschedctl.advice.fix_context import as_unbound_pod, index_workloads
+    from kschedctl.advice.screen import preferences_for_node, suggestions_for_node
+    from kschedctl.operations.pod_fixes import candidates_for
     from kschedctl.reports.suggest.build import suggestion_reports
 
     session, row = evaluation_request.cluster.session, decision.cluster.nodes.row_of[node_name]
@@ -117,7 +118,9 @@ def _fixes_for_node(
         fixes = preferences_for_node(session, evaluation_request.pod, row, _higher_ranked_rows(decision, row))
     else:
         fixes = suggestions_for_node(session, evaluation_request.pod, decision, row, costs=fix_costs)
-    return suggestion_reports(fixes, patch_target_for_request(evaluation_request)) if fixes else []
+    candidates = candidates_for(evaluation_request)
+    target = candidates.target([as_unbound_pod(evaluation_request.pod)], index_workloads(session))
+    return suggestion_reports(fixes, target, candidates.definitions)
 
 
 def _higher_ranked_rows(decision: Decision, row: int) -> list[int]:

@@ -3,16 +3,23 @@
 from __future__ import annotations
 
 from dataclasses import replace as replace_change
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from kschedctl.advice.best_effort import best_effort
 from kschedctl.findings.subjects import RepeatedQuestion
+from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import FailDomain
-from kschedctl.whatif.orders import Question, attempts, can_repeat, compare_orders
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.orders import OrderComparison, Question, attempts, can_repeat, compare_orders
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+
+if TYPE_CHECKING:
+    from kschedctl.advice.change_step import Fix
 
 
 def repeat_question(
@@ -29,11 +36,12 @@ def repeat_question(
     if not can_repeat(session, options, spec):
         return RepeatedQuestion()
     first = first or question.run(session, options, replace(spec, measures_slack=True, record_events=False))
-    comparison, fix = compare_orders(question, session, options, spec, first), ""
+    comparison, repeated = compare_orders(question, session, options, spec, first), RepeatedQuestion()
     if comparison is not None:
-        from kschedctl.advice.order_fixes import fix_for_all_orders
-
-        fix = fix_for_all_orders(comparison, session, options, spec)
+        fixes = _fixes_for_all_orders(comparison, session, options, spec, first, ManifestSet(tuple(spec.manifests)))
+        repeated = next(
+            (RepeatedQuestion(comparison, text, changes=fix) for fix, text in fixes), RepeatedQuestion(comparison)
+        )
     changes = [
         replace_change(change, mode=FailMode.UNREACHABLE)
         if isinstance(change, FailDomain) and change.is_mode_assumed
@@ -41,6 +49,48 @@ def repeat_question(
         for change in spec.changes
     ]
     if question.title or changes == list(spec.changes) or question.problem(first):
-        return RepeatedQuestion(comparison, fix)
+        return repeated
     (unreachable,) = attempts(question, session, options, replace(spec, changes=changes), [spec.order])
-    return RepeatedQuestion(comparison, fix, unreachable.problem)
+    return replace(repeated, problem_if_unreachable=unreachable.problem)
+
+
+@best_effort
+def _fixes_for_all_orders(
+    comparison: OrderComparison,
+    session: Session,
+    options: SchedulingOptions,
+    spec: SimulationSpec,
+    first: SimulationResult,
+    release: ManifestSet,
+) -> list[tuple[Fix, str]]:
+    """Return at most one fix, with its steps as a clause."""
+    if comparison.failure.result is None or not (comparison.spare_runs and options.fixes):
+        return []
+    from kschedctl.advice.change_commands import Definitions  # most questions do not depend on the order
+    from kschedctl.advice.question import Review, WholeQuestion
+    from kschedctl.advice.search import FixSearch
+    from kschedctl.advice.trials import Trials, trial_options
+    from kschedctl.operations.fix_reports import reported_fix
+
+    question = WholeQuestion(
+        session=session,
+        options=replace(trial_options(options), orders=len(comparison.orders)),
+        spec=replace(spec, record_events=False, measures_slack=True),
+        main=comparison.question,
+        definitions=Definitions(release, first.api_state.loaded),
+        review=lambda result, _: Review(is_blocked=bool(comparison.question.problem(result))),
+    )
+    if (fix := FixSearch(Trials(question, len(first.tasks), first)).for_all_orders(comparison)) is None:
+        return []
+    steps = reported_fix(fix, question.definitions).remedy.changes
+    return [(fix, " and ".join(step.text[0].lower() + step.text[1:] for step in steps))]
+
+
+def order_fixes(repeated: RepeatedQuestion, first: SimulationResult, release: ManifestSet) -> list[FixReport]:
+    """Report the fix with which a question passes in all orders, if one was found."""
+    if repeated.changes is None:
+        return []
+    from kschedctl.advice.change_commands import Definitions
+    from kschedctl.operations.fix_reports import reported_fix
+
+    return [reported_fix(repeated.changes, Definitions(release, first.api_state.loaded)).fix]

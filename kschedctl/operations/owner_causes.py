@@ -7,10 +7,12 @@ from collections.abc import Iterable, Sequence
 
 from msgspec import Struct
 
-from kschedctl.advice import kubectl
+from kschedctl.advice.costs import fix_cost
 from kschedctl.advice.fix_context import index_workloads
+from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import FixStep, PodEviction, Reference
-from kschedctl.advice.risk import Risk
+from kschedctl.advice.screen import Suggestion
+from kschedctl.advice.verifier import Verification
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.units import format_distinct_amounts
 from kschedctl.products.deploy_tools import Phase
@@ -23,8 +25,6 @@ from kschedctl.reports.cause.node_supply import domains_cause, storage_cause
 from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.reports.explain.rejection_reasons import NODE_EXCLUDING_CAUSES
 from kschedctl.reports.model import NamedObject
-from kschedctl.reports.suggest.build import object_fix_report
-from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
@@ -38,10 +38,10 @@ from kschedctl.workloads.stateful_set_update import is_deleted_by_update, uses_o
 
 
 class OwnerCause(Struct, frozen=True):
-    """A cause, and the fixes that replace those of the search. None keeps them."""
+    """A cause, and the candidates that replace those of the screen. None keeps them."""
 
     cause: RootCause
-    fixes: list[SuggestionReport] | None = None
+    fixes: list[Suggestion] | None = None
 
 
 def owner_cause(
@@ -145,7 +145,6 @@ def _old_revision(
         "move",
         f"Delete pod {pod.full_name}" + " after applying the template" * is_outdated,
         (PodEviction(record.id, target, is_recreated=True),),
-        command=kubectl.delete_pending(target),
         note=f"it is recreated from the current template, and fits on {node}",
         risk=Risk.SAFE,
     )
@@ -159,7 +158,7 @@ def _old_revision(
         field=f"metadata.labels.{REVISION_LABEL}",
         decisive=True,
     )
-    return OwnerCause(cause, [object_fix_report(step, target, [node], "")])
+    return OwnerCause(cause, [Suggestion((step,), fix_cost((step,)), Verification(node, (node,)), Risk.SAFE)])
 
 
 def _whole_job(session: Session, record: PodRecord, reasons: Sequence[ReasonGroup]) -> OwnerCause | None:

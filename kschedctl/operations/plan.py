@@ -12,7 +12,10 @@ The result is a `kschedctl.reports.plan.model.NodePlan`, the model that `-o json
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace as replace_change
 from typing import BinaryIO
+
+from msgspec.structs import replace
 
 from kschedctl.advice.lost_groups import lasting_node_types
 from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
@@ -20,8 +23,10 @@ from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import Disruptions, PlannedNodes, RepeatedQuestion
 from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.node import Node
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.fix_reports import node_fixes
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.orders import repeat_question
 from kschedctl.operations.prepared import PreparedSimulation
@@ -135,7 +140,7 @@ def plan(
             else ()
         ),
     )
-    return plan_report(
+    report = plan_report(
         node_plan,
         requirements,
         catalog,
@@ -144,6 +149,15 @@ def plan(
         max_cost=question.max_cost,
         changes=prepared_simulation.change_texts,
     )
+    additions = [
+        replace_change(catalog.shapes[column.node_type_index].add_nodes_change(column.zone, count), first=True)
+        for column, count in zip(node_plan.columns, node_plan.mix, strict=True)
+        if node_plan.meets_requirements
+    ]
+    planned = node_plan.simulation
+    helped = {pod.workload for pod in planned.tasks if pod.node and not planned.api_state.loaded.find(Node, pod.node)}
+    helped = {key for key in helped if key.kind != "DaemonSet"}
+    return replace(report, fixes=node_fixes(additions, helped, report.cluster.caveats, planned.api_state.loaded))
 
 
 def _repeats(

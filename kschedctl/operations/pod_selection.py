@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, BinaryIO
 from msgspec import Struct
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.manifests import ManifestFiles, manifest_files
 from kschedctl.errors import Place, UsageError
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, SinglePod
 from kschedctl.objects.meta import TopLevel
@@ -37,7 +36,8 @@ from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.whatif.evaluation.candidates import build_candidates, candidates_from_manifests, one_per_daemon_set
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
-from kschedctl.whatif.evaluation.references import find_candidate
+from kschedctl.whatif.evaluation.references import find_candidate, resolve_reference
+from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WORKLOAD_TYPES, workload_key
 
 if TYPE_CHECKING:
@@ -56,9 +56,10 @@ class PodEvaluationRequest(Struct, frozen=True):
         caveats: Caveats in addition to the cluster's.
         gang_candidates: Requested pods that may be scheduled in a group with it, including itself.
         embedded_template: The stand-in workload for a pod template inside a custom resource.
-        manifest_files: The files that define the requested objects.
+        release: The manifests that it is from.
         is_update: Whether its manifest updates a workload that is in the cluster.
         base_cluster: For a workload in the cluster, `cluster` without the objects that the pod needs.
+        origin: For a pod from a manifest, `cluster` without the other manifests.
     """
 
     cluster: Cluster
@@ -69,9 +70,15 @@ class PodEvaluationRequest(Struct, frozen=True):
     caveats: tuple[Caveat, ...] = ()
     gang_candidates: tuple[Pod, ...] = ()
     embedded_template: TopLevel | None = None
-    manifest_files: ManifestFiles = ManifestFiles()
+    release: ManifestSet = ManifestSet()
     is_update: bool = False
     base_cluster: Cluster | None = None
+    origin: Cluster | None = None
+
+    @property
+    def loaded_cluster(self) -> Cluster:
+        """The cluster without the objects that come with the pod."""
+        return self.origin or self.base_cluster or self.cluster
 
     @property
     def cluster_summary(self) -> ClusterSummary:
@@ -190,7 +197,6 @@ def requests_from_manifests(
     shared_caveats = cluster.caveats(applied_objects)
     has_workload = any(candidate.workload for candidate in pod_candidates.candidates)
     existing_workloads = {workload_key(obj) for obj in objects if has_workload and isinstance(obj, WORKLOAD_TYPES)}
-    manifests = manifest_files(manifest_set)
     return [
         PodEvaluationRequest(
             updated_cluster,
@@ -205,7 +211,8 @@ def requests_from_manifests(
             ),
             gang_candidates=_possible_gang_members(candidate.pod, pods),
             embedded_template=manifest_set.embedded_template_for(candidate.pod),
-            manifest_files=manifests,
+            release=manifest_set,
+            origin=cluster,
             is_update=candidate.workload is not None and workload_key(candidate.workload) in existing_workloads,
         )
         for candidate in pod_candidates.candidates
@@ -273,6 +280,38 @@ def request_for_existing(
     return PodEvaluationRequest(
         updated_cluster, pod_candidates.candidates[0].pod, cluster.place, workload, base_cluster=cluster
     )
+
+
+def request_for_reference(cluster: Cluster, reference: str, namespace: str | None) -> PodEvaluationRequest:
+    """Select a pod or workload as the command line names it. If the changes replace a pod, select the new one.
+
+    Raises:
+        UsageError: The object was not found, or would create no pod.
+    """
+    try:
+        found = resolve_reference(cluster.objects, reference, namespace)
+        return request_for_existing(cluster, found.name, found.namespace, found.kind)
+    except UsageError:
+        if not cluster.changes or (replacement := _replacement(cluster, reference, namespace)) is None:
+            raise
+        return request_for_existing(cluster, replacement.name, replacement.namespace)
+
+
+def _replacement(cluster: Cluster, reference: str, namespace: str | None) -> Pod | None:
+    """Return a new pod of the workload whose pod is gone after the changes, preferably a pending one."""
+    from kschedctl.simulation.store import Store  # a single pod does not need it
+
+    loaded_objects = cluster.session.autoscaling.loaded.objects
+    before, after, found = (
+        Store(loaded_objects),
+        Store(cluster.objects),
+        resolve_reference(loaded_objects, reference, namespace),
+    )
+    if found.kind.lower() != "pod" or (old_pod := before.pod((found.namespace, found.name))) is None:
+        return None
+    pods = after.descendant_pods(before.workload_of(old_pod))
+    new_pods = (pod for pod in pods if before.pod((pod.namespace, pod.name)) is None)
+    return min(new_pods, key=lambda pod: bool(pod.spec.node_name), default=None)
 
 
 def _recorded_message(pod_record: PodRecord) -> str | None:

@@ -86,8 +86,22 @@ def preempt_pod(cluster: Cluster, pod: Pod | PodRecord, place: Place | None = No
     return evaluate_preemption(PodEvaluationRequest(cluster, pod, place))
 
 
-def evaluate_preemption(evaluation_request: PodEvaluationRequest, *, rooms: bool = True) -> Preemption:
-    """Evaluate preemption for one pod. `rooms` includes every node's capacity in the report."""
+def evaluate_preemption(
+    evaluation_request: PodEvaluationRequest, *, rooms: bool = True, with_fixes: bool = False
+) -> Preemption:
+    """Evaluate preemption for one pod.
+
+    `rooms` includes every node's capacity in the report. `with_fixes` searches for fixes if preemption does not help.
+    """
+    report = _with_new_nodes(evaluation_request, rooms=rooms)
+    if not (with_fixes and evaluation_request.cluster.options.fixes and report.outcome == "Unschedulable"):
+        return report
+    from kschedctl.operations.explain import explain_request  # only a failure needs it
+
+    return replace(report, fixes=explain_request(evaluation_request, with_node_capacities=False).fixes)
+
+
+def _with_new_nodes(evaluation_request: PodEvaluationRequest, *, rooms: bool) -> Preemption:
     kueue = evaluation_request.kueue_decision()
     if not evaluation_request.cluster.autoscales or (scale_up := evaluation_request.simulate_scale_up()) is None:
         return replace(_preempt(evaluation_request, with_node_capacities=rooms), kueue=kueue)

@@ -4,26 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import partial
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.best_effort import best_effort, candidate_errors
 from kschedctl.autoscaling.results import NoScaleUpReason, ScaleUp
-from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.errors import KschedError
 from kschedctl.findings.subjects import NodeAutoscaling
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.prepared import checked_scale_up
-from kschedctl.reports.cause.evidence import with_pool_reasons, without_workarounds
+from kschedctl.reports.cause.evidence import with_pool_reasons
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.scale_up.build import pool_reason_report, with_scale_up
-from kschedctl.reports.scale_up.fixes import AutoscalerFixes, without_new_nodes
-from kschedctl.reports.suggest.build import mark_verified_for_one_pod
-from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.nodes import start_nodes
@@ -31,8 +25,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
-from kschedctl.whatif.scale_up.outcome import Rerun, ScaleUpOutcome
-from kschedctl.whatif.scale_up.pool_limits import RaisedLimit, raise_limits
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.scale_up.single_pod import scale_up_for_pod
 from kschedctl.whatif.simulate import SimulationResult
 
@@ -43,80 +36,48 @@ if TYPE_CHECKING:
 ReportT = TypeVar("ReportT", "Simulation", "Drain")
 
 _MAX_PODS: Final = 10_000
-"""With more unscheduled pods, the simulation is not repeated for a preview or a fix."""
+"""With more unscheduled pods, the simulation is not repeated for a preview."""
 
 
-def with_autoscaler_advice(
+def with_autoscaler_preview(
     report: ReportT,
     simulation_result: SimulationResult,
     cluster: Cluster,
     simulate: Callable[[Session], SimulationResult],
-) -> ReportT:
-    """Add fixes for the pending pods and, unless new nodes already count, a preview of the scale-up.
+) -> tuple[ReportT, ScaleUpOutcome | None]:
+    """Return what the autoscalers do, and add it to the report as a preview unless new nodes already count.
 
     `simulate` repeats the simulation that turned the cluster's session into `simulation_result`.
     """
-    base_session = cluster.session
-
-    def rerun(autoscaling_settings: AutoscalingSettings) -> ScaleUpOutcome:
-        return ScaleUpOutcome.from_simulation(simulate(base_session.with_autoscaling(autoscaling_settings)))
-
-    counts_new_nodes, autoscaling_settings = (
-        base_session.autoscaling.enabled,
-        replace(base_session.autoscaling, enabled=True),
-    )
-    if pod_count(simulation_result.unscheduled) > _MAX_PODS:
-        return (
-            report
-            if counts_new_nodes
-            else replace(
-                report,
-                cluster=_with_no_preview_caveat(cluster, report.cluster, f"more than {_MAX_PODS:,} pods are pending"),
-            )
-        )
+    session = cluster.session
+    is_too_large = pod_count(simulation_result.unscheduled) > _MAX_PODS
+    if session.autoscaling.enabled:
+        return report, None if is_too_large else ScaleUpOutcome.from_simulation(simulation_result)
+    if is_too_large:
+        summary = _with_no_preview_caveat(cluster, report.cluster, f"more than {_MAX_PODS:,} pods are pending")
+        return replace(report, cluster=summary), None
     try:
-        outcome = (
-            ScaleUpOutcome.from_simulation(simulation_result) if counts_new_nodes else rerun(autoscaling_settings)
-        )
+        autoscaled = simulate(session.with_autoscaling(replace(session.autoscaling, enabled=True)))
     except KschedError as error:  # the answer for the current nodes still stands
-        return replace(report, cluster=_with_no_preview_caveat(cluster, report.cluster, error.message))
-    raised_limits = _raised_limits(autoscaling_settings, outcome, rerun) if cluster.options.fixes else []
-    autoscaler_fixes = AutoscalerFixes(None if counts_new_nodes else outcome, *raised_limits)
-    workload_by_pod = {tracked_pod.name: tracked_pod.workload for tracked_pod in simulation_result.tasks}
-
+        return replace(report, cluster=_with_no_preview_caveat(cluster, report.cluster, error.message)), None
+    outcome, workload_by_pod = (
+        ScaleUpOutcome.from_simulation(autoscaled),
+        {pod.name: pod.workload for pod in simulation_result.tasks},
+    )
     refusals: dict[object, tuple[NoScaleUpReason, ...]] = {
-        each.workload: each.no_scale_up_reasons for each in outcome.unscheduled if not counts_new_nodes
+        pod.workload: pod.no_scale_up_reasons for pod in outcome.unscheduled
     }
 
-    def with_fixes(group: PendingGroup) -> PendingGroup:
-        workloads = {workload_by_pod.get(pod_name) for pod_name in group.pods}
-        fixes = autoscaler_fixes.merge(group.suggestions, lambda tracked_pod: tracked_pod.workload in workloads)
+    def with_refusals(group: PendingGroup) -> PendingGroup:
         reasons = refusals.get(workload_by_pod.get(group.pods[0]), ()) if group.pods else ()
-        cause = group.cause and with_pool_reasons(group.cause, list(map(pool_reason_report, reasons)))
-        return replace(group, suggestions=without_workarounds(fixes, cause), cause=cause)
-
-    if outcome.succeeds:
-        pod_groups = [replace(group, suggestions=without_new_nodes(group.suggestions)) for group in report.groups]
-        report = replace(report, groups=pod_groups)
-    cluster_summary = (
-        report.cluster
-        if counts_new_nodes
-        else checked_scale_up(
-            cluster, report.cluster, outcome, counts_new_nodes=False, session=simulation_result.session
+        return replace(
+            group, cause=group.cause and with_pool_reasons(group.cause, list(map(pool_reason_report, reasons)))
         )
+
+    summary = checked_scale_up(
+        cluster, report.cluster, outcome, counts_new_nodes=False, session=simulation_result.session
     )
-    return replace(report, cluster=cluster_summary, pending=[with_fixes(group) for group in report.pending])
-
-
-@best_effort
-def _raised_limits(
-    autoscaling_settings: AutoscalingSettings, outcome: ScaleUpOutcome, rerun: Rerun
-) -> list[tuple[list[RaisedLimit], ScaleUpOutcome]]:
-    """Return one set of higher limits with its result, or nothing."""
-    with candidate_errors():  # without limits, a rollout may exceed what can be simulated
-        if raised_limits := raise_limits(autoscaling_settings, outcome, rerun):
-            return [raised_limits]
-    return []
+    return replace(report, cluster=summary, pending=list(map(with_refusals, report.pending))), outcome
 
 
 def _with_no_preview_caveat(cluster: Cluster, cluster_summary: ClusterSummary, reason: str) -> ClusterSummary:
@@ -129,12 +90,7 @@ class PodScaleUp:
 
     def __init__(self, cluster: Cluster, pod: Pod | PodRecord, gang_candidates: Sequence[Pod]) -> None:
         session = cluster.session
-        self._cluster, self._session, self._pod_name = cluster, session, pod.full_name
-        self._counts_new_nodes, self._autoscaling_settings = (
-            session.autoscaling.enabled,
-            replace(session.autoscaling, enabled=True),
-        )
-        self._rerun_scale_up = partial(scale_up_for_pod, session, pod, gang_candidates)
+        self._cluster, self._session, self._counts_new_nodes = cluster, session, session.autoscaling.enabled
         with evaluate_pod(session, pod, gang_candidates) as decision:
             outcome = Outcome.INVALID if isinstance(decision, AdmissionRejection) else decision.outcome
             # kube-scheduler nominates a node before an autoscaler acts, so only the victims can get new nodes.
@@ -142,7 +98,8 @@ class PodScaleUp:
         self._scale_up_outcome = ScaleUpOutcome(ScaleUp(), succeeds=outcome is Outcome.SCHEDULED)
         self._has_simulated = outcome is Outcome.UNSCHEDULABLE
         if self._has_simulated:
-            self._scale_up_outcome = self._rerun_scale_up(self._autoscaling_settings)
+            settings = replace(session.autoscaling, enabled=True)
+            self._scale_up_outcome = scale_up_for_pod(session, pod, gang_candidates, settings)
 
     @property
     def adds_nodes(self) -> bool:
@@ -179,13 +136,7 @@ class PodScaleUp:
             counts_new_nodes=self._counts_new_nodes,
         )
 
-    def merge_fixes(self, other_fixes: Sequence[SuggestionReport]) -> list[SuggestionReport]:
-        """Merge the autoscaler's fix, if there is one, with the other fixes for the pod."""
-        if self._pod_preempts:
-            return list(other_fixes)
-        raised_limits = _raised_limits(self._autoscaling_settings, self._scale_up_outcome, self._rerun_scale_up)
-        autoscaler_fixes = AutoscalerFixes(None if self._counts_new_nodes else self._scale_up_outcome, *raised_limits)
-        return [
-            fix if fix in other_fixes else mark_verified_for_one_pod(fix)
-            for fix in autoscaler_fixes.merge(other_fixes, lambda tracked_pod: tracked_pod.name == self._pod_name)
-        ]
+    @property
+    def preview(self) -> ScaleUpOutcome | None:
+        """What the autoscalers do, unless the pod preempts others before they act."""
+        return None if self._pod_preempts else self._scale_up_outcome

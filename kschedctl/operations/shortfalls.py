@@ -9,9 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
+from kschedctl.advice.fix_context import as_unbound_pod
 from kschedctl.findings.checks.recorded_failures import WORKLOAD_WAITING
 from kschedctl.objects.apps import CronJob, Job
-from kschedctl.objects.core import LimitRange
+from kschedctl.objects.core import LimitRange, ResourceQuota
 from kschedctl.objects.kueue import KueueWorkload, is_queued
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import pod_requests
@@ -27,6 +28,7 @@ from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.explain.pending_overview import EVALUATED_ALONE_NOTE, HeadlineBuilder, PodOutcome
 from kschedctl.reports.explain.several import WithFixes, cause_and_group, first_step
 from kschedctl.reports.explain.shortfalls import (
+    CONSEQUENCES,
     ShortWorkload,
     overview_document,
     record_report,
@@ -35,7 +37,8 @@ from kschedctl.reports.explain.shortfalls import (
 )
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.quota_increases import defaults_remark, recorded_increases
-from kschedctl.reports.suggest.remedies import remedy_rows
+from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.suggest.remedies import is_fixed, remedy_rows
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
 from kschedctl.reports.verdicts import caveat_facts
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -45,12 +48,13 @@ from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.workload import pod_template
 
 if TYPE_CHECKING:
+    from kschedctl.operations.fix_reports import ReportedFix
     from kschedctl.operations.queue_decisions import WaitingWorkload
-    from kschedctl.operations.stuck_remedies import StuckRemedies
     from kschedctl.reports.cause.model import RootCause
     from kschedctl.simulation.records import Records
 
 _MAX_REPORTS = 3
+_MAX_QUOTA_SEARCHES = 3
 
 
 def explain_stuck(cluster: Cluster, namespace: str | None = None) -> Iterator[Explanation]:
@@ -89,12 +93,38 @@ def explain_missing_first(
             yield report
 
 
+def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWorkloads | None) -> list[FixReport]:
+    """Return the fixes for several requests together with the pods that their workloads, or the `stuck` ones, lack."""
+    from kschedctl.operations.pod_fixes import fixes_for_all  # most reports need no simulation
+
+    named = [
+        StuckWorkloads(each.base_cluster, None, WorkloadKey(workload.kind, workload.namespace, workload.name))
+        for each in requests
+        if (workload := each.workload) is not None and each.base_cluster is not None
+    ]
+    reports = [report for each in filter(None, [stuck, *named]) for report in each.reports if report.verdict == "no"]
+    shortfalls = [
+        each.shortfall for each in reports if each.shortfall and each.shortfall.blocked_by.code not in CONSEQUENCES
+    ]
+    refused = [each.workload for each in shortfalls if each.blocked_by.stage == "create"]
+    fixes = fixes_for_all(
+        stuck.cluster if stuck else requests[0].loaded_cluster,
+        [*(request for each in named for request in each.pending), *requests],
+        list(dict.fromkeys(WorkloadKey(each.kind, each.namespace or "", each.name) for each in refused)),
+    )
+    # The simulation does not show why a pod fails to start.
+    is_simulated = len(refused) == len(shortfalls) and all(report.shortfall for report in reports)
+    return [each.fix if is_simulated else replace(each.fix, proof="partial") for each in fixes]
+
+
 class StuckWorkloads:
     """The pods that a cluster lacks, optionally only in one namespace or of one workload."""
 
     def __init__(self, cluster: Cluster, namespace: str | None = None, workload: WorkloadKey | None = None) -> None:
         self.cluster, self.namespace, self._workload = cluster, namespace, workload
         self._records: Records = cluster.records
+        self._fixes_by_namespace: dict[str, list[ReportedFix]] = {}
+        self._fixes_by_workload: dict[WorkloadKey, list[ReportedFix]] = {}
 
     @cached_property
     def pending(self) -> list[PodEvaluationRequest]:
@@ -174,7 +204,7 @@ class StuckWorkloads:
             if each.workload.namespace == workload.namespace and "exceeded quota" in each.reason.text
         ]
         increases = recorded_increases(text, workload.namespace, ((each.reason.text, each.count) for each in rivals))
-        remedies = self._remedies.for_refused(tuple(dict.fromkeys(each.workload for each in rivals)))
+        remedies = [each.remedy for each in self._quota_fixes(workload, rivals)]
         store, remark = self._records.store, ""
         if (owner := store.ownership.workload(workload)) is not None:
             limit_ranges = [each for each in store.all(LimitRange) if each.namespace == workload.namespace]
@@ -184,6 +214,20 @@ class StuckWorkloads:
                 remark = f"Its {resource} request is also too large for every node ({allocatable} allocatable)"
                 return replace(report, quota_increases=increases, remark=remark, too_large=resource, remedies=remedies)
         return replace(report, quota_increases=increases, remark=remark, remedies=remedies)
+
+    def _quota_fixes(self, workload: WorkloadKey, rivals: Sequence[Shortfall]) -> list[ReportedFix]:
+        """Return the fixes for a workload and its `rivals`, which a quota of their namespace refuses."""
+        from kschedctl.operations.pod_fixes import fixes_for_all  # most reports need no simulation
+
+        found, namespace = self._fixes_by_namespace, workload.namespace
+        if namespace not in found:
+            can_search = len(found) < _MAX_QUOTA_SEARCHES and self._records.store.all(ResourceQuota)
+            workloads = list(dict.fromkeys(each.workload for each in rivals))
+            found[namespace] = fixes_for_all(self.cluster, (), workloads) if can_search else []
+        self._fixes_by_workload[workload] = [
+            each for each in found[namespace] if is_fixed([each.remedy], str(workload))
+        ]
+        return self._fixes_by_workload[workload]
 
     def _excess_requests(self, spec: PodSpec) -> Iterator[tuple[str, int, int]]:
         """Yield each request that no node could hold, with the largest allocatable amount. No quota helps it."""
@@ -210,7 +254,9 @@ class StuckWorkloads:
         )
         header = ReportHeader(cluster.scheduler_summary(None), summary)
         records = [record_report(shortfall.record)] if shortfall.record else []
-        return replace(shortfall_explanation(self._report(shortfalls), header, pod), records=records)
+        report = self._report(shortfalls)
+        fixes = [each.fix for each in self._fixes_by_workload.get(workload, ()) if report.remedies]
+        return replace(shortfall_explanation(report, header, pod), records=records, fixes=fixes)
 
     @cached_property
     def _counts_by_workload(self) -> dict[WorkloadKey, tuple[int, int | None]]:
@@ -305,15 +351,13 @@ class StuckWorkloads:
         # The fixes for a single workload cover all its pods, except those of an autoscaler.
         if not (len(workloads) > 1 or self.cluster.session.has_autoscaler):
             return ""
-        remedies = [remedy for remedy in self._remedies.for_pending(workloads)[:1] if remedy.complete]
+        from kschedctl.operations.pod_fixes import fixes_for_all
+
+        store = self._records.store
+        requests = [each for each in self.pending if store.workload_of(as_unbound_pod(each.pod)) in workloads]
+        remedies = [each.remedy for each in fixes_for_all(self.cluster, requests)[:1] if each.remedy.complete]
         rows = list(remedy_rows(remedies, [cause]))
         return "".join(f"{', ' if text.startswith('or ') else ' '}{text}" for _, text in rows).lstrip()
-
-    @cached_property
-    def _remedies(self) -> StuckRemedies:
-        from kschedctl.operations.stuck_remedies import StuckRemedies  # most reports need no simulation
-
-        return StuckRemedies(self.cluster)
 
     def _unscheduled_entry(self, pod: Pod, outcome: PodOutcome) -> ShortWorkload:
         workload = self._records.store.workload_of(pod)

@@ -20,13 +20,13 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import RepeatedQuestion
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
-from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.inspectors import add_suggestions, announce_failure, inspector
+from kschedctl.operations.cluster import Cluster, announce_failure
+from kschedctl.operations.inspectors import add_owner_causes, inspector
 from kschedctl.operations.options import SimulationOptions
-from kschedctl.operations.orders import repeat_question
-from kschedctl.operations.pod_group_fixes import with_group_fixes
+from kschedctl.operations.orders import order_fixes, repeat_question
 from kschedctl.operations.prepared import PreparedSimulation, head_of
 from kschedctl.operations.rollout_notes import spread_notes
 from kschedctl.reports.simulate.build import simulation_report
@@ -36,6 +36,7 @@ from kschedctl.simulation.scheduler.arrivals import load_arrivals
 from kschedctl.simulation.scheduler.replay import ReplaySettings
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.orders import Question
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.whatif.simulate import simulate as run_plan
 from kschedctl.whatif.stalled_rollouts import ResumeRollouts, unblocked_rollouts
@@ -82,22 +83,22 @@ def simulate(
     cluster = cluster.with_autoscaler_changes(question.changes)
     prepared_simulation = PreparedSimulation.read(cluster, question, stdin, observer)
     run = simulate_with_report(cluster, question, prepared_simulation.release, observer, stdin)
-    if run.result.succeeds:
+    if not cluster.options.fixes or (run.result.succeeds and not run.report.pending):
         return run.report
-    from kschedctl.operations.remedies import remedies_for
+    from kschedctl.operations.fixes import Advice  # only a failure needs it
 
-    options = scheduling_options(cluster, question)
-    fixes = remedies_for(prepared_simulation, options, run.result, Question())
-    remedies = [each.remedy for each in fixes]
-    next_steps = [change.text for remedy in remedies for change in remedy.changes if change.kind == "rollout"]
-    return replace(run.report, remedies=remedies, fixes=[each.fix for each in fixes], next_steps=next_steps)
+    advice = Advice(prepared_simulation, scheduling_options(cluster, question), run.result, Question())
+    report = advice.with_suggestions(run.report, run.scale_up)
+    next_steps = [change.text for remedy in advice.remedies for change in remedy.changes if change.kind == "rollout"]
+    return replace(report, remedies=advice.remedies, fixes=advice.fixes or report.fixes, next_steps=next_steps)
 
 
 class SimulationRun(Struct, frozen=True):
-    """A simulation's raw result and its report."""
+    """A simulation's raw result, its report, and what the autoscalers do about its pending pods."""
 
     result: SimulationResult
     report: Simulation
+    scale_up: ScaleUpOutcome | None = None
 
 
 def simulate_with_report(
@@ -110,7 +111,7 @@ def simulate_with_report(
     will_drain: bool = False,
     repeats: bool = True,
 ) -> SimulationRun:
-    """Like `simulate`, but take loaded manifests and also return the raw result.
+    """Like `simulate`, but take loaded manifests, search for no fixes, and also return the raw result.
 
     Set `will_drain` if the caller will drain nodes afterward, to include the caveats for that. Unset `repeats` if
     it has another idea of success, and so compares the orders of events itself.
@@ -140,14 +141,14 @@ def simulate_with_report(
         simulation_result = run(spec)
     if repeats and not simulation_result.succeeds:
         announce_failure(cluster, observer)
-    add_suggestions(simulation_result, cluster, manifest_set=manifest_set)
+    add_owner_causes(simulation_result)
     settled_cluster = prepared_simulation.settled(simulation_result, Effects(drains=will_drain))
+    repeated = RepeatedQuestion()
+    if repeats:
+        repeated = repeat_question(Question(), cluster.session, options, spec, simulation_result)
     report = simulation_report(
         simulation_result,
-        prepared_simulation.checked(
-            settled_cluster,
-            *([repeat_question(Question(), cluster.session, options, spec, simulation_result)] if repeats else []),
-        ),
+        prepared_simulation.checked(settled_cluster, repeated),
         changes=prepared_simulation.change_texts,
         rollout=str(question.rollout),
         locations=manifest_set.workload_locations,
@@ -155,20 +156,18 @@ def simulate_with_report(
         timeline=question.timeline,
         unevaluated_pods=list(settled_cluster.unevaluated),
     )
-    if not all(pod_group.satisfied for pod_group in report.groups):
-        pod_groups = with_group_fixes(report.groups, simulation_result.tasks, simulation_result.session, cluster)
-        report = replace(report, groups=pod_groups)
+    report, scale_up = replace(report, fixes=order_fixes(repeated, simulation_result, manifest_set)), None
     if simulation_result.pending and simulation_result.session.has_autoscaler:
-        from kschedctl.operations.scale_up import with_autoscaler_advice
+        from kschedctl.operations.scale_up import with_autoscaler_preview
 
-        report = with_autoscaler_advice(
+        report, scale_up = with_autoscaler_preview(
             report, simulation_result, cluster, lambda base_session: run_plan(base_session, options, spec)
         )
     if simulation_result.rollouts:
         uneven_notes, background_notes = spread_notes(cluster, options, spec, simulation_result)
         notes = [*report.notes, *uneven_notes, *background_notes]
         report = replace(report, notes=notes, background_notes=background_notes)
-    return SimulationRun(simulation_result, report)
+    return SimulationRun(simulation_result, report, scale_up)
 
 
 def simulate_without_report(

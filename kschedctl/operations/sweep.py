@@ -383,7 +383,7 @@ def _extender_costs(shared_inputs: SharedInputs, trials: Sequence[Trial]) -> lis
                     for extender, request_count in extender_request_estimates(cluster, manifest_set, trial)
                 }
             except KschedError:
-                estimates_cache[cache_key] = {}
+                estimates_cache[cache_key] = {}  # the trial reports that error when it runs
         for url, request_count in estimates_cache[cache_key].items():
             requests_by_url[url] = requests_by_url.get(url, 0) + request_count
     return [ExtenderCost(url=url, requests=request_count) for url, request_count in requests_by_url.items()]

@@ -8,13 +8,17 @@ from typing import Any, Final
 import msgspec
 
 from kschedctl.reports.model import API_VERSION, ReportObject
+from kschedctl.reports.report_list import ListSummary
 
 _DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"
 
 
 def generate_schema(report_type: type[ReportObject]) -> dict[str, Any]:
     """Generate the schema of `-o json` output: one report, or a List of them."""
-    (report_schema,), definitions = msgspec.json.schema_components([report_type], ref_template="#/$defs/{name}")
+    (report_schema, _), definitions = msgspec.json.schema_components(
+        [report_type, ListSummary], ref_template="#/$defs/{name}"
+    )
+    summary_keys = definitions.pop(ListSummary.__name__)["properties"]
     for definition in definitions.values():
         definition["required"] = list(definition["properties"])  # every key is always written
     list_schema = {
@@ -23,6 +27,7 @@ def generate_schema(report_type: type[ReportObject]) -> dict[str, Any]:
             "apiVersion": {"const": API_VERSION},
             "kind": {"const": "List"},
             "items": {"type": "array", "items": report_schema},
+            **summary_keys,
         },
         "required": ["apiVersion", "kind", "items"],
     }

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import gc
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from contextlib import contextmanager
 from functools import cached_property
 from itertools import cycle
@@ -32,6 +32,7 @@ from kschedctl.simulation.scheduler.loop import ReportingOptions, SchedulerLoop
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.slack import SlackMeter
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.workloads import WorkloadKey
 
 _MAX_ROUNDS: Final = 10_000
 """Rounds after which controllers are considered to be in a loop, in addition to two for each pod."""
@@ -103,15 +104,16 @@ class Simulator:
         """Wrap a session in its current state, without its pending pods. Change the result only in forks."""
         return cls(ApiState.of_cache(session.cluster), session)
 
-    def enqueue_pending(self) -> None:
-        """Include the pods that are pending in the input, and its deferred resizes."""
+    def enqueue_pending(self, workloads: Container[WorkloadKey] | None = None) -> None:
+        """Include the pods that are pending in the input, or those of some workloads, and its deferred resizes."""
         self.informer.resizing_pods = [
             running_pod(resize_record.pod, resize_record.pod.node_name)
             for resize_record in self.session.deferred_resizes
         ]
         for pod_record in self.session.pending():
-            if pod_record.pod.source is not None and not pod_record.pod.is_terminating:
-                self.api_state.enqueue(pod_record.pod.source, pod_record)
+            pod = pod_record.pod.source
+            if pod and not pod.is_terminating and (workloads is None or self.api_state.workload_of(pod) in workloads):
+                self.api_state.enqueue(pod, pod_record)
 
     def measure_slack(self) -> SlackMeter:
         """Return the meter of this simulator's decisions, which starts with the first call. Forks have their own."""

@@ -59,6 +59,7 @@ class SimulationSpec(Struct, frozen=True):
         retries_refused: Let controllers retry their refused pods even with `ignore_pending`.
         order: Decides the races and random choices.
         measures_slack: Measure how close the pods come to not fitting.
+        pending_of: The only workloads whose pending pods are scheduled, or None for all.
     """
 
     manifests: Sequence[TopLevel] = ()
@@ -75,6 +76,7 @@ class SimulationSpec(Struct, frozen=True):
     order: EventOrder = field(default_factory=EventOrder)
     measures_slack: bool = False
     retries_refused: bool = False
+    pending_of: frozenset[WorkloadKey] | None = None
 
     @property
     def model(self) -> EffectsModel:
@@ -232,7 +234,9 @@ def start_simulator(
         # Pods are not counted against the nodes' pod limits if an autoscaler may add nodes.
         configuration = None if base_session.autoscaling.enabled else base_session.scheduler.configuration
         api_state = build_api_state(base_session.objects, spec, configuration, session=base_session)
-        simulator = Simulator.start(api_state, base_session, options, pending=pending)
+        simulator = Simulator.start(api_state, base_session, options, pending=pending and spec.pending_of is None)
+        if pending and spec.pending_of is not None:
+            simulator.enqueue_pending(spec.pending_of)
     if spec.ignore_pending:  # replicas that wait for a pending pod are not part of the question either
         simulator.controllers = [c for c in simulator.controllers if not isinstance(c, WaitingReplicaController)]
     if spec.measures_slack:

@@ -21,7 +21,8 @@ class ResumeRollouts(Change):
     def apply(self, world: ApiState) -> None:
         """Hand the workloads to their controllers."""
         for key in self.workloads:
-            world.deployed.setdefault(key, AppliedWorkload(RolloutMode.ROLLING, world.ownership.workload(key)))
+            if (workload := world.ownership.workload(key)) is not None:
+                world.deployed.setdefault(key, AppliedWorkload(RolloutMode.ROLLING, workload))
 
 
 def unblocked_rollouts(result: SimulationResult) -> tuple[WorkloadKey, ...]:

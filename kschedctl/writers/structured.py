@@ -8,6 +8,7 @@ from itertools import chain, islice
 import msgspec
 
 from kschedctl.reports.model import API_VERSION, ReportObject
+from kschedctl.reports.report_list import ReportList
 from kschedctl.safe_text import safe_json
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.yaml_text import yaml_text
@@ -15,33 +16,33 @@ from kschedctl.writers.yaml_text import yaml_text
 
 def json_pieces(reports: Iterable[ReportObject], display: DisplayOptions) -> Iterator[str]:
     """Stream the reports as indented JSON. `-q` omits per-node data."""
-    first_report, all_reports = _peek_reports(_brief_if_quiet(reports, display))
-    if first_report is None:
-        yield f'{{\n  "apiVersion": "{API_VERSION}",\n  "kind": "List",\n  "items": []\n}}\n'
-        return
-    if all_reports is None:
+    report_list = _as_list(reports)
+    first_report, all_reports = _peek_reports(_brief_if_quiet(report_list, display))
+    if first_report is not None and all_reports is None:
         yield f"{_report_json(first_report)}\n"
         return
-    item_prefix = f'{{\n  "apiVersion": "{API_VERSION}",\n  "kind": "List",\n  "items": [\n    '
-    for report in all_reports:
+    yield f'{{\n  "apiVersion": "{API_VERSION}",\n  "kind": "List",\n  "items": ['
+    for index, report in enumerate(all_reports or ()):
         # JSON strings contain no raw newlines, so this only indents.
-        yield item_prefix + _report_json(report).replace("\n", "\n    ")
-        item_prefix = ",\n    "
-    yield "\n  ]\n}\n"
+        yield "," * bool(index) + f"\n{_report_json(report)}".replace("\n", "\n    ")
+    yield ("\n  ]," if all_reports else "],") + _report_json(report_list.summary).removeprefix("{") + "\n"
 
 
 def yaml_pieces(reports: Iterable[ReportObject], display: DisplayOptions) -> Iterator[str]:
     """Stream the reports as YAML."""
-    first_report, all_reports = _peek_reports(_brief_if_quiet(reports, display))
-    if first_report is None:
-        yield f"apiVersion: {API_VERSION}\nkind: List\nitems: []\n"
-        return
-    if all_reports is None:
+    report_list = _as_list(reports)
+    first_report, all_reports = _peek_reports(_brief_if_quiet(report_list, display))
+    if first_report is not None and all_reports is None:
         yield yaml_text(msgspec.to_builtins(first_report))
         return
-    yield f"apiVersion: {API_VERSION}\nkind: List\nitems:\n"
-    for report in all_reports:
+    yield f"apiVersion: {API_VERSION}\nkind: List\nitems:{'' if all_reports else ' []'}\n"
+    for report in all_reports or ():
         yield yaml_text([msgspec.to_builtins(report)])
+    yield yaml_text(msgspec.to_builtins(report_list.summary))
+
+
+def _as_list(reports: Iterable[ReportObject]) -> ReportList:
+    return reports if isinstance(reports, ReportList) else ReportList(reports)
 
 
 def _brief_if_quiet(reports: Iterable[ReportObject], display: DisplayOptions) -> Iterable[ReportObject]:

@@ -143,9 +143,8 @@ def test_fix_to_a_resource_claim_template_recreates_the_existing_pod(tmp_path):
     result = _existing(Cluster.load(str(tmp_path / "cluster.json")), "new")
     fix = next(fix for fix in result.suggestions if "from 4 to 2" in fix.text)
     assert fix.needs_new_pod
-    assert fix.commands[-1].endswith(
-        'pod new -n default -o yaml > "$saved" && cat "$saved" | kubectl replace --force -f -'
-    )
+    assert "kubectl get pod new -n default" in fix.commands[-1]
+    assert fix.commands[-1].endswith("| kubectl replace --force -f -")
     files = _apply_edits({"cluster.json": cluster[:-2], "asked.json": [pod("new", **_WITH_DEVICES)]}, fix, tmp_path)
     assert _explained(tmp_path / "after", files).selected_node == "n1"
 

@@ -8,10 +8,9 @@ from importlib.resources import files
 
 import msgspec
 import pytest
-from advice_scratch import fix_works, typed
+from advice_scratch import fix_works, suggest_fixes, typed
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.search import suggest_fixes
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.conformance.replay import RECORDED_AT
 from kschedctl.objects.manifest_spec import with_manifest

@@ -8,7 +8,7 @@ from builders import made, node, pod, session
 from call_limit import max_calls
 from gang_builders import GATES, composite, group, members
 
-from kschedctl.advice.group_search import group_suggestions
+from kschedctl.advice.group_screen import group_suggestions
 from kschedctl.advice.search_limits import FULL_LIMITS
 from kschedctl.scheduler.cache.pod_group_members import GroupMembers
 from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35
@@ -47,7 +47,7 @@ def test_min_count_is_lowered_to_the_largest_value_that_fits(version):
     nodes = [node(f"n{i}", cpu="2") for i in range(3)]
     objects = [*nodes, group("g", 5, version=version.minor)]
     fixes = {fix.text: fix for fix in _advice(objects, members("g", 5, cpu="2"), version=version).fixes}
-    assert bool(fixes["Lower minCount to 3"].changes[0].command) is (version is V1_37)  # immutable before
+    assert fixes["Lower minCount to 3"].changes[0].is_manual is (version is not V1_37)  # immutable before
 
 
 @pytest.mark.parametrize("version", [V1_36, V1_37], ids=lambda version: version.minor)

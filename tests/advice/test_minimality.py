@@ -7,11 +7,13 @@ from itertools import combinations
 
 import msgspec
 import pytest
+from advice_scratch import suggest_fixes
 from builders import Data, made, node, pod, session
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice import search
+from kschedctl.advice import screen
 from kschedctl.advice.costs import COSTS, fix_cost
+from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import (
     FixStep,
     FixSteps,
@@ -21,8 +23,6 @@ from kschedctl.advice.fix_step import (
     Reference,
     pod_patches,
 )
-from kschedctl.advice.risk import Risk
-from kschedctl.advice.search import suggest_fixes
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.verifier import FixVerifier
 from kschedctl.objects.constraints import Toleration
@@ -253,9 +253,8 @@ def _rank_by_cost_alone(monkeypatch):
     # A cheap new node would win nearly every comparison.
     monkeypatch.setitem(COSTS, "new-node", 5)
     monkeypatch.setitem(COSTS, "request", 2)
-    monkeypatch.setattr(search, "highest_risk", lambda changes: Risk.SAFE)
-    monkeypatch.setattr(search.WorkloadVerifier, "verify", lambda self, changes, proof: (changes, proof))
-    monkeypatch.setattr(search, "_fix_rank", lambda fix: (False, fix.cost))
+    monkeypatch.setattr(screen, "highest_risk", lambda changes: Risk.SAFE)
+    monkeypatch.setattr(screen, "_fix_rank", lambda fix: (False, fix.cost))
 
 
 def _by_cost(loaded, candidate, decision):

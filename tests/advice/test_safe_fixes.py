@@ -9,9 +9,7 @@ from builders import node, pod
 
 from kschedctl import Cluster, explain
 from kschedctl.advice import kubectl
-from kschedctl.advice.costs import COSTS
 from kschedctl.advice.fix_step import Reference
-from kschedctl.advice.risk import RISK_BY_KIND
 from kschedctl.advice.typos import closest_name
 from tests.consistency import cli
 from tests.consistency import manifests as m
@@ -47,15 +45,11 @@ def deployed(name, cpu, *nodes, kind="Deployment", **metadata):
     pods = [m.pod(f"{name}-{index}", m.pod_spec(cpu, nodeName=on)) for index, on in enumerate(nodes)]
     for item, on in zip(pods, nodes, strict=True):
         item["metadata"] |= {
-            "labels": {"app": name, "pod-template-hash": "1"},
+            "labels": {"app": name} | ({"pod-template-hash": "1"} if kind == "Deployment" else {}),
             "ownerReferences": [{"apiVersion": "apps/v1", "uid": name, "controller": True, **owner}],
         }
         item["status"] = {"phase": "Running" if on else "Pending"}
     return [workload, *pods]
-
-
-def test_every_fix_kind_has_a_cost_and_a_risk():
-    assert set(COSTS) - {"device-drop"} == set(RISK_BY_KIND)
 
 
 @pytest.mark.slow(keep=1)
@@ -404,14 +398,14 @@ ZONE_APART = json.loads(json.dumps(m.one_per_node("db")).replace(m.HOSTNAME, m.Z
 )
 def test_next_step_advice_is_shown_if_no_safe_fix_exists(shown, command, cluster, spec, step):
     output = shown(command, cluster, m.pod("p", spec))
-    assert "verified" not in output
+    assert "verified by" not in output
     assert step in output.partition("Next step:")[2]
 
 
 def test_node_that_is_out_of_service_is_restored_or_replaced(shown, remedies):
     cluster, new = [node("a", taints=["karpenter.sh/disrupted:NoSchedule"])], m.pod("p", m.pod_spec(100))
     output = shown("explain", cluster, new)
-    assert "verified" not in output
+    assert "verified by" not in output
     assert "back in service" in output.partition("Next step:")[2]
     assert remedies("simulate", cluster, new) == [(True, ["Add 1 node like a"])]
 
@@ -444,12 +438,12 @@ def test_no_node_is_added_in_an_evacuated_zone(fixes):
 )
 def test_pdb_without_a_fix_has_a_next_step(shown, pdbs, step):
     output = shown("drain a", [m.node("a"), m.node("b"), *deployed("db", 100, "a", kind="StatefulSet"), *pdbs])
-    assert "verified" not in output
+    assert "verified by" not in output
     assert step in output.partition("Next step:")[2]
 
 
 def test_fix_verified_for_only_one_pod_says_so(shown):
-    web = m.deployment("web", 300, m.pod_spec(4000))
+    web = m.deployment("web", 3000, m.pod_spec(4000))
     assert "verified for one pod only" in shown("explain", [m.node("a"), pod("busy", "a", cpu="4")], web)
 
 
@@ -478,3 +472,9 @@ def test_drain_groups_workloads_with_the_same_reason_unless_wide(shown):
     assert "and 5 more (in total, 8 pods that request 828m cpu)" in output
     assert [output.count(text) for text in ("Cannot evict", "Insufficient cpu", "Add 1 node")] == [0, 1, 1]
     assert shown("drain a -o wide", cluster).count("Cannot evict") == 8
+
+
+def test_no_eviction_if_the_replacement_returns_to_the_node(fixes):
+    cluster = [m.node("a", cpu=2000), m.node("b", cpu=1000), *deployed("api", 1000, "a")]
+    kinds = [fix["changes"][0]["kind"] for fix in fixes("explain --suggest", cluster, pod("p", cpu="2"))]
+    assert kinds == ["new-node", "request"]

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from advice_scratch import fix_works
+from advice_scratch import fix_commands, fix_works, suggest_fixes
 from builders import ZONE, made, node, pod, session
 
-from kschedctl.advice.fix_commands import PatchTarget, fix_commands
 from kschedctl.advice.fix_step import Reference
-from kschedctl.advice.search import suggest_fixes
+from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.search_limits import FULL_LIMITS
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 
@@ -278,7 +277,8 @@ def test_volume_in_other_zone_suggests_new_node_before_deleting_pvc():
     assert last.cost > first.cost
     (loss,) = last.changes
     assert loss.note == "the replica starts empty, and pv-data0-db-1 is deleted unless its reclaim policy is Retain"
-    assert loss.command.count('> "$saved" && kubectl delete') == 2
+    (command,) = fix_commands(last, PatchTarget(Reference("StatefulSet", "default", "db")))
+    assert command.count('> "$saved" && kubectl delete') == 2
 
 
 def test_new_node_copies_a_node_in_the_zone_of_the_volume():

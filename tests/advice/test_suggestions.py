@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import pytest
-from advice_scratch import fix_works
+from advice_scratch import fix_commands, fix_works, suggest_fixes
 from builders import ZONE, made, node, pod, session
 
 from kschedctl.advice.costs import parse_costs
-from kschedctl.advice.fix_commands import PatchTarget, fix_commands
 from kschedctl.advice.fix_step import Reference
-from kschedctl.advice.search import suggest_fixes
+from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.search_limits import FULL_LIMITS
 from kschedctl.errors import UnsupportedError, UsageError
 from kschedctl.scheduler.cycle.options import TieBreak
@@ -287,13 +286,13 @@ def test_toleration_fix_patches_the_file_workload_or_live_pod(home, begin):
     (result, *_) = _suggested([node("n1", taints=["a:NoSchedule"])], pod("new"))
     (command,) = fix_commands(result, home)
     assert command.startswith(begin)
-    assert not home.needs_new_pod(result)
+    assert not home.needs_new_pod(result.changes)
 
 
 def test_node_selector_fix_for_an_existing_pod_uses_replace_force():
     result = _suggested([node("n1", "a")], pod("new", nodeSelector={ZONE: "b"}))
     home = PatchTarget(Reference("Pod", "default", "new"))
-    assert home.needs_new_pod(result[0])
+    assert home.needs_new_pod(result[0].changes)
     assert "kubectl replace --force" in fix_commands(result[0], home)[0]
 
 
@@ -350,8 +349,3 @@ def test_huge_device_count_is_lowered_to_the_available_devices():
     texts = _texts(objects, pod("train", cpu="2", resourceClaims=[{"name": "c", "resourceClaimName": "c"}]))
 
     assert texts[0] == "Lower the cpu request to 900m and lower request r of ResourceClaim c from 2147483647 to 30"
-
-
-def test_no_eviction_if_the_replacement_returns_to_the_node():
-    objects = [node("n1", cpu="2"), node("n2", cpu="1"), pod("p", "n1", cpu="1", owner=_REPLICA_SET)]
-    assert _texts(objects, pod("new", cpu="2")) == ["Add 1 node like n1", "Lower the cpu request to 1000m"]

@@ -167,7 +167,7 @@ def test_updated_custom_resource_replaces_its_running_pods(simulated):
 
 
 def test_gate_scenario_refers_to_custom_resource_by_kind(run, simulated, tmp_path):
-    big = custom("batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 2, "template": template("9")}])
+    big = custom("batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 1, "template": template("9")}])
     simulated(big)
     scenario = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Scenario", "metadata": {"name": "one"}}
     scenario |= {
@@ -185,7 +185,7 @@ def test_gate_scenario_refers_to_custom_resource_by_kind(run, simulated, tmp_pat
 
 
 def test_suggested_fix_patches_the_custom_resource(run, simulated):
-    big = custom("batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 2, "template": template("9")}])
+    big = custom("batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 1, "template": template("9")}])
     report = simulated(big, verb="explain")
 
     edits = [edit for s in report["suggestions"] for change in s["changes"] for edit in change["edits"]]

@@ -31,6 +31,7 @@ spec:
 """
 
 pytestmark = pytest.mark.usefixtures("in_the_root")
+EMPTY_LIST = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "List", "items": [], "verdict": "yes", "fixes": []}
 
 
 def explain_args(fixture, *more):
@@ -492,8 +493,8 @@ def test_missing_pvc_is_reported_with_hint(run):
     ("output", "text"),
     [
         ("table", "✓ No pending pods in the cluster\n"),
-        ("json", '{\n  "apiVersion": "kschedctl.dev/v1alpha1",\n  "kind": "List",\n  "items": []\n}\n'),
-        ("yaml", "apiVersion: kschedctl.dev/v1alpha1\nkind: List\nitems: []\n"),
+        ("json", json.dumps(EMPTY_LIST, indent=2) + "\n"),
+        ("yaml", "apiVersion: kschedctl.dev/v1alpha1\nkind: List\nitems: []\nverdict: 'yes'\nfixes: []\n"),
         ("name", ""),
     ],
 )

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kschedctl.advice import search
+from kschedctl.advice import screen
 
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
@@ -21,11 +21,13 @@ def break_search(monkeypatch):
     def fail(*args, **kwargs):
         raise IndexError("text from the input")
 
-    monkeypatch.setattr(search, "FixContext", fail)
+    monkeypatch.setattr(screen, "FixContext", fail)
 
 
 def without_suggestions(text):
-    return json.loads(text, object_hook=lambda fields: fields | {"suggestions": [], "helps": []})
+    return json.loads(
+        text, object_hook=lambda fields: fields | {"suggestions": [], "helps": [], "fixes": [], "remedies": []}
+    )
 
 
 @pytest.mark.slow(keep=2)

@@ -56,6 +56,17 @@ def questions(case: Case) -> Iterator[list[str]]:
     yield ["simulate", *cluster, *rng.choice([["--remove-node", node], ["--fail-domain", f"{m.ZONE}={zone}"]])]
     yield ["drain", node, *cluster, *rng.choice([[], manifests])]
     yield ["gate", *cluster, *manifests]
+    yield [rng.choice(["explain", "explain", "preempt"]), *cluster, *manifests]
+    yield [
+        "explain",
+        *cluster,
+        "--cordon",
+        node,
+        f"{(obj := rng.choice(case.cluster.workloads))['kind']}/{obj['metadata']['name']}",
+        "-n",
+        m.NAMESPACE,
+    ]
+    yield ["explain", *cluster, "--remove-node", node]
     yield ["gate", case.write_own("Scenario", "scenario", expectations=expectation), *cluster]
 
 

@@ -97,7 +97,7 @@ def test_suggested_patch_raises_every_blocking_node_pool_limit(ask):
     [pool] = karpenter([node], spare=0)
     pool["spec"]["limits"]["memory"] = "32Gi"
     _, report = ask(SIMULATE, cluster=[node, pool], web=web(16))
-    for edit in report["pending"][0]["suggestions"][0]["changes"][0]["edits"]:
+    for edit in (edit for change in report["pending"][0]["suggestions"][0]["changes"] for edit in change["edits"]):
         pool = jsonpatch.apply_patch(pool, edit["patch"])
     assert pool["spec"]["limits"] == {"cpu": "16", "memory": "62Gi"}
     assert ask(f"{SIMULATE} --autoscale", cluster=[node, pool])[0] == 0

@@ -36,7 +36,7 @@ def test_release_that_fits_in_one_order_is_unknown_and_its_fix_holds(ask):
     unknown = finding(report, "order-dependent")
     assert report["verdict"] == "unknown"
     assert [item["name"] for item in unknown["objects"]] == ["large"]
-    assert "add 1 node like big" in unknown["message"]
+    assert "add 1 node to pool general" in unknown["message"]
     assert ask(f"simulate -c c.json -f m.json --add-node like=big {STRICT}")[0] == 0
 
 

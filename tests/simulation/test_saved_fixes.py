@@ -9,8 +9,8 @@ import yaml
 
 import kschedctl
 from commands import main
-from kschedctl.advice import remedy
-from kschedctl.advice.remedy_parts import RemedyStep
+from kschedctl.advice import search
+from kschedctl.advice.change_step import ChangeStep
 from kschedctl.errors import SuggestionWarning
 from tests.consistency import cli, saved_fixes
 from tests.consistency import manifests as m
@@ -111,8 +111,8 @@ def test_fix_that_helps_no_blocked_workload_is_not_shown(ask):
 
 def test_candidate_that_cannot_be_applied_is_a_warning(ask, monkeypatch):
     ask("simulate -c c.json -f r.json", c=NODES, r=TYPO)
-    step = RemedyStep("uncordon", "Uncordon", (kschedctl.Cordon("missing"),))
-    monkeypatch.setattr(remedy, "_GENERATORS", (lambda _: iter([(step,)]), *remedy._GENERATORS))
+    step = ChangeStep("uncordon", "Uncordon", (kschedctl.Cordon("missing"),))
+    monkeypatch.setattr(search, "_GENERATORS", (lambda *_: iter([(step,)]), *search._GENERATORS))
     with pytest.warns(SuggestionWarning):
         report = kschedctl.simulate(
             kschedctl.Cluster.load("c.json"), kschedctl.SimulationQuestion(manifests=["r.json"])
@@ -136,7 +136,7 @@ def test_verdict_is_reported_as_progress_before_the_search(ask, monkeypatch):
         def progress(self, what, done, total):
             events.append(what)
 
-    monkeypatch.setattr("kschedctl.advice.search.suggest_fixes", lambda *_, **__: events.append("search") or [])
+    monkeypatch.setattr("kschedctl.advice.screen.Screen.run", lambda *_, **__: events.append("search") or [])
     question = kschedctl.SimulationQuestion(manifests=["r.json"])
     kschedctl.simulate(kschedctl.Cluster.load("c.json"), question, observer=Recorder())
     assert events[events.index("search") - 1].startswith("The answer is no")

@@ -8,6 +8,7 @@ import yaml
 from msgspec.structs import replace
 
 from kschedctl.reports.model import API_VERSION, ReportObject
+from kschedctl.reports.report_list import ReportList
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.structured import json_pieces, yaml_pieces
 
@@ -28,7 +29,9 @@ REPORTS = [Small(text=text, parts=[text, text]) for text in TEXTS]
 
 def document(count):
     items = msgspec.to_builtins(REPORTS[:count])
-    return items[0] if count == 1 else {"apiVersion": API_VERSION, "kind": "List", "items": items}
+    list(report_list := ReportList(REPORTS[:count]))
+    summary = msgspec.to_builtins(report_list.summary)
+    return items[0] if count == 1 else {"apiVersion": API_VERSION, "kind": "List", "items": items, **summary}
 
 
 @pytest.mark.parametrize("count", [1, 2, len(REPORTS)])

@@ -9,7 +9,6 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import FixStep, PodEviction, Reference
 from kschedctl.objects.phrases import format_names
@@ -20,6 +19,7 @@ from kschedctl.scheduler.cache.node_rows import HypotheticalRows
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.framework.plugin_spec import Reads
 from kschedctl.scheduler.framework.runtime import PreFilterPhase
+from kschedctl.whatif.changes.changes import Scale
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
 from kschedctl.workloads.deletion_order import replica_deletion_order
 from kschedctl.workloads.replica_bounds import bounds_by_target
@@ -217,9 +217,7 @@ class _RemovalTrial:
                         for pod_id in deleted_ids[:removed_count]
                     ),
                     cost_factor=removed_count,
-                    command=kubectl.kubectl(
-                        "scale", Reference(*workload_key), f"--replicas={len(pods) - removed_count}"
-                    ),
+                    changes=(Scale(Reference(*workload_key).path, len(pods) - removed_count),),
                 )
 
     def _bound_pods_of_workload(self, workload_key: WorkloadKey) -> list[tuple[int, Pod]]:
@@ -266,7 +264,6 @@ class _RemovalTrial:
         pod_records = [self._pod_records[pod_id] for pod_id in pods]
         pod_names_text = format_names([pod_record.full_name for pod_record in pod_records], 3)
         are_all_recreated = all(is_recreated(pod_record.pod) for pod_record in pod_records)
-        command = " && ".join(kubectl.evict(Reference("Pod", r.namespace, r.name)) for r in pod_records)
         return FixStep(
             "move" if are_all_recreated else "evict",
             f"Evict {pod_names_text} from {self._cluster.nodes.names[row]}",
@@ -275,7 +272,6 @@ class _RemovalTrial:
             ),
             cost_factor=len(pods),
             node_row=row,
-            command=command,
         )
 
 

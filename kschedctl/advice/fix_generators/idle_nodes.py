@@ -9,13 +9,12 @@ from typing import Final, cast
 
 import numpy as np
 
-from kschedctl.advice import kubectl
 from kschedctl.advice.costs import COSTS
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.node_affinity import is_managed_label
 from kschedctl.advice.fix_generators.taints import is_reserving_taint, untolerated_taints
+from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference
-from kschedctl.advice.risk import Risk
 from kschedctl.objects.json_patch import add_labels, remove_op
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
@@ -120,7 +119,7 @@ def _setup_step(
         additions = add_labels(node, labels[node.name]) if node.name in labels else ()
         removals = (remove_op("spec", "taints", index) for index in reversed(indexes))
         edits.append(ObjectPatch(Reference("Node", "", node.name), (*additions, *removals)))
-    phrases, notes, command = [], [], ""
+    phrases, notes = [], []
     if labels:  # only the user knows each node's domain, so there is no command
         keys = " and ".join(sorted({key for each in labels.values() for key in each}))
         values = format_names(["/".join(labels[name].values()) for name in sorted(labels)], 3)
@@ -131,15 +130,13 @@ def _setup_step(
         targets = format_names(sorted(cleared), 3) if labels else _empty_text(sorted(cleared))
         phrases.append(f"remove taint {format_names(taints, 2)} from {targets}")
         notes.append("no workload names that taint, but first ask why it is there")
-        if not labels and len(set(cleared.values())) == 1:
-            command = kubectl.kubectl("taint", "nodes", *sorted(cleared), *(f"{taint}-" for taint in taints))
     kind, text = "label-node" if labels else "taint", ", and ".join(phrases)
     return FixStep(
         kind,
         text[0].upper() + text[1:],
         tuple(edits),
         cost_factor=_SHARE_OF_NEW_NODE_COST * COSTS["new-node"] / COSTS[kind],
-        command=command,
+        is_manual=bool(labels),
         note="; ".join(notes),
         dedup_key="idle",
         risk=Risk.TRADE_OFF,

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.claim_sources import ClaimSource
+from kschedctl.advice.fix_kinds import Risk, risk_of_reduction
 from kschedctl.advice.fix_step import ControllerEffect, FixStep, ObjectCreation, ObjectPatch, Reference
-from kschedctl.advice.risk import Risk, risk_of_reduction
 from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op, to_document
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta, ResourceList
 from kschedctl.objects.quantity import parse_quantity
@@ -79,7 +78,6 @@ def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> 
             ObjectPatch(volume_reference, (operation,)),
             ControllerEffect(ObjectPatch(volume_reference, (mark_available_op,))),
         ),
-        command=kubectl.patch(volume_reference, [operation]),
         risk=None if is_same_claim else Risk.DISRUPTIVE,
         note="the pod gets the data of the previous PVC",
     )
@@ -88,15 +86,12 @@ def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> 
 def _label_volume(volume: PersistentVolume, missing_labels: Mapping[str, str]) -> FixStep:
     edit = ObjectPatch(Reference("PersistentVolume", "", volume.name), add_labels(volume, missing_labels))
     label_pairs = [f"{key}={value}" for key, value in missing_labels.items()]
-    overwrite_flag = ["--overwrite"] if any(key in volume.metadata.labels for key in missing_labels) else []
-    command = kubectl.kubectl("label", "pv", volume.name, *label_pairs, *overwrite_flag)
     fix_text = f"Label PersistentVolume {volume.name} with {' and '.join(label_pairs)}"
     return FixStep(
         "claim",
         fix_text,
         (edit,),
         cost_factor=0.9,
-        command=command,
         risk=Risk.DISRUPTIVE,
         note="the pod gets a volume that may be meant for another workload",
     )

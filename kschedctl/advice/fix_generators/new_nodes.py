@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.taints import untolerated_taints
+from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import FixStep, ObjectCreation
 from kschedctl.advice.lost_groups import failed_zones, retired_pools
-from kschedctl.advice.risk import Risk
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -31,6 +31,7 @@ from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.topology import affinity_terms
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.nodes import add_nodes
+from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
 from kschedctl.whatif.node_planning.shared_faults import shared_faults
 from kschedctl.workloads.controllers import is_daemon_set_pod
@@ -100,7 +101,7 @@ def _add_nodes_step(
     context: FixContext, templates: list[tuple[Node, Node]], is_zonal: bool, new_node_count: int
 ) -> FixStep:
     """Add nodes round-robin from `templates`, each a new node and the existing node that it copies."""
-    edits, locations = [], []
+    edits, additions, locations = [], [], []
     for index, (template, source_node) in enumerate(templates[:new_node_count]):
         node_count, labels = len(range(index, new_node_count, len(templates))), template.metadata.labels
         edits.append(ObjectCreation(_new_node_objects(context, template, source_node, node_count)))
@@ -109,6 +110,7 @@ def _add_nodes_step(
             for label_key, label_value in labels.items()
             if source_node.metadata.labels.get(label_key) != label_value
         }
+        additions.append(AddNode(node_count, source_node.name, labels=changed_labels, first=True))
         if (
             location := labels.get(ZONE)
             if ZONE in changed_labels or not changed_labels
@@ -122,6 +124,7 @@ def _add_nodes_step(
         "new-node",
         fix_text,
         tuple(edits),
+        changes=tuple(additions),
         dedup_key="shape",
         with_node_count=partial(_add_nodes_step, context, templates, is_zonal),
     )
@@ -154,6 +157,7 @@ def add_nodes_like(context: FixContext, node_rows: Ints, new_node_count: int, te
         add_nodes_text(source_node, new_node_count) + text_suffix,
         (node_creation,),
         cost_factor=new_node_count,
+        changes=(AddNode(new_node_count, source_node.name, first=True),),
         dedup_key="shape",
     )
 

@@ -9,10 +9,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import FixContext
+from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
-from kschedctl.advice.risk import Risk
 from kschedctl.advice.typos import closest_name
 from kschedctl.objects.json_patch import add_labels, add_op, remove_op, replace_op
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
@@ -321,13 +320,12 @@ def _required_affinity(spec: PodSpec) -> NodeSelector | None:
 def label_node_step(node: Node, node_row: int | None, labels: dict[str, str]) -> FixStep:
     """Set labels on a node. Overwriting a value is disruptive."""
     label_pairs = [f"{label_key}={label_value}" for label_key, label_value in labels.items()]
-    overwrite_flag = ["--overwrite"] if any(label_key in node.metadata.labels for label_key in labels) else []
+    overwrites = any(label_key in node.metadata.labels for label_key in labels)
     return FixStep(
         "label-node",
         f"Label {node.name} with {' and '.join(label_pairs)}",
         (ObjectPatch(Reference("Node", "", node.name), add_labels(node, labels)),),
         cost_factor=len(labels),
         node_row=node_row,
-        command=kubectl.kubectl("label", "nodes", node.name, *label_pairs, *overwrite_flag),
-        risk=Risk.DISRUPTIVE if overwrite_flag else None,
+        risk=Risk.DISRUPTIVE if overwrites else None,
     )

@@ -7,13 +7,12 @@ from typing import Final
 
 import numpy as np
 
-from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.evictions import single_evictions_per_node
 from kschedctl.advice.fix_generators.new_nodes import add_nodes_like
 from kschedctl.advice.fix_generators.resources import lower_request_step
+from kschedctl.advice.fix_kinds import risk_of_reduction
 from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference
-from kschedctl.advice.risk import risk_of_reduction
 from kschedctl.objects.json_patch import remove_op, replace_op
 from kschedctl.objects.pod_groups import PodGroup, Workload
 from kschedctl.scheduler.cache.arrays import Ints
@@ -50,7 +49,7 @@ def lower_min_count(cluster: ClusterState, group_summary: GroupSummary, min_coun
         f"Lower {count_field} to {min_count}",
         (ObjectPatch(group_reference, (operation,)),),
         cost_factor=round(0.5 + 1.5 * (1 - min_count / group_summary.minimum), 2),
-        command=kubectl.patch(group_reference, [operation]) if is_mutable else "",
+        is_manual=not is_mutable,
         note="" if is_mutable else f"the group can start with fewer pods; an existing {kind} may have to be recreated",
         risk=risk_of_reduction(group_summary.minimum, min_count),
         dedup_key="minimum",

@@ -7,10 +7,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import FixContext
+from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectCreation, ObjectPatch, PodPatch, Reference
-from kschedctl.advice.risk import Risk
 from kschedctl.advice.typos import closest_name
 from kschedctl.objects.core import PriorityClass, RuntimeClass
 from kschedctl.objects.json_patch import add_op, add_with_parents, remove_op
@@ -62,7 +61,6 @@ def priority_fixes(context: FixContext) -> Iterator[FixStep]:
                 step,
                 text=f"Give the DaemonSet a new PriorityClass with value {new_class.value}",
                 edits=(ObjectCreation((new_class,)), *step.edits),
-                command=kubectl.kubectl("create", "priorityclass", new_class.name, f"--value={new_class.value}"),
             )
         yield replace(step, cost_factor=0.5, risk=Risk.TRADE_OFF) if is_daemon else step
 
@@ -106,7 +104,6 @@ def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node])
                 "cordon",
                 f"Cordon {competing_node.name}",
                 (ObjectPatch(Reference("Node", "", competing_node.name), (add_op(True, "spec", "unschedulable"),)),),
-                command=kubectl.kubectl("cordon", competing_node.name),
             )
             for competing_node in competing_nodes
         )

@@ -1,4 +1,4 @@
-"""Objects and commands that the PVC fixes share."""
+"""Objects and changes that the PVC fixes share."""
 
 from __future__ import annotations
 
@@ -6,10 +6,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import ControllerEffect, FixStep, ObjectCreation, PodPatch, Reference
-from kschedctl.objects.json_patch import add_op, apply_patch, remove_op, to_document
+from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.storage import (
     PersistentVolumeClaim,
@@ -24,6 +23,7 @@ from kschedctl.scheduler.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
 from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
 from kschedctl.simulation.pvc_binding import DEFAULT_CLASS_ANNOTATION, sync_unbound_claim
 from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.changes import Delete
 
 _MAX_CLASSES: Final = 3
 
@@ -70,10 +70,9 @@ def new_claim(
     )
 
 
-def delete_claim_command(claim: PersistentVolumeClaim) -> str:
-    """Return the command that saves a PVC's manifest and deletes the PVC."""
-    claim_reference = Reference("PersistentVolumeClaim", claim.namespace, claim.name)
-    return kubectl.after_backup(claim_reference, kubectl.kubectl("delete", claim_reference))
+def delete_claim(claim: PersistentVolumeClaim) -> Delete:
+    """Return the deletion of a PVC that a controller creates again."""
+    return Delete(Reference("PersistentVolumeClaim", claim.namespace, claim.name).path)
 
 
 def claim_name_patch(context: FixContext, claim_use: ClaimUse, claim: str) -> PodPatch:
@@ -81,11 +80,6 @@ def claim_name_patch(context: FixContext, claim_use: ClaimUse, claim: str) -> Po
     return PodPatch(
         (add_op(claim, "spec", "volumes", volume_index(context, claim_use), "persistentVolumeClaim", "claimName"),)
     )
-
-
-def create_claim_command(claim: PersistentVolumeClaim) -> str:
-    """Return the command that creates a PVC."""
-    return kubectl.with_stdin(apply_patch(to_document(claim), [remove_op("status")]), "create")
 
 
 def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> FixStep:

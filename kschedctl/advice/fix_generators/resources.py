@@ -9,8 +9,8 @@ import numpy as np
 from msgspec.structs import replace
 
 from kschedctl.advice.fix_context import FixContext
+from kschedctl.advice.fix_kinds import Risk, risk_of_reduction
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
-from kschedctl.advice.risk import Risk, risk_of_reduction
 from kschedctl.objects.containers import ResourceRequirements
 from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, apply_patch
 from kschedctl.objects.pod import PodSpec

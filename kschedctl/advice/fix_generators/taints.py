@@ -8,12 +8,11 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.node_affinity import is_managed_label, selects_pool, selects_value
+from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
 from kschedctl.advice.lost_groups import retired_pools
-from kschedctl.advice.risk import Risk
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.json_patch import Operation, add_with_parents, remove_op
 from kschedctl.objects.node import Node, Taint
@@ -70,8 +69,8 @@ def uncordon_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
     for node_row in context.closest_rows(node_rows, _MAX_NODES).tolist():
         node = context.cluster.nodes.objects[node_row]
         operations = (remove_op("spec", "unschedulable"), *_taint_removals(node, CORDON_TAINT))
-        edit, command = ObjectPatch(_node_reference(node), operations), kubectl.kubectl("uncordon", node.name)
-        step = FixStep("uncordon", f"Uncordon {node.name}", (edit,), node_row=node_row, command=command)
+        edit = ObjectPatch(_node_reference(node), operations)
+        step = FixStep("uncordon", f"Uncordon {node.name}", (edit,), node_row=node_row)
         if (pool := node_pool(node)) in retired:
             note = f"only a stopgap if pool {pool} is being retired"
             step = msgspec.structs.replace(step, cost_factor=2, note=note)
@@ -149,8 +148,7 @@ def _taint_removal_steps(node: Node, blocking_taints: tuple[Taint, ...], node_ro
         if taint not in blocking_taints or taint.key in _FAULT_REPAIRS:
             continue
         edit = ObjectPatch(_node_reference(node), (remove_op("spec", "taints", taint_index),))
-        command = kubectl.kubectl("taint", "nodes", node.name, f"{taint}-")
-        yield FixStep("taint", f"Remove taint {taint} from {node.name}", (edit,), node_row=node_row, command=command)
+        yield FixStep("taint", f"Remove taint {taint} from {node.name}", (edit,), node_row=node_row)
 
 
 def _taint_removals(node: Node, taint_key: str) -> tuple[Operation, ...]:

@@ -153,6 +153,6 @@ def _label_fixes(
             yield replace(
                 label_node_step(node, row, {constraint.topology_key: domain_value}),
                 text=fix_text,
-                command="",
+                is_manual=True,
                 note=note,
             )

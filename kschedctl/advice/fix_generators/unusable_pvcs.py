@@ -10,16 +10,15 @@ from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.claim_sources import claim_from_stateful_set, is_stateful_set_claim
 from kschedctl.advice.fix_generators.pvc_helpers import (
     claim_name_patch,
-    create_claim_command,
     create_storage_class_step,
-    delete_claim_command,
+    delete_claim,
     new_claim,
     provisioning_classes,
     provisioning_effects,
     volume_index,
 )
+from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import ControllerEffect, FixStep, ObjectCreation, ObjectReplacement, PodPatch
-from kschedctl.advice.risk import Risk
 from kschedctl.advice.typos import closest_name
 from kschedctl.errors import InputError
 from kschedctl.objects.json_patch import add_op
@@ -40,7 +39,6 @@ def missing_claim_fixes(context: FixContext, claim_use: ClaimUse, catalog: Stora
             "claim",
             f"Create PVC {claim.name} with StorageClass {storage_class.name}",
             (ObjectCreation((claim,)), *provisioning_effects(claim, storage_class)),
-            command=create_claim_command(claim),
             note="the volume starts empty; 1Gi is assumed",
             dedup_key=f"claim {claim.name}",
         )
@@ -105,7 +103,7 @@ def delete_conflicting_claim(
             "claim",
             fix_text,
             (edits,),
-            command=f"{delete_claim_command(claim)} --wait=false",
+            changes=(delete_claim(claim),),
             note=note,
             risk=Risk.DISRUPTIVE,
             dedup_key=f"claim {claim.name}",
@@ -124,9 +122,7 @@ def recreate_claim(
             "claim",
             f"Recreate PVC {claim.name} with StorageClass {storage_class.name}",
             (ObjectReplacement(replacement_claim),),
-            command=f"{delete_claim_command(claim)} --wait=false"
-            if claim_use.ephemeral
-            else f"{delete_claim_command(claim)} && {create_claim_command(replacement_claim)}",
+            changes=(delete_claim(claim),) if claim_use.ephemeral else (),  # its controller recreates it
             note=f"{reason}, and the new volume starts empty",
             risk=Risk.DISRUPTIVE,
             dedup_key=f"claim {claim.name}",

@@ -7,7 +7,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.claim_sources import (
     ClaimSource,
@@ -18,9 +17,8 @@ from kschedctl.advice.fix_generators.claim_sources import (
 from kschedctl.advice.fix_generators.matching_volumes import volume_match_fixes
 from kschedctl.advice.fix_generators.pvc_helpers import (
     claim_name_patch,
-    create_claim_command,
     create_storage_class_step,
-    delete_claim_command,
+    delete_claim,
     new_claim,
     provisioning_classes,
     provisioning_effects,
@@ -37,6 +35,8 @@ from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.near_misses import static_volumes
 from kschedctl.scheduler.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
 from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
+from kschedctl.whatif.changes.changes import Delete
+from kschedctl.whatif.changes.object_changes import JsonPatch
 
 _CLASS_NOTE: Final = "recreates the unbound PVC on different storage"
 
@@ -62,7 +62,7 @@ def valid_claim_fixes(
             empty_claim = new_claim(claim.namespace, f"{claim.name}-new", storage_class.name, claim)
             fix_text = f"Replace PVC {claim.name} with an empty one of StorageClass {storage_class.name}"
             edits = ObjectCreation((empty_claim,)), claim_name_patch(context, claim_use, empty_claim.name)
-            yield FixStep("new-claim", fix_text, edits, command=create_claim_command(empty_claim))
+            yield FixStep("new-claim", fix_text, edits)
     elif claim_source.template is None and not _is_used_by_other_pods(context, claim_use):
         step, own_class = delete_claim_and_data(context, claim), catalog.classes.get(claim_class_name(claim))
         yield step if own_class is None else _after_waiting_class(step, own_class)
@@ -78,7 +78,7 @@ def _after_waiting_class(step: FixStep, storage_class: StorageClass) -> FixStep:
         step,
         text=f"Recreate {target} with {WAIT_FOR_FIRST_CONSUMER}, then {step.text[0].lower()}{step.text[1:]}",
         edits=(ObjectPatch(target, operations), *step.edits),
-        command=f"{kubectl.recreate(target, operations)} && {step.command}",
+        changes=(JsonPatch(target.path, operations), *step.changes),
     )
 
 
@@ -114,7 +114,7 @@ def delete_claim_and_data(context: FixContext, claim: PersistentVolumeClaim) -> 
         "data-loss",
         f"Delete PVC {claim.name} and its data",
         (ObjectReplacement(recreated_claim),),
-        command=f"{delete_claim_command(claim)} --wait=false && {kubectl.delete_pending(pod)}",
+        changes=(delete_claim(claim), Delete(pod.path)),
         note=f"the replica starts empty, and {claim.spec.volume_name} is deleted unless its reclaim policy is Retain",
         dedup_key=f"claim {claim.name}",
     )

@@ -27,6 +27,7 @@ from kschedctl.reports.model import (
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.simulate.model import ClosedNode, ResourceLoad
+from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 
 
 class AskedPod(ReportObject, frozen=True):
@@ -89,6 +90,7 @@ class Capacity(Report, frozen=True, kw_only=True):
     kind: Annotated[Literal["Capacity"], doc("The report kind.")] = "Capacity"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    fixes: Annotated[list[FixReport], FIXES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("Changes applied first, in order.")]

@@ -12,7 +12,6 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.model import RecordReport
 from kschedctl.reports.model import NamedObject, PoolReason
-from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _NODE_CHANGES: Final = frozenset({"label-node", "new-node", "taint", "selector-drop", "selector-relax"})
@@ -104,9 +103,8 @@ def with_records(cause: RootCause, records: Sequence[RecordReport], reasons: Seq
     return cause
 
 
-def without_workarounds(fixes: Sequence[SuggestionReport], cause: RootCause | None) -> list[SuggestionReport]:
-    """Drop the fixes that contradict a cause."""
+def workarounds(cause: RootCause | None) -> frozenset[str]:
+    """Return the kinds of fix that contradict a cause."""
     kinds = _WORKAROUNDS.get(cause.code, frozenset()) if cause else frozenset()
-    if cause and cause.object and cause.object.kind == "DaemonSet":
-        kinds |= {"device-plugin"}  # it is installed
-    return [fix for fix in fixes if kinds.isdisjoint(change.kind for change in fix.changes)]
+    is_installed = cause and cause.object and cause.object.kind == "DaemonSet"
+    return kinds | {"device-plugin"} if is_installed else kinds

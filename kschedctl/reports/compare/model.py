@@ -16,6 +16,7 @@ from kschedctl.reports.model import (
     Verdict,
     doc,
 )
+from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 
 
 class Balance(ReportObject, frozen=True):
@@ -72,6 +73,7 @@ class SideBySide(Report, frozen=True, kw_only=True):
     kind: Annotated[Literal["SideBySide"], doc("The report kind.")] = "SideBySide"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    fixes: Annotated[list[FixReport], FIXES_DOC] = []
     cluster: Annotated[ClusterSummary, doc("The first cluster, with the caveats and already pending pods of both.")]
     changes: Annotated[list[str], doc("Changes applied to the second side, in order.")]
     anew: Annotated[bool, doc("Whether running pods were rescheduled on both sides.")]

@@ -25,6 +25,7 @@ from kschedctl.reports.model import (
     failure,
 )
 from kschedctl.reports.simulate.model import ClosedNode, NotCreatedGroup, PendingGroup, ResourceLoad
+from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 
 HoldName = Literal[
     "asked",
@@ -93,6 +94,7 @@ class Consolidation(Report, frozen=True, kw_only=True):
     kind: Annotated[Literal["Consolidation"], doc("The report kind.")] = "Consolidation"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    fixes: Annotated[list[FixReport], FIXES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("Changes applied first, in order.")]

@@ -37,6 +37,7 @@ from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods
 from kschedctl.reports.simulate.pod_groups import group_blocks, group_causes, group_fixes
 from kschedctl.reports.simulate.timeline import timeline_blocks
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
+from kschedctl.reports.suggest.fixes import not_verified
 from kschedctl.reports.suggest.remedies import has_change, is_complete, is_fixed, remedy_rows
 from kschedctl.reports.suggest.sentences import fix_rows
 from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table
@@ -124,7 +125,7 @@ def drain_fixes(report: Drain) -> Iterator[tuple[str, str]]:
     yield from admission_fixes(report.not_created)
     yield from rejection_fixes(report.refused)
     yield from () if is_complete(report.remedies) else group_fixes(report.groups)
-    yield from (("next step", step_text) for step_text in sentences.next_steps(report))
+    yield from (("next step", not_verified(step_text)) for step_text in sentences.next_steps(report))
     # If a PDB blocks the drain, the nodes never become empty, so the pending pods need another fix.
     waiting_pods = {waiting_pod.pod for waiting_pod in report.waits_for_removal if not report.deadlocks}
     yield from pending_fixes(

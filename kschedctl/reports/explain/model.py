@@ -32,6 +32,7 @@ from kschedctl.reports.model import (
     doc,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
+from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.remedies import RemedyReport
 from kschedctl.scheduler.framework.rejection_cause import Cause
@@ -376,6 +377,7 @@ class Explanation(Report, frozen=True, kw_only=True):
     kind: Annotated[Literal["Explanation"], doc("The report kind.")] = "Explanation"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    fixes: Annotated[list[FixReport], FIXES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     pod: PodSummary

@@ -35,6 +35,7 @@ from kschedctl.reports.model import ClusterSummary, NamedObject
 from kschedctl.reports.next_steps import TOLERATION_ADVICE
 from kschedctl.reports.output_media import DEFAULT_MEDIA, NON_DEFAULT_MEDIA
 from kschedctl.reports.quota_increases import quota_advice, quota_refusal_text, unset_fields_advice
+from kschedctl.reports.suggest.fixes import not_verified
 from kschedctl.reports.suggest.remedies import remedy_rows
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts, with_findings
@@ -289,12 +290,16 @@ def shortfall_step(report: Explanation) -> str:
     """Say what to do about a report's shortfall."""
     shortfall = report.shortfall
     assert shortfall is not None
-    reason, subject = shortfall.blocked_by, report.records[0].object if report.records else shortfall.workload
-    namespace = f"-n {quote(report.pod.namespace)}"
-    if step := kueue_next_step(reason.code):
+    if step := kueue_next_step(shortfall.blocked_by.code):
         return step
     if shortfall.remedies:
         return " ".join(text for _, text in remedy_rows(shortfall.remedies[:1]))
+    return not_verified(_refusal_step(shortfall, report.pod.namespace)) or _inspection_step(report, shortfall)
+
+
+def _refusal_step(shortfall: ShortfallReport, namespace: str) -> str:
+    """Say what to change, if the API server refuses the pods or no controller replaces them."""
+    reason = shortfall.blocked_by
     if shortfall.too_large:
         return (
             f"Lower the {shortfall.too_large} request. If it is right, the pod needs a larger node and a higher quota"
@@ -311,14 +316,19 @@ def shortfall_step(report: Explanation) -> str:
     if reason.code == "quota-exceeded" or "exceeded quota" in reason.message:
         in_rollout = _is_surge(shortfall.workload.kind, shortfall.ready, shortfall.desired)
         return quota_advice(shortfall.quota_increases, in_rollout=in_rollout)
-    if "violates PodSecurity" in reason.message and (step := host_access_step(reason.message, report.pod.namespace)):
+    if "violates PodSecurity" in reason.message and (step := host_access_step(reason.message, namespace)):
         return step
     if reason.stage == "create" and (steps := [step for text, step in _REFUSAL_STEPS if text in reason.message]):
         return steps[0]
+    return TOLERATION_ADVICE if reason.code == "never-evicted" else ""
+
+
+def _inspection_step(report: Explanation, shortfall: ShortfallReport) -> str:
+    """Say where to look."""
+    reason, subject = shortfall.blocked_by, report.records[0].object if report.records else shortfall.workload
+    namespace = f"-n {quote(report.pod.namespace)}"
     if reason.message.startswith("CrashLoopBackOff"):
         return f"kubectl logs {quote(report.pod.name)} --previous --all-containers {namespace}"
-    if reason.code == "never-evicted":
-        return TOLERATION_ADVICE
     if reason.code == "node-not-ready":
         return f"kubectl describe node {quote(reason.name or '')}"
     if report.not_started is not None:

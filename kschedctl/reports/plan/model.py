@@ -33,6 +33,7 @@ from kschedctl.reports.simulate.model import (
     WorkloadPlacement,
     workload_failures,
 )
+from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 
 
 class BoughtNodes(ReportObject, frozen=True):
@@ -63,6 +64,7 @@ class NodePlan(Report, frozen=True, kw_only=True):
     kind: Annotated[Literal["NodePlan"], doc("The report kind.")] = "NodePlan"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    fixes: Annotated[list[FixReport], FIXES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("Changes applied first, in order.")]

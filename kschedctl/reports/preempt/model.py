@@ -26,6 +26,7 @@ from kschedctl.reports.model import (
     Verdict,
     doc,
 )
+from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.scheduler.framework.rejection_cause import Cause
 
 OutcomeName = Literal[
@@ -164,6 +165,7 @@ class Preemption(Report, frozen=True, kw_only=True):
     kind: Annotated[Literal["Preemption"], doc("The report kind.")] = "Preemption"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    fixes: Annotated[list[FixReport], FIXES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     pod: PodSummary

@@ -27,6 +27,7 @@ from kschedctl.reports.sentences import (
     pod_notes,
     subject_text,
 )
+from kschedctl.reports.suggest.fixes import proof_text
 from kschedctl.reports.verdicts import caveat_facts
 
 MAX_NAMES: Final = 4
@@ -221,9 +222,7 @@ def notes(report: Preemption) -> list[tuple[str, str]]:
             )
         )
     if report.no_candidates and not report.candidates and not report.resize:
-        note_rows.append(
-            ("next step", "For fixes that need no preemption, run the same pod through: kschedctl explain")
-        )
+        note_rows.append(("next step", _next_step(report)))
     note_rows += [] if report.resize else pod_notes(report.pod, report.cluster)
     note_rows += caveat_facts(report.cluster.caveats)
     if report.event and report.outcome not in ("Preempts", "Scheduled"):
@@ -273,3 +272,9 @@ def _verb_suffix(count: int) -> str:
 
 def _is_or_are(count: int) -> str:
     return "is" if count == 1 else "are"
+
+
+def _next_step(report: Preemption) -> str:
+    if not report.fixes:
+        return "For fixes that need no preemption, run the same pod through: kschedctl explain"
+    return f"{report.fixes[0].text} ({proof_text(report.fixes[0].proof)}). For other fixes, run kschedctl explain"

@@ -18,6 +18,7 @@ from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.model import NotCreatedGroup, PendingGroup, RefusedGroup, Simulation
 from kschedctl.reports.simulate.pod_groups import group_fixes
+from kschedctl.reports.suggest.fixes import not_verified
 from kschedctl.reports.suggest.remedies import RemedyReport, is_complete, is_fixed, remedy_rows
 from kschedctl.reports.suggest.sentences import action_rows
 
@@ -129,11 +130,11 @@ def quota_fixes(
     incomplete = {g.workload: g.blocked_by.unset_fields for g in groups if g.blocked_by and g.blocked_by.unset_fields}
     if incomplete:
         step_text = unset_fields_advice(field for fields in incomplete.values() for field in fields)
-        yield "next step", f"{join_names(list(incomplete), 2)}: {step_text}"
+        yield "next step", not_verified(f"{join_names(list(incomplete), 2)}: {step_text}")
     if any(group.blocked_by_quota and group.workload not in incomplete for group in groups):
-        yield "next step", quota_advice(increases, in_rollout=in_rollout)
+        yield "next step", not_verified(quota_advice(increases, in_rollout=in_rollout))
     if stranded := [g.workload for g in groups if g.blocked_by and g.blocked_by.code == "never-evicted"]:
-        yield "next step", f"{join_names(list(dict.fromkeys(stranded)), 2)}: {TOLERATION_ADVICE}"
+        yield "next step", not_verified(f"{join_names(list(dict.fromkeys(stranded)), 2)}: {TOLERATION_ADVICE}")
     yield from admission_fixes(groups)
 
 
@@ -141,7 +142,7 @@ def admission_fixes(groups: Sequence[NotCreatedGroup]) -> Iterator[tuple[str, st
     """Yield the next step if a LimitRange or a deleted PriorityClass blocks any of the pods."""
     if workloads := list(dict.fromkeys(group.workload for group in groups if group.blocked_by_admission)):
         step_text = "to satisfy the current LimitRanges and PriorityClasses, or change those first"
-        yield "next step", f"Update the template of {join_names(workloads)} {step_text}"
+        yield "next step", not_verified(f"Update the template of {join_names(workloads)} {step_text}")
 
 
 def rejection_fixes(groups: Sequence[RefusedGroup]) -> Iterator[tuple[str, str]]:
@@ -150,7 +151,7 @@ def rejection_fixes(groups: Sequence[RefusedGroup]) -> Iterator[tuple[str, str]]
         step_text = (
             "Unless the pods need that node's data or hardware, remove spec.nodeName to let the scheduler choose"
         )
-        yield "next step", f"{join_names(workloads)}: {step_text}"
+        yield "next step", not_verified(f"{join_names(workloads)}: {step_text}")
 
 
 def simulation_fix_rows(

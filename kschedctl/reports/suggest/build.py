@@ -7,12 +7,13 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.change_step import ChangeStep
 from kschedctl.advice.costs import fix_cost
-from kschedctl.advice.fix_commands import PatchTarget, fix_commands, is_manual
+from kschedctl.advice.fix_kinds import Trait, has_trait
 from kschedctl.advice.fix_step import (
     ControllerEffect,
     Edit,
-    FixStep,
     ObjectCreation,
     ObjectPatch,
     ObjectReplacement,
@@ -20,107 +21,70 @@ from kschedctl.advice.fix_step import (
     PodPatch,
     Reference,
     highest_risk,
-    pod_patches,
 )
-from kschedctl.advice.risk import RISK_BY_KIND
-from kschedctl.advice.search import Suggestion
+from kschedctl.advice.patch_target import PatchTarget
+from kschedctl.advice.pdb_steps import PdbFix
+from kschedctl.advice.screen import Suggestion
 from kschedctl.advice.verifier import PodDisplacement, Verification
+from kschedctl.advice.workload_changes import ONE_POD_NOTE, change_in, change_step, consequences, is_for_one_pod
 from kschedctl.objects.json_patch import describe_operation, to_document
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.suggest.model import ChangeReport, EditReport, MoveReport, SuggestionReport, TargetReference
+from kschedctl.whatif.changes.changes import Delete
+from kschedctl.whatif.changes.object_changes import reference_key
 
-_ONE_POD_NOTE = "verified for one pod only"
 
-
-def suggestion_reports(suggestions: Sequence[Suggestion], patch_target: PatchTarget) -> list[SuggestionReport]:
+def suggestion_reports(
+    suggestions: Sequence[Suggestion], patch_target: PatchTarget, definitions: Definitions
+) -> list[SuggestionReport]:
     """Report the fixes that can be made in the objects that define the pod."""
     return [
         SuggestionReport(
-            text=suggestion.text,
-            cost=suggestion.cost,
-            node=suggestion.verification.node,
-            nodes=list(suggestion.verification.nodes),
-            preempts=list(suggestion.verification.victims),
-            moves=[_move_report(displacement) for displacement in suggestion.verification.evicted_pods],
-            needs_new_pod=patch_target.needs_new_pod(suggestion),
-            changes=_change_reports(suggestion, patch_target),
-            commands=fix_commands(suggestion, patch_target),
-            risk=str(suggestion.risk),
-            consequence="; ".join(dict.fromkeys(filter(None, _consequences(suggestion, patch_target)))),
-            remaining=suggestion.verification.unscheduled_replicas,
-            one_pod_only=_is_for_one_pod(suggestion.verification, patch_target),
-            change_in=(patch_target.owner or patch_target.source) if _edits_workload(suggestion) else "",
+            text=fix.text,
+            cost=fix.cost,
+            node=fix.verification.node,
+            nodes=list(fix.verification.nodes),
+            preempts=list(fix.verification.victims),
+            moves=[_move_report(displacement) for displacement in fix.verification.evicted_pods],
+            needs_new_pod=patch_target.needs_new_pod(fix.changes),
+            changes=_change_reports(fix, patch_target, definitions),
+            commands=_commands(change_step(fix, patch_target, definitions), definitions),
+            risk=str(fix.risk),
+            consequence="; ".join(consequences(fix, patch_target)),
+            remaining=fix.verification.unscheduled_replicas,
+            one_pod_only=is_for_one_pod(fix, patch_target),
+            change_in=change_in(fix, patch_target),
+            depends_on_order=fix.verification.depends_on_order,
         )
-        for suggestion in suggestions
-        if patch_target.can_apply(suggestion)
+        for fix in suggestions
+        if patch_target.can_apply(fix.changes)
     ]
 
 
-def object_fix_report(change: FixStep, target: Reference, nodes: Sequence[str], change_in: str) -> SuggestionReport:
-    """Report a verified change to one object, after which all affected pods are scheduled on `nodes`."""
-    fix = Suggestion(
-        (change,),
-        fix_cost((change,)),
-        Verification(nodes[0], tuple(nodes), unscheduled_replicas=0),
-        highest_risk((change,)),
+def _commands(step: ChangeStep, definitions: Definitions) -> list[str]:
+    """Return a step's commands. If one does harm without those before it, they stop at the first failure."""
+    commands = [command for each in step.commands(definitions) for command in each]
+    deletes = any(isinstance(each, Delete) and reference_key(each.reference).kind != "Pod" for each in step.changes)
+    return [" && ".join(commands)] if commands and (deletes or step.kind == "pdb") else commands
+
+
+def pdb_fix_report(fix: PdbFix, definitions: Definitions) -> SuggestionReport:
+    """Report a fix with the PDB that it unblocks."""
+    steps, verification = (
+        (fix.step.as_candidate(),),
+        Verification(fix.nodes[0], tuple(fix.nodes), unscheduled_replicas=0),
     )
-    return replace(suggestion_reports([fix], PatchTarget(target))[0], change_in=change_in)
+    suggestion = Suggestion(steps, fix_cost(steps), verification, highest_risk(steps))
+    namespace, _, name = fix.pdb.partition("/")
+    target = PatchTarget(Reference("PodDisruptionBudget", namespace, name))
+    (report,) = suggestion_reports([suggestion], target, definitions)
+    return replace(report, commands=_commands(fix.step, definitions), change_in=fix.managed_by, unblocks=fix.pdb)
 
 
 def mark_verified_for_one_pod(fix: SuggestionReport) -> SuggestionReport:
     """Mark a fix that was verified for one pod, although it is reported for several."""
-    return replace(fix, remaining=None, one_pod_only=True, consequence=f"{fix.consequence}; {_ONE_POD_NOTE}")
-
-
-def _edits_workload(fix: Suggestion) -> bool:
-    change_kinds = {change.kind for change in fix.changes}
-    return "rollout" in change_kinds or ("gate" not in change_kinds and bool(pod_patches(fix.changes)))
-
-
-def _consequences(fix: Suggestion, patch_target: PatchTarget) -> Iterator[str]:
-    verification = fix.verification
-    yield from (change.note or RISK_BY_KIND[change.kind][1] for change in fix.changes)
-    evicted_pod_names = {
-        f"{edit.target.namespace}/{edit.target.name}"
-        for change in fix.changes
-        if change.kind in ("move", "evict")
-        for edit in change.edits
-        if isinstance(edit, PodEviction)
-    }
-    for displacement in (
-        displacement for displacement in verification.evicted_pods if displacement.pod in evicted_pod_names
-    ):
-        outcome_text = "is down until the autoscaler adds a node" if displacement.new_node else "stays pending"
-        outcome_text = f"restarts on {displacement.target_node}" if displacement.target_node else outcome_text
-        yield (
-            f"{displacement.pod.rpartition('/')[2]} "
-            f"{outcome_text if displacement.is_recreated else 'is not recreated'}"
-        )
-    if verification.victims:
-        are_rescheduled = verification.rescheduled_victims == len(verification.victims)
-        yield f"preempts {format_names(verification.victims, 2)}{', which can be rescheduled' * are_rescheduled}"
-    if verification.stranded_victims:
-        yield f"{plural(verification.stranded_victims, 'preempted pod')} cannot be rescheduled"
-    if verification.restarts and patch_target.file is None:
-        yield f"the rollout restarts {plural(verification.restarts, 'pod')}"
-    if patch_target.needs_new_pod(fix):
-        is_job = patch_target.target.kind in ("Job", "CronJob")
-        yield "the Job must be recreated and its progress is lost" if is_job else "the pod must be recreated"
-    if any(change.kind == "device-plugin" for change in fix.changes):
-        return  # the input does not show how many devices the plugin would advertise
-    if verification.unscheduled_replicas:
-        replica_state = f"waiting for {verification.waits_for}" if verification.waits_for else "unscheduled"
-        yield f"leaves {plural(verification.unscheduled_replicas, 'replica')} {replica_state}"
-    elif _is_for_one_pod(verification, patch_target):
-        yield _ONE_POD_NOTE
-
-
-def _is_for_one_pod(verification: Verification, patch_target: PatchTarget) -> bool:
-    return verification.unscheduled_replicas is None and (
-        patch_target.target.kind != "Pod" or bool(patch_target.owner)
-    )
+    return replace(fix, remaining=None, one_pod_only=True, consequence=f"{fix.consequence}; {ONE_POD_NOTE}")
 
 
 def _move_report(displacement: PodDisplacement) -> MoveReport:
@@ -133,32 +97,29 @@ def _move_report(displacement: PodDisplacement) -> MoveReport:
     )
 
 
-def _change_reports(suggestion: Suggestion, patch_target: PatchTarget) -> list[ChangeReport]:
-    patches_by_target = {
-        target: iter(patch_target.patches(suggestion, target) or ()) for target in patch_target.targets
-    }
+def _change_reports(fix: Suggestion, patch_target: PatchTarget, definitions: Definitions) -> list[ChangeReport]:
+    patches = {target: iter(patch_target.patches(fix.changes, target) or ()) for target in patch_target.targets}
     return [
         ChangeReport(
-            kind=change.kind,
-            text=change.text,
-            note=change.note,
-            manual=is_manual(change),
-            edits=[report for edit in change.edits for report in _edit_reports(edit, patch_target, patches_by_target)],
+            kind=step.kind,
+            text=step.text,
+            note=step.note,
+            manual=step.is_manual or has_trait(step.kind, Trait.MANUAL) or step.kind in ("new-node", "autoscale"),
+            edits=[report for edit in step.edits for report in _edit_reports(edit, patches, definitions)],
         )
-        for change in suggestion.changes
+        for step in fix.changes
     ]
 
 
 def _edit_reports(
-    edit: Edit, patch_target: PatchTarget, patches_by_target: Mapping[Reference, Iterator[list[dict[str, Any]]]]
+    edit: Edit, patches: Mapping[Reference, Iterator[list[dict[str, Any]]]], definitions: Definitions
 ) -> Iterator[EditReport]:
     match edit:
         case PodPatch():
-            for target, target_patches in patches_by_target.items():
-                yield _edit_report(target, file=patch_target.file, patch=next(target_patches))
+            for target, remaining in patches.items():
+                yield _edit_report(target, file=definitions.file_of(target), patch=next(remaining))
         case ObjectPatch(target, operations):
-            file = patch_target.manifests.files.get(target)
-            yield _edit_report(target, file=file, patch=[dict(operation) for operation in operations])
+            yield _edit_report(target, file=definitions.file_of(target), patch=list(map(dict, operations)))
         case ObjectCreation(objects):
             for api_object in objects:
                 yield _edit_report(_object_reference(api_object), added=to_document(api_object))

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Final, Literal
+from typing import Annotated, Any, Final
 
+from kschedctl.advice.fix_kinds import Proof
 from kschedctl.reports.model import NamedObject, ReportObject, doc
-
-Proof = Literal["passes", "some-orders", "partial", "assumed"]
 
 
 class FixChange(ReportObject, frozen=True, kw_only=True):
@@ -28,14 +27,32 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
     proof: Annotated[
         Proof,
         doc(
-            "`passes` if the answer is then yes, `some-orders` if only in some orders of events, `partial` if a part "
-            "of the problem remains, and `assumed` if the simulation assumes that a repair works."
+            "`passes` if the answer is then yes, `some-orders` if only in some orders of events, `partial` if it is "
+            "still no, `one-pod` if only one pod was scheduled with it, and `assumed` if a repair is assumed to work."
         ),
     ]
-    risk: Annotated[str, doc("`safe` or `trade-off`.")]
+    risk: Annotated[str, doc("`safe`, `trade-off` or, only with --suggest, `disruptive`.")]
     helps: Annotated[list[NamedObject], doc("The workloads that are no longer blocked.")]
     changes: Annotated[list[FixChange], doc("The changes, in order. All of them are needed.")]
-    scenario: Annotated[str | None, doc("In a gate, the scenario that it is for and was verified with.")] = None
+    scenario: Annotated[str | None, doc("In a gate, the only scenario that it was verified with.")] = None
 
 
-FIXES_DOC: Final = doc("Fixes for the whole question as lists of changes, the preferred one first.")
+FIXES_DOC: Final = doc(
+    "Fixes for the whole question as lists of changes, the preferred one first. Empty if the command suggests none."
+)
+
+
+def proof_text(proof: Proof) -> str:
+    """Say how far a fix is verified."""
+    return {
+        "passes": "verified by simulation",
+        "some-orders": "verified by simulation, but not in every order of events",
+        "partial": "verified by simulation for a part of the problem",
+        "one-pod": "verified for one pod only",
+        "assumed": "assuming that the repair works",
+    }[proof]
+
+
+def not_verified(advice: str) -> str:
+    """Mark advice that was not simulated."""
+    return advice and f"{advice} (not verified)"

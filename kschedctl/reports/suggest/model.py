@@ -67,4 +67,5 @@ class SuggestionReport(ReportObject, frozen=True, kw_only=True):
     change_in: Annotated[str, doc("The owner, Helm release or GitOps source in which the change belongs, if any.")] = (
         ""
     )
+    depends_on_order: Annotated[bool, doc("Whether it works in some orders of events only.")] = False
     unblocks: Annotated[str, doc("namespace/name of the PDB that no longer blocks the drain, if any.")] = ""

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Annotated, Final
 
+from kschedctl.advice.fix_kinds import Trait, has_trait
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.model import ReportObject, doc
-from kschedctl.reports.suggest.sentences import ASSUMED_KINDS, after_own_step, comes_first
+from kschedctl.reports.suggest.fixes import not_verified, proof_text
+from kschedctl.reports.suggest.sentences import after_own_step, comes_first
 
 _MAX_CHANGES: Final = 4
 
@@ -70,7 +72,7 @@ def remedy_rows(
             rows = after_own_step(cause, rows)
             break
         if cause.recurs:
-            rows.append(("", f"or {cause.next_step[0].lower()}{cause.next_step[1:]}"))
+            rows.append(("", not_verified(f"or {cause.next_step[0].lower()}{cause.next_step[1:]}")))
             break
     yield from rows
 
@@ -94,13 +96,11 @@ def _remedy_rows(remedies: Sequence[RemedyReport]) -> Iterator[tuple[str, str]]:
 
 
 def _verified_text(remedy: RemedyReport) -> str:
-    if any(change.kind in ASSUMED_KINDS for change in remedy.changes):
-        return "assuming that the repair works"
+    if any(has_trait(change.kind, Trait.ASSUMED) for change in remedy.changes):
+        return proof_text("assumed")
     if remedy.remaining:
-        return f"verified by simulation, except for {format_names(remedy.remaining, 2)}"
-    if not remedy.complete:
-        return "verified by simulation for a part of the problem"
-    return "verified by simulation" + (", but not in every order of events" if remedy.depends_on_order else "")
+        return f"{proof_text('passes')}, except for {format_names(remedy.remaining, 2)}"
+    return proof_text("partial" if not remedy.complete else "some-orders" if remedy.depends_on_order else "passes")
 
 
 def _effect_text(change: RemedyChange) -> str:

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from kschedctl.advice.fix_kinds import Trait, has_trait
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.document import Block, FactList, Section, TextLines
+from kschedctl.reports.suggest.fixes import not_verified, proof_text
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _MAX_NAMES = 3
 _REPAIR_KINDS = frozenset({"pool-limit", "priority", "profile"})
 _LAST_RESORT_KINDS = frozenset({"request", "pod-limit"})
-ASSUMED_KINDS = ("node-repair", "gate", "device-plugin", "new-class")
-"""Fixes whose simulation only assumes that a repair works."""
 
 
 def action_rows(cause: RootCause | None, fixes: Sequence[SuggestionReport]) -> list[tuple[str, str]]:
@@ -23,7 +23,7 @@ def action_rows(cause: RootCause | None, fixes: Sequence[SuggestionReport]) -> l
     if cause is None or cause.next_step in ("", *(fix.text for fix in fixes)):
         return rows
     if not rows:
-        return [("next step", cause.next_step)]
+        return [("next step", not_verified(cause.next_step))]
     if comes_first(cause, fixes[0].changes[0].kind):
         return after_own_step(cause, rows[:1])
     kinds = {change.kind for fix in fixes if fix.risk != "disruptive" for change in fix.changes}
@@ -31,7 +31,7 @@ def action_rows(cause: RootCause | None, fixes: Sequence[SuggestionReport]) -> l
     needs_fallback = cause.code == CauseCode.VOLUME_TOPOLOGY and kinds == {"new-node"} and fixes[0].risk != "safe"
     needs_own_step = cause.decisive or cause.recurs or needs_fallback or kinds <= _LAST_RESORT_KINDS
     if kinds.isdisjoint(_REPAIR_KINDS) and needs_own_step:
-        rows.append(("", f"or {cause.next_step[0].lower()}{cause.next_step[1:]}"))
+        rows.append(("", not_verified(f"or {cause.next_step[0].lower()}{cause.next_step[1:]}")))
     return rows
 
 
@@ -43,7 +43,7 @@ def comes_first(cause: RootCause, fix_kind: str) -> bool:
 def after_own_step(cause: RootCause, rows: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
     """Return the cause's own step, with the fixes in `rows` as alternatives."""
     (_, first), *others = rows
-    return [("next step", cause.next_step), ("", f"or {first[0].lower()}{first[1:]}"), *others]
+    return [("next step", not_verified(cause.next_step)), ("", f"or {first[0].lower()}{first[1:]}"), *others]
 
 
 def fix_rows(
@@ -66,9 +66,9 @@ def fix_rows(
 
 def _effect_text(fix: SuggestionReport) -> str:
     """Describe what to expect. "verified" sets a simulated fix apart from general advice."""
-    is_verified = not fix.one_pod_only and all(fix_change.kind not in ASSUMED_KINDS for fix_change in fix.changes)
+    is_verified = not fix.one_pod_only and not any(has_trait(change.kind, Trait.ASSUMED) for change in fix.changes)
     effect_phrases = [
-        "verified by simulation" if is_verified else "",
+        proof_text("some-orders" if fix.depends_on_order else "passes") if is_verified else "",
         fix.consequence if fix.risk == "safe" else f"{fix.risk}: {fix.consequence}",
         fix.change_in and f"change it in {fix.change_in}",
     ]

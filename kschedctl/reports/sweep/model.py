@@ -18,6 +18,7 @@ from kschedctl.reports.model import (
     doc,
     failure,
 )
+from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 
 AxisName = Literal[
     "loseNodes",
@@ -96,6 +97,7 @@ class SweepReport(Report, frozen=True, kw_only=True):
     kind: Annotated[Literal["SweepReport"], doc("The report kind.")] = "SweepReport"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    fixes: Annotated[list[FixReport], FIXES_DOC] = []
     name: Annotated[str, doc("Its name.")]
     description: Annotated[str, doc("The description from the sweep file.")]
     scheduler: Annotated[SchedulerSummary, doc("The scheduler, unless an axis overrides it.")]

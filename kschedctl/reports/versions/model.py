@@ -20,6 +20,7 @@ from kschedctl.reports.model import (
     worst_answer,
 )
 from kschedctl.reports.simulate.model import Simulation
+from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 
 
 class ApiChange(ReportObject, frozen=True, kw_only=True):
@@ -45,6 +46,7 @@ class ExplanationVersions(Report, frozen=True, kw_only=True):
     kind: Annotated[Literal["ExplanationVersions"], doc("The report kind.")] = "ExplanationVersions"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    fixes: Annotated[list[FixReport], FIXES_DOC] = []
     versions: Annotated[list[str], doc("The two versions, in the order given.")]
     pod: PodSummary
     cluster: ClusterSummary
@@ -89,6 +91,7 @@ class SimulationVersions(Report, frozen=True, kw_only=True):
     kind: Annotated[Literal["SimulationVersions"], doc("The report kind.")] = "SimulationVersions"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    fixes: Annotated[list[FixReport], FIXES_DOC] = []
     versions: Annotated[list[str], doc("The two versions, in the order given.")]
     cluster: ClusterSummary
     same: Annotated[bool, doc("Whether nothing differs.")]

@@ -163,12 +163,7 @@ class CapacityCounter:
             nonlocal trial_count, last_result
             observer.progress("clusters filled", trial_count, None)
             last_result = None  # free it first, or two filled clusters would be in memory
-            node_additions = [
-                dataclasses.replace(
-                    node_type, count=node_type.count * len(range(index, added_node_count, len(node_types)))
-                )
-                for index, node_type in enumerate(node_types[:added_node_count])
-            ]
+            node_additions = in_rotation(node_types, added_node_count)
             last_result = self.count_capacity(
                 replace(fill_request, max_sets=target_sets, changes=(*fill_request.changes, *node_additions))
             )
@@ -308,3 +303,11 @@ def _build_pod_supply(
         is_gang,
         records=[session.cluster.add_pod(admitted_pod) for admitted_pod in admitted_pods],
     )
+
+
+def in_rotation(node_types: Sequence[AddNode], count: int) -> list[AddNode]:
+    """Return the changes that add some node types in turn, `count` times in all."""
+    return [
+        dataclasses.replace(node_type, count=node_type.count * len(range(index, count, len(node_types))))
+        for index, node_type in enumerate(node_types[:count])
+    ]

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from kschedctl.errors import UsageError
+from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.well_known import ZONE
 from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.whatif.changes import change_parsers as parsers
@@ -22,7 +23,7 @@ from kschedctl.whatif.changes.changes import (
     Scale,
     TaintNodes,
 )
-from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
+from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, decode_node
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE
 
 
@@ -51,9 +52,10 @@ def parse_entry(kind: str, argument: Any, context: ChangeContext) -> list[Change
         raise UsageError(f"{kind}: {error}") from error
     match kind:
         case "add-node":
-            like, count, name = argument["like"], argument.get("count", 1), argument.get("name", "")
-            labels = {ZONE: argument["zone"]} if "zone" in argument else {}
-            return [AddNode(count, like, name=name, labels=labels, first=argument.get("first", False))]
+            like, count, name = argument.get("like", ""), argument.get("count", 1), argument.get("name", "")
+            labels = argument.get("labels", {}) | ({ZONE: argument["zone"]} if "zone" in argument else {})
+            template = None if like else decode_node(argument["template"])
+            return [AddNode(count, like, template, name, labels, first=argument.get("first", False))]
         case "add-object":
             return [AddObject(argument, context.namespace or DEFAULT_NAMESPACE)]
         case "pool-limit":
@@ -79,9 +81,12 @@ def change_entry(change: Change) -> Mapping[str, Any]:
             return {"json-patch": {"object": reference, "patch": [dict(operation) for operation in operations]}}
         case AddObject(manifest):
             return {"add-object": manifest}
-        case AddNode(count, like, None, name, labels, None) if labels.keys() <= {ZONE}:
-            options = {"zone": labels.get(ZONE), "name": name, "first": change.first}
-            return {"add-node": {"like": like, "count": count} | {key: each for key, each in options.items() if each}}
+        case AddNode(count, like, template, name, labels, None):
+            other_labels = {key: value for key, value in labels.items() if key != ZONE}
+            options = {"zone": labels.get(ZONE), "labels": other_labels, "name": name, "first": change.first}
+            node = None if like or not template else {"apiVersion": "v1", "kind": "Node", **to_document(template)}
+            source: dict[str, Any] = {"template": node} if node else {"like": like}
+            return {"add-node": source | {"count": count} | {key: each for key, each in options.items() if each}}
         case Delete(reference, after_manifests=True):
             return {"delete": {"object": reference, "afterManifests": True}}
         case SetPoolLimit(node_group, max_size):

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from io import BytesIO
 from typing import TYPE_CHECKING, Any
 
+import msgspec
 from msgspec.structs import replace
 
 from kschedctl.errors import InputError, InputErrors, Place, UsageError
@@ -15,6 +16,7 @@ from kschedctl.objects.json_patch import Operation, apply_operation, check_path,
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.apply import apply_object
 from kschedctl.simulation.modes import RolloutMode
@@ -112,6 +114,18 @@ class AddObject(Change):
             apply_object(world, obj)
 
 
+def decode_node(manifest: Mapping[str, Any]) -> Node:
+    """Read the manifest of a node.
+
+    Raises:
+        UsageError: It is invalid, or of another kind.
+    """
+    match _decode(manifest, DEFAULT_NAMESPACE, None, "invalid node template", None):
+        case [Node() as node]:
+            return node
+    raise UsageError("the template is not a Node", hint="Set apiVersion: v1 and kind: Node.")
+
+
 def _decode(
     manifest: Mapping[str, Any], namespace: str, pod_templates: PodTemplates | None, failure: str, place: Place | None
 ) -> list[TopLevel]:
@@ -168,8 +182,14 @@ def with_patches(release: ManifestSet, changes: Iterable[Change], pod_templates:
 
 
 def _with_patch(release: ManifestSet, index: int, patch: JsonPatch, pod_templates: PodTemplates | None) -> ManifestSet:
-    assert release.raw_input is not None
-    documents, objects = list(release.raw_input.documents), list(release.objects)
+    objects = list(release.objects)
+    if release.raw_input is None:  # the objects were not read from files
+        obj = objects[index]
+        objects[index] = with_dry_run_of(
+            obj, msgspec.convert(patch.patched(to_document(obj), is_complete=False), type(obj))
+        )
+        return replace(release, objects=tuple(objects))
+    documents = list(release.raw_input.documents)
     position, document = next(pair for pair in enumerate(documents) if index in pair[1].object_indexes)
     data, failure = patch.patched(document.data, is_complete=True), f"cannot patch {patch.reference}"
     new_objects = _decode(data, objects[index].namespace, pod_templates, failure, patch.place)

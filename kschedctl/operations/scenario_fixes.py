@@ -1,20 +1,21 @@
-"""Search for the remedies of a failed scenario."""
+"""Search for the fixes of a failed scenario."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import partial
-from typing import Final
+from typing import Final, get_args
 
 from msgspec.structs import replace
 
-from kschedctl.advice.remedy import Review, TrialInputs
-from kschedctl.advice.remedy_parts import FailedPart
+from kschedctl.advice.fix_kinds import Proof
+from kschedctl.advice.question import FailedPart, Review, TrialInputs
 from kschedctl.objects.node import Node
-from kschedctl.operations.fix_reports import ReportedFix
+from kschedctl.operations.fixes import Advice
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.prepared import PreparedSimulation
-from kschedctl.operations.remedies import remedies_for
+from kschedctl.reports.grouping import taking_turns
+from kschedctl.reports.suggest.fixes import FixChange, FixReport
 from kschedctl.reports.suggest.remedies import RemedyReport
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.controllers.node_drainer import DrainOptions
@@ -33,11 +34,15 @@ _MAX_TRIALS: Final = 3
 """The failed drains or zones of one expectation that are worked on together. The others come up again if need be."""
 
 
-def scenario_remedies(
-    baseline: Baseline, first: SimulationResult, outcomes: Sequence[ExpectationResult]
-) -> list[ReportedFix]:
-    """Return what makes every expectation hold. `first` and `outcomes` are the scenario's results."""
+def scenario_advice(
+    baseline: Baseline, first: SimulationResult, outcomes: Sequence[ExpectationResult], known: Collection[str]
+) -> Advice:
+    """Search for what makes every expectation hold, without a blocker other than those with the `known` codes.
+
+    `first` and `outcomes` are the scenario's results.
+    """
     cluster, expectations, main = baseline.cluster, baseline.expectations, Question()
+    prepared = PreparedSimulation(cluster, baseline.question, baseline.release)
 
     def review(result: SimulationResult, trial: TrialInputs) -> Review:
         results = outcomes
@@ -55,23 +60,17 @@ def scenario_remedies(
         # Failures and drains are worked on once the release itself completes, and the headroom last.
         parts = parts or [part for outcome in failed for part in _trial_parts(outcome, expectations, result)]
         parts = parts or [FailedPart(main, headroom=headroom) for headroom in _headrooms(failed, expectations)]
-        return Review(parts, is_blocked=bool(failed) and not parts)
+        if failed or result is first:
+            return Review(parts, is_blocked=bool(failed) and not parts)
+        settled = replace(prepared, release=trial.release).settled(result)
+        return Review(is_blocked=any(each.blocks and each.code not in known for each in cluster.caveats(settled)))
 
     trial_kinds = (expectations.survives_nodes, expectations.survives_zones, expectations.evicts_pods)
-    remedies = remedies_for(
-        PreparedSimulation(cluster, baseline.question, baseline.release),
-        baseline.inputs(baseline.release).options,
-        first,
-        main,
-        review,
-        review_cycles=len(cluster.session.loaded_pods) * sum(map(bool, trial_kinds)),
-    )
-    if expectations.no_preemption:
-        return [replace(each, remedy=_with_preemption_note(each.remedy)) for each in remedies]
-    return remedies
+    review_cycles = len(cluster.session.loaded_pods) * sum(map(bool, trial_kinds))
+    return Advice(prepared, baseline.inputs(baseline.release).options, first, main, review, review_cycles)
 
 
-def _with_preemption_note(remedy: RemedyReport) -> RemedyReport:
+def with_preemption_note(remedy: RemedyReport) -> RemedyReport:
     """Say why a higher priority schedules the pods and still does not pass."""
     note = "this gate rejects preemption, unless a scenario omits noPreemption"
     changes = [
@@ -108,7 +107,8 @@ def _trial_parts(
     # A node that an autoscaler or an earlier step has added may have another name next time.
     is_new = {node.name for node in result.api_state.nodes if not result.api_state.loaded.find(Node, node.name)}
     violations = [v for v in outcome.findings if (v.drained or v.failed) and is_new.isdisjoint(v.drained or v.failed)]
-    trials = {v.drained or v.failed: v for v in sorted(violations, key=_pod_count, reverse=True)}
+    by_size = taking_turns(sorted(violations, key=_pod_count, reverse=True), lambda violation: violation.cause)
+    trials = {v.drained or v.failed: v for v in by_size}
     for names, violation in list(trials.items())[:_MAX_TRIALS]:
         if violation.drained:
             yield FailedPart(Question(partial(_drain, names)))
@@ -142,3 +142,19 @@ def _upgrade(
     return simulate_upgrade(
         session, options, spec, [upgrade.nodes], settings, find_surge=False, drain_options=DrainOptions()
     )[0]
+
+
+def for_all_scenarios(fixes: Sequence[FixReport], passes: Callable[[Sequence[FixChange]], bool]) -> list[FixReport]:
+    """Put first what the whole gate passes with: one scenario's first fix, or else those of all scenarios together."""
+    firsts = list({fix.scenario: fix for fix in reversed(fixes)}.values())[::-1]
+    together = replace(
+        max(firsts, key=lambda fix: get_args(Proof).index(fix.proof)),
+        text=". ".join(dict.fromkeys(fix.text for fix in firsts)),
+        risk="safe" if all(fix.risk == "safe" for fix in firsts) else "trade-off",
+        helps=list(dict.fromkeys(each for fix in firsts for each in fix.helps)),
+        changes=list({repr(change.entry): change for fix in firsts for change in fix.changes}.values()),
+    )
+    is_promising = all(fix.proof not in ("partial", "one-pod") for fix in firsts)
+    candidates = [*(firsts[:_MAX_TRIALS] if firsts[1:] else ()), together] if is_promising else []
+    best = next((fix for fix in candidates if passes(fix.changes)), replace(together, proof="partial"))
+    return [replace(best, scenario=None, helps=together.helps), *(fix for fix in fixes if fix.changes != best.changes)]

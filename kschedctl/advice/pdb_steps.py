@@ -1,56 +1,53 @@
-"""Fixes for PDBs that block a drain. Each is verified by resuming the drain in a fork."""
+"""The steps for PDBs that block a drain."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
 
-from kschedctl.advice import kubectl
-from kschedctl.advice.best_effort import best_effort
-from kschedctl.advice.fix_commands import deployment_source
-from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference
+from kschedctl.advice.change_step import ChangeStep, Steps
+from kschedctl.advice.fix_kinds import FIX_KINDS
+from kschedctl.advice.fix_step import Reference
+from kschedctl.advice.patch_target import deployment_source
+from kschedctl.advice.question import Failures
+from kschedctl.advice.trials import Trials
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.int_or_percent import scaled_value
-from kschedctl.objects.json_patch import Operation, add_op, apply_patch, remove_op, to_document
+from kschedctl.objects.json_patch import Operation, add_op, remove_op, to_document
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
-from kschedctl.simulation.controllers.node_drainer import DrainOptions, NodeDrainer
 from kschedctl.simulation.disruption_budgets import PdbState, split_by_scale
-from kschedctl.simulation.replicas import scale
+from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.disruption.drain import DrainSimulation
-from kschedctl.workloads import WorkloadKey, replica_count, workload_key
+from kschedctl.workloads import replica_count, workload_key
 from kschedctl.workloads.replica_bounds import ReplicaBounds
 
-_MAX_PDBS: Final = 5
 _CONTROLLER_LABELS: Final = ("batch.kubernetes.io/job-name", "job-name", "pod-template-generation")
 """Labels that only the pods of Jobs and DaemonSets have."""
 
 
-class PdbFix(msgspec.Struct, frozen=True):
+class PdbFix(Struct, frozen=True):
     """A fix for a PDB that blocks a drain.
 
     Attributes:
         pdb: The PDB's `namespace/name`.
-        change: The patches.
-        target: The first patched object.
+        step: The patches.
         nodes: The nodes of the replacement pods. Empty if the added replicas need something else too, such as a node.
         managed_by: The owner or tool that manages the patched objects, if any.
-        scaled: The Deployment that gets more replicas, if any.
     """
 
     pdb: str
-    change: FixStep
-    target: Reference
+    step: ChangeStep
     nodes: Sequence[str]
     managed_by: str
-    scaled: WorkloadKey | None = None
 
 
-class _CandidateFix(msgspec.Struct, frozen=True):
+class _CandidateFix(Struct, frozen=True):
     """A patch of `obj`, and the Deployment and replica count that it results in, if any.
 
     `after` is a fix that must be made first.
@@ -69,30 +66,44 @@ class _CandidateFix(msgspec.Struct, frozen=True):
         return [self.after, self] if self.after else [self]
 
 
-@best_effort
-def pdb_fixes(drain_result: DrainSimulation, options: DrainOptions) -> list[PdbFix]:
-    """Return fixes for each PDB that blocks the drain: at most one for ready pods, and one for unready pods."""
-    api_state, fixes = drain_result.simulator.api_state, []
-    unschedulable_workloads = {
-        tracked_pod.workload for tracked_pod in drain_result.unscheduled
-    }  # their PDBs are not the cause
-    pods = [
-        blocked_pod
-        for blocked_pod in drain_result.pdb_blocked_pods
-        if len(blocked_pod.blocking_pdbs) == 1 and blocked_pod.workload not in unschedulable_workloads
-    ]
-    blocked_pod_by_pdb = {blocked_pod.blocking_pdbs[0].name: blocked_pod for blocked_pod in pods}
-    for blocked_pod in list(blocked_pod_by_pdb.values())[:_MAX_PDBS]:
-        pdb_state = blocked_pod.blocking_pdbs[0]
-        workload = api_state.ownership.workload(api_state.ownership.scale_owner(blocked_pod.pod))
-        for candidates in _candidate_fix_lists(api_state, pdb_state, workload):
-            for candidate in candidates:
-                if nodes := _replacement_nodes(drain_result, options, pdb_state, candidate):
-                    fixes.append(_to_pdb_fix(candidate, pdb_state, nodes))
-                    break
+def pdb_fixes(trials: Trials, failures: Failures) -> list[PdbFix]:
+    """Return fixes for each PDB that blocks a drain: at most one for ready pods, and one for unready pods.
+
+    Each trial has the next candidate of every PDB, so that their number does not matter.
+    """
+    lists_by_pdb, fixes = _candidates_by_pdb(failures), list[PdbFix]()
+    queues = {name: [list(each) for each in lists if each] for name, (_, lists) in lists_by_pdb.items()}
+    while current := {name: _to_pdb_fix(lists[0][0], name) for name, lists in queues.items() if lists}:
+        steps = (*failures.steps, *(fix.step for fix in current.values()))
+        if not (trials.runs_left or all(trials.has_run(part, steps) for part in failures.parts)):
+            break
+        trial = trials.attempt(failures.parts, steps)
+        for name, fix in current.items():
+            pdb_state, lists = lists_by_pdb[name]
+            queue = queues[name]
+            if nodes := _replacement_nodes(trial, failures, pdb_state, fix.step) if trial else []:
+                fixes.append(replace(fix, nodes=nodes))
+            elif len(queue[0]) > 1:
+                del queue[0][0]
+                continue
             else:
-                fixes += [_to_pdb_fix(each, pdb_state, []) for each in candidates if each.scale_target][:1]
-    return fixes
+                candidates = next(each for each in lists if each and each[-1] is queue[0][0])
+                fixes += [_to_pdb_fix(each, name) for each in candidates if each.scale_target][:1]
+            del queue[0]
+    return sorted(fixes, key=lambda fix: list(lists_by_pdb).index(fix.pdb))
+
+
+def _candidates_by_pdb(failures: Failures) -> dict[str, tuple[PdbState, list[list[_CandidateFix]]]]:
+    lists_by_pdb = {}
+    for _, result in failures.failing:
+        api_state = result.api_state
+        unschedulable = {pod.workload for pod in result.unscheduled}  # their PDBs are not the cause
+        for pod in result.pdb_blocked_pods if isinstance(result, DrainSimulation) else ():
+            pdb_state = pod.blocking_pdbs[0] if len(pod.blocking_pdbs) == 1 else None
+            if pdb_state and pod.workload not in unschedulable and pdb_state.name not in lists_by_pdb:
+                workload = api_state.ownership.workload(api_state.ownership.scale_owner(pod.pod))
+                lists_by_pdb[pdb_state.name] = pdb_state, _candidate_fix_lists(api_state, pdb_state, workload)
+    return lists_by_pdb
 
 
 def _candidate_fix_lists(
@@ -120,7 +131,7 @@ def _candidate_fix_lists(
     )
     # The policy is the narrower change, but on its own it leaves a PDB that blocks the next drain.
     note = "this also unblocks drains when all pods are ready, with one replica down at a time"
-    return [[policy_fix, *scale_fixes], [msgspec.structs.replace(candidate, note=note) for candidate in relax_fixes]]
+    return [[policy_fix, *scale_fixes], [replace(candidate, note=note) for candidate in relax_fixes]]
 
 
 def _relax_fixes(pdb_state: PdbState, second_replica: _CandidateFix | None) -> Iterator[_CandidateFix]:
@@ -135,7 +146,7 @@ def _relax_fixes(pdb_state: PdbState, second_replica: _CandidateFix | None) -> I
     text = f"Change PDB {pdb_state.name} to {field}: {value}{f' instead of {old_field}' * bool(removals)}"
     fix = _CandidateFix("pdb", text, pdb_state.source, [*removals, add_op(value, "spec", field)])
     if second_replica:
-        fix = msgspec.structs.replace(
+        fix = replace(
             fix,
             text=f"{second_replica.text}, and c{text[1:]}",
             note="the application must support a second replica, and one pod can be down at a time",
@@ -213,53 +224,54 @@ def _scale_up_fix(deployment: Deployment, bounds: ReplicaBounds | None, count: i
     return _CandidateFix("scale-up", text, source, operations, "", scale_target)
 
 
-def _replacement_nodes(
-    drain_result: DrainSimulation, options: DrainOptions, pdb_state: PdbState, fix: _CandidateFix
-) -> list[str]:
-    """Return the nodes of the PDB's replacement pods, or nothing if any pod stays blocked or unscheduled."""
-    with drain_result.simulator.fork() as forked_simulator:
-        for part in (part for part in fix.parts if not isinstance(part.obj, Deployment)):
-            forked_simulator.api_state.put(
-                msgspec.convert(apply_patch(to_document(part.obj), part.operations), type(part.obj))
-            )
-        if fix.scale_target is not None:
-            scale(forked_simulator.api_state, *fix.scale_target)
-        forked_simulator.settle()
-        drainer = NodeDrainer(forked_simulator.api_state, drain_result.nodes, options)
-        forked_simulator.settle(drainer)
-        tracked_pods = [
-            drained_pod.task
-            for drained_pod in drainer.pods
-            if drained_pod.is_evictable and pdb_state.selects(drained_pod.pod)
-        ]
-        nodes = [
-            tracked_pod.node
-            for tracked_pod in tracked_pods
-            if tracked_pod and tracked_pod.node and tracked_pod.node not in drain_result.nodes
-        ]
-        return (
-            []
-            if forked_simulator.newly_unscheduled
-            or forked_simulator.api_state.evictions
-            or len(nodes) < len(tracked_pods)
-            else sorted(set(nodes))
-        )
+def _replacement_nodes(trial: Failures, before: Failures, pdb_state: PdbState, step: ChangeStep) -> list[str]:
+    """Return the nodes of the PDB's replacement pods, or nothing if any stays blocked, unscheduled or preempts."""
+    nodes: list[str | None] = []
+    for result, earlier in zip(trial.results, before.results, strict=True):
+        if isinstance(result, DrainSimulation):
+            tasks = [pod.task for pod in result.pods if pod.is_evictable and pdb_state.selects(pod.pod)]
+            nodes += [task.node if task and task.node not in result.nodes else None for task in tasks]
+            workloads = {step.scaled, *(task.workload for task in tasks if task)}
+            own_pods = [pod for pod in result.tasks if pod.workload in workloads and not pod.was_pending]
+            preempts = len(result.evictions) > len(earlier.evictions) and any(pod.victims for pod in own_pods)
+            nodes += [None] if preempts or not all(pod.placed for pod in own_pods) else []
+    return sorted(set(filter(None, nodes))) if all(nodes) else []
 
 
-def _to_pdb_fix(fix: _CandidateFix, pdb_state: PdbState, nodes: list[str]) -> PdbFix:
-    patches, commands, managers = [], [], []
-    for part in fix.parts:
-        obj, owner = part.obj, part.obj.metadata.controller
-        target = Reference(type(obj).__name__, obj.namespace, obj.name)
-        patches.append(ObjectPatch(target, tuple(part.operations)))
-        commands.append("" if owner else kubectl.patch(target, part.operations))
-        managers.append(f"{owner.kind} {owner.name}" if owner else deployment_source(obj))
+def _to_pdb_fix(fix: _CandidateFix, pdb: str) -> PdbFix:
+    targets, managers = [], []
+    for obj in (part.obj for part in fix.parts):
+        targets.append(Reference(type(obj).__name__, obj.namespace, obj.name))
+        managers.append(f"{owner.kind} {owner.name}" if (owner := obj.metadata.controller) else deployment_source(obj))
     if len(set(managers)) > 1:
-        managers = [
-            name and f"{name} for the {each.target.kind}" for name, each in zip(managers, patches, strict=True)
-        ]
-    command = " && ".join(commands) if all(commands) else ""
-    fix_step = FixStep(fix.kind, fix.text, tuple(patches), command=command, note=fix.note)
-    managed_by = " and ".join(filter(None, dict.fromkeys(managers)))
-    scaled = fix.scale_target and workload_key(fix.scale_target[0])
-    return PdbFix(pdb_state.name, fix_step, patches[0].target, nodes, managed_by, scaled)
+        managers = [name and f"{name} for the {each.kind}" for name, each in zip(managers, targets, strict=True)]
+    patches = tuple(
+        JsonPatch(each.path, tuple(part.operations)) for each, part in zip(targets, fix.parts, strict=True)
+    )
+    step = ChangeStep(
+        fix.kind,
+        fix.text,
+        patches,
+        subject=f"PodDisruptionBudget {pdb}",
+        consequence=fix.note,
+        scaled=fix.scale_target and workload_key(fix.scale_target[0]),
+        # One patch without the other would do harm.
+        manual=patches if any(part.obj.metadata.controller for part in fix.parts) else (),
+    )
+    return PdbFix(pdb, step, [], " and ".join(filter(None, dict.fromkeys(managers))))
+
+
+def pdb_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
+    """Unblock the PDBs that allow no eviction although their pods would fit elsewhere."""
+    steps: dict[str, list[ChangeStep]] = {}
+    for fix in pdb_fixes(trials, failures):
+        step = fix.step
+        notes = (
+            step.consequence or FIX_KINDS[step.kind].consequence,
+            fix.managed_by and f"change it in {fix.managed_by}",
+        )
+        steps.setdefault(fix.pdb, []).append(replace(step, consequence="; ".join(filter(None, notes))))
+    if steps:
+        yield tuple(each[0] for each in steps.values())
+    if len(steps) == 1:
+        yield from ((step,) for each in steps.values() for step in each[1:2])

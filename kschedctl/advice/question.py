@@ -1,25 +1,31 @@
-"""The parts of a question that fail, and the steps that are applied to them."""
+"""What the user asked, and the parts of it that fail."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from functools import cached_property
 
 from msgspec import Struct
 
 from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.lost_groups import failed_zones
-from kschedctl.advice.risk import Risk
+from kschedctl.advice.patch_target import PatchTarget
+from kschedctl.advice.screen import Screen, Suggestion
+from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import ZONE
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
-from kschedctl.whatif.changes.changes import Change, Cordon, DrainNodes, FailDomain
+from kschedctl.sources.custom_workloads import PodTemplates
+from kschedctl.whatif.changes.changes import Cordon, DrainNodes, FailDomain
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.drain import DrainSimulation
+from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scenarios.baseline import blocking_reasons
 from kschedctl.whatif.scenarios.headroom import missing_capacity
@@ -28,38 +34,24 @@ from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads import WorkloadKey
 
 
-class RemedyStep(Struct, frozen=True):
-    """One change of a remedy.
+class PodToFix(Struct, frozen=True):
+    """A pod that stands for a blocked workload.
 
     Attributes:
-        kind: The kind of fix; see `RISK_BY_KIND`.
-        text: The change as an instruction. Empty if it only adds nodes.
-        places: The workloads in which to make it, if `text` does not say so.
-        changes: All that it does. The trial, the commands and a saved fix come from these.
-        subject: What it changes, if that is one object.
-        workloads: Those that it changes, which must get their pods for it to be worth its trade-off.
-        scaled: The workload that gets more replicas, if any.
-        manual: The changes that need a person, such as a repair or a value that only the user knows.
+        pod: The pod without a node.
+        workload: The top of its chain of owners.
+        target: The objects that define it.
+        screen: Its candidates. None if changes to one pod would only work around the cause.
+        candidates: Further ones that are known to schedule it.
+        is_in_group: Whether those were screened with the whole pod group.
     """
 
-    kind: str
-    text: str = ""
-    changes: tuple[Change, ...] = ()
-    subject: str = ""
-    risk: Risk | None = None
-    consequence: str = ""
-    workloads: frozenset[WorkloadKey] = frozenset()
-    places: tuple[str, ...] = ()
-    scaled: WorkloadKey | None = None
-    manual: tuple[Change, ...] = ()
-
-    def replaces(self, earlier: RemedyStep) -> bool:
-        """Return whether it raises a limit again, so that the earlier step has no effect left."""
-        return self.kind in ("quota", "pool-limit") and (self.kind, self.subject) == (earlier.kind, earlier.subject)
-
-
-WorkloadFixes = Callable[[SimulationResult, TrackedPod], Sequence[RemedyStep]]
-"""Returns the fixes for the workload of an unschedulable pod, best first."""
+    pod: Pod
+    workload: WorkloadKey
+    target: PatchTarget
+    screen: Screen | None = None
+    candidates: Sequence[Suggestion] = ()
+    is_in_group: bool = False
 
 
 def _any_pod(_: TrackedPod) -> bool:
@@ -75,6 +67,7 @@ class FailedPart(Struct, frozen=True):
         headroom: The free capacity that it must leave, if that is what fails.
         unordered: The question that `question` asks in another order of events, if it does.
         is_hypothetical: Whether its pods lack a node only under a restriction, such as no preemption.
+        own_problem: Says why a result fails, if its pods alone do not decide that.
     """
 
     question: Question
@@ -82,9 +75,12 @@ class FailedPart(Struct, frozen=True):
     headroom: PoolHeadroom | None = None
     unordered: Question | None = None
     is_hypothetical: bool = False
+    own_problem: Callable[[SimulationResult], str] | None = None
 
     def problem(self, result: SimulationResult) -> str:
         """Say why the part fails. Empty if it passes."""
+        if self.own_problem is not None:
+            return self.own_problem(result)
         if self.headroom is not None:
             return "headroom" if missing_capacity(self.headroom, result) else ""
         if any(map(self.counts, result.unscheduled)):
@@ -92,19 +88,86 @@ class FailedPart(Struct, frozen=True):
         return "" if result.succeeds or result.unscheduled else result.obstacle
 
 
-class Failures(Struct, frozen=True, dict=True):
-    """The failing parts with the steps so far. A generator reports its own simulations to `spend`."""
+class Review(Struct, frozen=True):
+    """What a command makes of a simulation. `is_blocked` is set if it also fails for a reason that has no part."""
+
+    parts: Sequence[FailedPart] = ()
+    is_blocked: bool = False
+
+    @property
+    def passes(self) -> bool:
+        """Whether the answer is yes."""
+        return not (self.parts or self.is_blocked)
+
+
+class TrialInputs(Struct, frozen=True):
+    """The inputs of a question with a fix, as `--changes` would make them."""
+
+    session: Session
+    spec: SimulationSpec
+    release: ManifestSet
+
+
+class WholeQuestion(Struct, frozen=True, kw_only=True):
+    """What the user asked.
+
+    Attributes:
+        session: The cluster.
+        options: The scheduler options.
+        spec: The user's manifests and changes.
+        main: The simulation that the command runs first.
+        definitions: The release and the cluster, without any fix.
+        pod_templates: The pod template locations in custom resources, for reading a patched manifest.
+        review: Checks the result of `main` as the command does.
+        blocked_pod: Returns the candidates for a pod that is unschedulable at the end of a simulation.
+        review_cycles: The scheduling cycles that a review takes.
+        misconfigured: The workloads for which more nodes would only work around a wrong setting.
+        closed_nodes: The nodes that the user made unschedulable before the question.
+        applies: Selects the objects of the release that are simulated.
+    """
 
     session: Session
     options: SchedulingOptions
     spec: SimulationSpec
+    main: Question
     definitions: Definitions
+    pod_templates: PodTemplates | None = None
+    review: Callable[[SimulationResult, TrialInputs], Review]
+    blocked_pod: Callable[[SimulationResult, TrackedPod], PodToFix | None] = lambda *_: None
+    review_cycles: int = 0
+    misconfigured: frozenset[WorkloadKey] = frozenset()
+    closed_nodes: frozenset[str] = frozenset()
+    applies: Callable[[TopLevel], bool] = lambda _: True
+
+
+class Failures(Struct, frozen=True, dict=True):
+    """The results of some parts of a question with the `steps` so far."""
+
+    question: WholeQuestion
+    inputs: TrialInputs
+    steps: Steps
     parts: Sequence[FailedPart]
     results: Sequence[SimulationResult]
-    workload_fixes: WorkloadFixes
-    spend: Callable[[int], None]
-    misconfigured: Container[WorkloadKey] = ()
-    max_runs: int = 0
+
+    @property
+    def session(self) -> Session:
+        """The cluster before the question's manifests and changes."""
+        return self.inputs.session
+
+    @property
+    def spec(self) -> SimulationSpec:
+        """The manifests and changes, including those of the steps."""
+        return self.inputs.spec
+
+    @property
+    def definitions(self) -> Definitions:
+        """The release and the cluster, without any fix."""
+        return self.question.definitions
+
+    @property
+    def are_misconfigured(self) -> bool:
+        """Whether more nodes would only work around the wrong settings of all `workloads`."""
+        return self.question.misconfigured.issuperset(self.workloads)
 
     @property
     def failing(self) -> list[tuple[FailedPart, SimulationResult]]:
@@ -154,7 +217,7 @@ class Failures(Struct, frozen=True, dict=True):
     def closed_nodes(self) -> set[str]:
         """The nodes that the question drains or cordons permanently. An upgrade replaces its nodes."""
         result = self.results[0]
-        names = set(result.nodes if type(result) is DrainSimulation else ())
+        names = {*self.question.closed_nodes, *(result.nodes if type(result) is DrainSimulation else ())}
         for change in self.spec.changes:
             if isinstance(change, DrainNodes) or (isinstance(change, Cordon) and change.cordoned):
                 names.update(node.name for node in find_nodes(result.api_state, change.nodes))
@@ -174,7 +237,7 @@ class Failures(Struct, frozen=True, dict=True):
         failed |= failed_zones(self.session.cluster.nodes.objects)
         return {*failed, *filter(None, [self.emptied(lambda node: node.metadata.labels.get(ZONE))])}
 
-    def improves_on(self, earlier: Failures, step: RemedyStep) -> bool:
+    def improves_on(self, earlier: Failures, step: ChangeStep) -> bool:
         """Return whether a step got further. It may uncover what fails at a later stage."""
         if not self.any_left or step.kind == "quota":  # a rollout asks a quota for more at each step
             return True
@@ -197,6 +260,3 @@ class Failures(Struct, frozen=True, dict=True):
             pod_count(self.pods) + sum(result.held_back for part, result in self.failing if not part.headroom),
             sum(missing_capacity(part.headroom, result) for part, result in self.failing if part.headroom),
         )
-
-
-Generator = Callable[[Failures], Iterator[tuple[RemedyStep, ...]]]

@@ -1,4 +1,4 @@
-"""Search for fixes for a pod group."""
+"""Screen the candidates for a pod group."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from kschedctl.advice.fix_generators.pod_groups import (
 )
 from kschedctl.advice.fix_step import FixStep, FixSteps, PodPatch
 from kschedctl.advice.group_verifier import GroupVerifier
-from kschedctl.advice.search import FixSearch, Suggestion
+from kschedctl.advice.screen import Screen, Suggestion
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -60,7 +60,7 @@ def group_suggestions(
 ) -> GroupAdvice:
     """Return fixes that schedule a pod with its group.
 
-    `other_members` are the new pods that are evaluated with it. See `suggestions` for the remaining arguments.
+    `other_members` are the new pods that are evaluated with it. See `pod_screen` for the remaining arguments.
     """
     with session.cluster.fork():
         # Replace the pending pods with unbound copies that can be patched.
@@ -133,7 +133,7 @@ def _verified_fixes(
     bisect(max_min_count, lambda index: lower_min_count(cluster, group_summary, max_min_count - index))
     for step_ladder in step_ladders:
         bisect(len(step_ladder), step_ladder.__getitem__)
-    return FixSearch(verifier, search_limits, costs).run(fixes)
+    return Screen(verifier, fixes, search_limits, costs).run()
 
 
 def _candidate_fixes(

@@ -1,17 +1,22 @@
-"""Turn a fix into kubectl commands for the objects that define the pod."""
+"""Find the objects that define a pod, so that a fix can patch them."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from kschedctl.advice import kubectl
 from kschedctl.advice.fix_context import as_unbound_pod
-from kschedctl.advice.fix_step import ControllerEffect, FixStep, ObjectPatch, PodPatch, Reference, pod_patches
-from kschedctl.advice.manifests import ManifestFiles
-from kschedctl.advice.search import Suggestion
+from kschedctl.advice.fix_step import (
+    ControllerEffect,
+    FixStep,
+    FixSteps,
+    ObjectPatch,
+    Reference,
+    pod_patches,
+)
 from kschedctl.advice.template_patches import template_document, translate_patches
 from kschedctl.objects.json_patch import Operation, pointer, to_document
 from kschedctl.objects.meta import TopLevel
@@ -29,8 +34,6 @@ _GITOPS_SOURCES: Final = {
     "meta.helm.sh/release-name": "the values of Helm release",
 }
 _CLAIM_KINDS: Final = ("PersistentVolumeClaim", "ResourceClaim")
-IMMUTABLE_KINDS: Final = ("PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate")
-"""Kinds that must be recreated to change their spec."""
 
 
 class PatchTarget(Struct, frozen=True):
@@ -40,32 +43,28 @@ class PatchTarget(Struct, frozen=True):
         target: The pod or its workload.
         file: Its manifest, or None if it is in the cluster.
         other_targets: The workloads of equivalent pods in its group, which get the same change.
-        manifests: Where other objects are defined.
         pod: The pod as JSON-like data. Patches refer to it.
         templates: The pod template of each workload, in the same form.
         owner: The controller that would revert a change to `target`.
         source: The Helm or GitOps source that `target` is deployed from.
-        running: Whether the pod is bound to a node.
     """
 
     target: Reference
     file: str | None = None
     other_targets: tuple[Reference, ...] = ()
-    manifests: ManifestFiles = ManifestFiles()
     pod: Any = None
     templates: Mapping[Reference, Any] = {}
     owner: str = ""
     source: str = ""
-    running: bool = False
 
     @property
     def targets(self) -> tuple[Reference, ...]:
         """The objects to patch."""
         return tuple(target for target in (self.target, *self.other_targets) if not target.is_synthesized)
 
-    def patches(self, suggestion: Suggestion, target: Reference) -> list[list[dict[str, Any]]] | None:
+    def patches(self, steps: FixSteps, target: Reference) -> list[list[dict[str, Any]]] | None:
         """Translate the pod's patches for `target`, or return None if it lacks a patched field."""
-        patches: list[list[Operation]] | None = pod_patches(suggestion.changes)
+        patches: list[list[Operation]] | None = pod_patches(steps)
         if self.pod is not None and target in self.templates:
             patches = translate_patches(patches or [], self.pod, self.templates[target])
         template_pointer = pointer(
@@ -77,36 +76,19 @@ class PatchTarget(Struct, frozen=True):
             [{**operation, "path": template_pointer + operation["path"]} for operation in patch] for patch in patches
         ]
 
-    def can_apply(self, suggestion: Suggestion) -> bool:
+    def can_apply(self, steps: FixSteps) -> bool:
         """Return whether every target has the fields that the fix changes."""
-        return all(self.patches(suggestion, target) is not None for target in self.targets)
+        return all(self.patches(steps, target) is not None for target in self.targets)
 
-    def needs_new_pod(self, suggestion: Suggestion) -> bool:
+    def needs_new_pod(self, steps: FixSteps) -> bool:
         """Return whether the user must recreate the pod, because it is immutable and no rollout replaces it."""
-        return self.file is None and (
-            self._changes_immutable_fields(suggestion) or _has_new_claims(suggestion.changes)
-        )
+        return self.file is None and (self._changes_immutable_fields(steps) or _has_new_claims(steps))
 
-    def _changes_immutable_fields(self, suggestion: Suggestion) -> bool:
-        operations = (operation for patch in pod_patches(suggestion.changes) for operation in patch)
+    def _changes_immutable_fields(self, steps: FixSteps) -> bool:
+        operations = (operation for patch in pod_patches(steps) for operation in patch)
         if self.target.kind in ("Job", "CronJob") and not self.target.group:
             return any(operations)
         return self.target.kind == "Pod" and not all(map(is_allowed_pod_update, operations))
-
-    def commands(self, suggestion: Suggestion, target: Reference, operations: list[Operation]) -> Iterator[str]:
-        """Yield the commands that patch or recreate a pod or workload in the cluster."""
-        # A Job's template is immutable, and the API server rejects a copy of a live Job (the selector holds the
-        # old UID), so `kubectl replace --force` would only delete it.
-        if self.owner or (target.kind == "Job" and not target.group):
-            return
-        if target.kind == "Pod" and self.needs_new_pod(suggestion):
-            if not self.running:  # deleting a running pod would bypass its PDB
-                yield kubectl.recreate(target, operations)
-        elif operations:
-            yield kubectl.patch(target, operations)
-        if target.kind not in ("Pod", "CronJob") and not target.group:
-            for stale_pod_name in suggestion.verification.stale_pods:
-                yield kubectl.delete_pending(Reference("Pod", target.namespace, stale_pod_name))
 
 
 def _has_new_claims(steps: Sequence[FixStep]) -> bool:
@@ -152,8 +134,15 @@ def patch_target_for_pod(pod: PodRecord | Pod, ownership: Ownership) -> PatchTar
         templates={target: template_document(workload)} if workload else {},
         owner=f"{root_owner.kind} {root_owner.name}" if top_owner.metadata.controller else "",
         source=deployment_source(top_owner),
-        running=isinstance(pod, PodRecord) and bool(pod.pod.node_name),
     )
+
+
+def patch_target_for_pods(pods: Sequence[Pod | PodRecord], ownership: Ownership) -> PatchTarget:
+    """Return the objects that define some equivalent pods."""
+    first, *others = targets = [patch_target_for_pod(pod, ownership) for pod in pods]
+    other_targets = dict.fromkeys(each.target for each in others if each.target != first.target)
+    templates = {target: template for each in targets for target, template in each.templates.items()}
+    return replace(first, other_targets=tuple(other_targets), templates=templates)
 
 
 def deployment_source(obj: TopLevel) -> str:
@@ -166,51 +155,6 @@ def deployment_source(obj: TopLevel) -> str:
         release_name = labels_and_annotations.get("app.kubernetes.io/instance")
         return f"the values of Helm release {release_name}" if release_name else "the Helm values"
     return ""
-
-
-def is_manual(step: FixStep) -> bool:
-    """Return whether a change only stands for something that a person has to find out or repair."""
-    is_patch = any(
-        isinstance(edit, PodPatch) or (isinstance(edit, ObjectPatch) and edit.target.kind in IMMUTABLE_KINDS)
-        for edit in step.edits
-    )
-    return step.kind == "gate" or not (step.command or is_patch)
-
-
-def fix_commands(suggestion: Suggestion, patch_target: PatchTarget) -> list[str]:
-    """Return the commands of a fix, in order. Changes that kubectl cannot make have none."""
-    if suggestion.changes[0].kind == "gate":
-        return []
-    commands: list[str] = []
-    file_by_object, operations_by_file = patch_target.manifests.files, dict[str, list[Operation]]()
-    for step in suggestion.changes:
-        patches = [edit for edit in step.edits if isinstance(edit, ObjectPatch)]
-        if file_edits := [edit for edit in patches if edit.target in file_by_object]:
-            for edit in file_edits:
-                operations_by_file.setdefault(file_by_object[edit.target], []).extend(edit.operations)
-        elif not step.command:
-            if any(edit.target.kind == "StatefulSet" for edit in patches):
-                continue  # recreating only the PVC would leave its template as it is
-            commands += [
-                kubectl.recreate(object_patch.target, object_patch.operations)
-                for object_patch in patches
-                if object_patch.target.kind in IMMUTABLE_KINDS
-            ]
-        elif not (patch_target.owner and any(edit.target == patch_target.target for edit in patches)):
-            commands.append(step.command)
-    for target in patch_target.targets:
-        operations: list[Operation] = [
-            patch_operation for patch in patch_target.patches(suggestion, target) or () for patch_operation in patch
-        ]
-        if patch_target.file is None:
-            commands += patch_target.commands(suggestion, target, operations)
-        elif operations:
-            operations_by_file.setdefault(patch_target.file, []).extend(operations)
-    return commands + [
-        kubectl.patch_file(file_path, file_operations)
-        for file_path, file_operations in operations_by_file.items()
-        if patch_target.manifests.can_patch(file_path)
-    ]
 
 
 def is_allowed_pod_update(operation: Operation) -> bool:

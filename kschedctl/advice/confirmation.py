@@ -1,0 +1,223 @@
+"""Confirm the candidates for one pod by asking the question with them, and read what becomes of its workload."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from functools import cache, cached_property
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.advice.change_step import ChangeStep, Fix, Steps
+from kschedctl.advice.fix_kinds import HOST_PORT_MOVES, Risk
+from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference, pod_patches
+from kschedctl.advice.question import FailedPart, PodToFix
+from kschedctl.advice.screen import Suggestion
+from kschedctl.advice.trials import MIN_RUNS, Trials
+from kschedctl.advice.verifier import Verification
+from kschedctl.advice.workload_changes import change_step
+from kschedctl.objects.apps import Deployment, Job
+from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.pod_requests import host_ports
+from kschedctl.simulation.tracked_pod import pod_count
+from kschedctl.whatif.changes.object_changes import manifest_index
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import WORKLOAD_TYPES, replica_count
+from kschedctl.workloads.deployment import resolve_fenceposts
+
+_EVICTING_KINDS: Final = ("move", "evict", "scale-down")
+_MAX_PODS_TO_PLACE: Final = 500
+"""Counting the nodes for more pods would take too long."""
+_NO_NODE: Final = Verification("", ())
+
+
+def without_surge(workload: Reference) -> ObjectPatch:
+    """Return the patch that makes a Deployment or DaemonSet delete an old pod before it creates a new one."""
+    strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
+    field = "updateStrategy" if workload.kind == "DaemonSet" else "strategy"
+    return ObjectPatch(workload, (add_op(strategy, "spec", field),))
+
+
+class Confirmation:
+    """Tries fixes for one workload in the `part` of a question where it is blocked, after some `earlier` steps."""
+
+    def __init__(self, trials: Trials, part: FailedPart, blocked: PodToFix, earlier: Steps = ()) -> None:
+        self._trials, self.part, self.blocked, self._earlier = trials, part, blocked, earlier
+        self._definitions, target = trials.question.definitions, blocked.target.target
+        release = self._definitions.release.objects
+        index = manifest_index(release, target.path)
+        self._workload = self._definitions.live_object(target) if index is None else release[index]
+        pods = self._definitions.cluster.descendant_pods(blocked.workload) if target.kind != "Pod" else []
+        self._running_count = sum(bool(pod.spec.node_name) and not pod.is_terminating for pod in pods)
+
+    def step(self, fix: Suggestion) -> ChangeStep | None:
+        """Return a candidate as public changes, if `--changes` can make them."""
+        step = change_step(fix, self.blocked.target, self._definitions)
+        return step if self._definitions.can_make(step.changes) else None
+
+    def own_candidates(self) -> list[Suggestion]:
+        """Return the candidates that need no screen: those of the cause, and the strategy for a stuck rollout."""
+        strategy = self._strategy_step() if self._is_rolling_out else None
+        return [*self.blocked.candidates, *([Suggestion((strategy,), 0, _NO_NODE, Risk.SAFE)] if strategy else [])]
+
+    def confirm(self, fix: Suggestion) -> Suggestion | None:
+        """Return the fix, with more nodes or another rollout strategy if it needs them.
+
+        Return None if it changes the workload or evicts pods, and still leaves a replica unscheduled.
+        """
+        fix = self._with_risks(fix)
+        if self.blocked.is_in_group or fix.changes[0].kind == "gate":
+            return fix
+        evicts = any(step.kind in _EVICTING_KINDS for step in fix.changes)
+        if not self._can_try(fix):
+            return self._unconfirmed(fix, evicts=evicts)
+        if (tried := self._tried(fix)) is None or not tried.verification.unscheduled_replicas:
+            return tried
+        if (
+            len(fix.changes) == 1
+            and fix.changes[0].with_node_count
+            and tried.verification.unscheduled_replicas < _MAX_PODS_TO_PLACE
+        ):
+            return self._with_enough_nodes(fix, tried)
+        if pod_patches(fix.changes) and self._running_count and (strategy := self._strategy_step()):
+            retried = self._tried(replace(fix, changes=(*fix.changes, strategy)))
+            if retried is not None and retried.verification.unscheduled_replicas == 0:
+                return retried
+        return None if evicts or pod_patches(fix.changes) or not fix.verification.node else tried
+
+    def in_all_orders(self, fix: Suggestion) -> Suggestion:
+        """Mark a fix that schedules all replicas in the order of the input only."""
+        steps = (*self._earlier, step) if (step := self.step(fix)) else ()
+        is_tried = bool(steps) and self._trials.has_run(self.part, steps)
+        if is_tried and fix.verification.unscheduled_replicas == 0 and self._trials.other_orders([self.part], steps):
+            return replace(fix, verification=replace(fix.verification, depends_on_order=True))
+        return fix
+
+    def as_fix(self, fix: Suggestion) -> Fix | None:
+        """Return a confirmed candidate as a fix for the whole question, if `--changes` can make it."""
+        if (step := self.step(fix)) is None:
+            return None
+        steps, key, left = (*self._earlier, step), self.blocked.workload, fix.verification.unscheduled_replicas
+        failures = self._trials.attempt([self.part], steps) if self._can_try(fix) else None
+        is_tried = failures is not None and any(pod.workload == key for pod in failures.results[0].tasks)
+        passes = failures is not None and is_tried and not failures.any_left and self._trials.review(steps).passes
+        return Fix(
+            steps,
+            is_complete=passes and not left,
+            remaining=frozenset([key] if left else []),
+            depends_on_order=fix.verification.depends_on_order,
+            helps=frozenset([] if left else [key]),
+            is_for_one_pod=not is_tried,
+        )
+
+    def _can_try(self, fix: Suggestion) -> bool:
+        if (step := self.step(fix)) is None:
+            return False
+        return self._trials.runs_left >= MIN_RUNS or self._trials.has_run(self.part, (*self._earlier, step))
+
+    def _unconfirmed(self, fix: Suggestion, *, evicts: bool) -> Suggestion | None:
+        """Return what the screen alone shows. For a pod without a controller, that is all."""
+        if not fix.verification.node:
+            return None
+        if self.blocked.workload.kind == "Pod":
+            return replace(fix, verification=replace(fix.verification, unscheduled_replicas=0))
+        return None if evicts and self._replica_count != 1 else fix
+
+    def _with_risks(self, fix: Suggestion) -> Suggestion:
+        """Rate what a fix does to the workload's running pods."""
+        first, *others = fix.changes
+        edits = (edit for step in fix.changes if step.kind == "storage-class" for edit in step.edits)
+        strategy = self._workload.spec.strategy if isinstance(self._workload, Deployment) else None
+        stops_all_pods = isinstance(self._workload, Job) or (strategy is not None and strategy.type == "Recreate")
+        if not self._running_count:
+            return fix
+        if any(isinstance(edit, ObjectPatch) and edit.target.kind == "StatefulSet" for edit in edits):
+            note = "the StatefulSet must be recreated, and its replicas end up on different storage"
+            first = replace(first, risk=Risk.DISRUPTIVE, note=note)
+        elif pod_patches(fix.changes) and first.kind != "gate" and stops_all_pods:
+            first = replace(first, risk=Risk.DISRUPTIVE, note="stops all running pods at once")
+        elif first.kind == "new-node" and host_ports(self.blocked.pod.spec) and self._is_rolling_out:
+            first = replace(first, risk=Risk.TRADE_OFF, note=HOST_PORT_MOVES)
+        return replace(fix, changes=(first, *others))
+
+    @property
+    def _replica_count(self) -> int | None:
+        return replica_count(self._workload) if isinstance(self._workload, WORKLOAD_TYPES) else None
+
+    @cached_property
+    def _before(self) -> SimulationResult | None:
+        is_known = self._trials.has_run(self.part, self._earlier) or self._trials.runs_left >= MIN_RUNS
+        failures = self._trials.attempt([self.part], self._earlier) if is_known else None
+        return failures.results[0] if failures else None
+
+    @property
+    def _is_rolling_out(self) -> bool:
+        rollouts = self._before.stuck_rollouts if self._running_count and self._before else []
+        return any(rollout.workload == self.blocked.workload for rollout in rollouts)
+
+    def _strategy_step(self) -> FixStep | None:
+        replicas = self._replica_count or 1
+        if not isinstance(self._workload, Deployment) or resolve_fenceposts(self._workload, replicas)[1]:
+            return None
+        note = f"1 of {replicas} replicas is down during rollouts"
+        return FixStep(
+            "rollout",
+            "Set maxSurge: 0 and maxUnavailable: 1",
+            (without_surge(self.blocked.target.target),),
+            note="its only replica is down during rollouts, which causes an outage" if replicas == 1 else note,
+        )
+
+    def _with_enough_nodes(self, fix: Suggestion, with_one: Suggestion) -> Suggestion:
+        """Double the node count while that helps, then bisect for the smallest count with the same result."""
+        with_count = fix.changes[0].with_node_count
+        assert with_count is not None
+
+        @cache
+        def tried(count: int) -> Suggestion:
+            return (
+                count > 1 and self._tried(self._with_risks(replace(fix, changes=(with_count(count),))))
+            ) or with_one
+
+        def left(count: int) -> int:
+            return tried(count).verification.unscheduled_replicas or 0
+
+        most = 1
+        while left(most) and most <= left(1) and (most < 4 or left(most) != left(most // 4)):
+            most *= 2
+        return tried(bisect_left(range(most), True, 1, key=lambda count: left(count) == left(most)))
+
+    def _tried(self, fix: Suggestion) -> Suggestion | None:
+        """Ask the question with a fix. Without a result, or without any pod of the workload, the screen stands."""
+        step = self.step(fix)
+        failures = self._trials.attempt([self.part], (*self._earlier, step)) if step else None
+        result, key = failures.results[0] if failures else None, self.blocked.workload
+        if result is None or not (own_pods := [pod for pod in result.tasks if pod.workload == key]):
+            return self._unconfirmed(fix, evicts=any(each.kind in _EVICTING_KINDS for each in fix.changes))
+        screened, names = fix.verification, {pod.name for pod in own_pods}
+        victims = [each for each in result.evictions if each.preemptor in names]
+        moved = {pod.pod for pod in screened.evicted_pods if pod.target_node}
+        unplaced = [pod for pod in result.tasks if not pod.placed and (pod.workload == key or pod.name in moved)]
+        rollouts = [rollout for rollout in result.rollouts if rollout.workload == key]
+        # A fix must not rely on preemption, unless that is its purpose.
+        unwanted = [
+            each
+            for each in victims
+            if not screened.victims or (each.violates_pdb and each.victim not in screened.victims)
+        ]
+        nodes = screened.nodes or tuple(dict.fromkeys(pod.node for pod in own_pods if pod.node))
+        replacements = [each.successor.placed for each in victims if each.successor and screened.victims]
+        restarts = pod_patches(fix.changes) and any(not rollout.kept_reason for rollout in rollouts)
+        verification = replace(
+            screened,
+            node=screened.node or next(iter(nodes), ""),
+            nodes=nodes,
+            victims=tuple(each.victim for each in victims if screened.victims) or screened.victims,
+            unscheduled_replicas=max(pod_count(unplaced), len(unwanted), *(r.old for r in rollouts if r.stuck)),
+            stranded_victims=replacements.count(False),
+            rescheduled_victims=replacements.count(True),
+            waits_for=unplaced[0].waits_for if unplaced else "",
+            restarts=self._running_count if restarts else 0,
+        )
+        return replace(
+            fix, verification=verification, risk=Risk.DISRUPTIVE if replacements.count(False) > 1 else fix.risk
+        )

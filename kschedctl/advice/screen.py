@@ -1,0 +1,248 @@
+"""Screen the candidates for one pod in order of cost, by scheduling it in forks of the cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.candidates import CandidateGenerator
+from kschedctl.advice.costs import COSTS, fix_cost
+from kschedctl.advice.evictions import eviction_risk
+from kschedctl.advice.fix_context import FixContext, as_unbound_pod
+from kschedctl.advice.fix_generators.pod_settings import class_typo_fixes, preference_fixes
+from kschedctl.advice.fix_kinds import Risk
+from kschedctl.advice.fix_step import FixStep, FixSteps, highest_risk
+from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
+from kschedctl.advice.verifier import FixVerifier, Verification
+from kschedctl.objects.json_patch import to_document
+from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.simulation.session import Session
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
+
+
+class Suggestion(Struct, frozen=True):
+    """A candidate that gets a pod a node. All of its changes are needed."""
+
+    changes: FixSteps
+    cost: float
+    verification: Verification
+    risk: Risk = Risk.TRADE_OFF
+
+    @property
+    def text(self) -> str:
+        """The fix as one instruction."""
+        first_step_text, *other_step_texts = (step.text for step in self.changes)
+        return " and ".join([first_step_text, *(text[0].lower() + text[1:] for text in other_step_texts)])
+
+
+Confirm = Callable[[Suggestion], Suggestion | None]
+"""Returns a candidate with what the question shows about it, or None if it is no fix."""
+Allows = Callable[[FixSteps], bool]
+
+
+def any_steps(_: FixSteps) -> bool:
+    """Allow every candidate."""
+    return True
+
+
+def pod_screen(
+    session: Session,
+    pod: Pod | PodRecord,
+    decision: Decision | AdmissionRejection,
+    *,
+    limits: SearchLimits = DEFAULT_LIMITS,
+    costs: Mapping[str, float] = COSTS,
+    closed_nodes: Collection[str] = (),
+    allows: Allows = any_steps,
+) -> Screen:
+    """Return the screen for a pod that is unschedulable or rejected. No candidate reopens the `closed_nodes`.
+
+    The cluster must be in the state in which `decision` was made, and stay so while the screen runs.
+    """
+    unbound_pod, candidates = as_unbound_pod(pod), list[FixSteps]()
+    if isinstance(decision, AdmissionRejection):
+        calls_extenders = session.scheduler.transport is not None and session.scheduler.configuration.extenders
+        candidates += [] if calls_extenders else filter(None, [tuple(class_typo_fixes(unbound_pod, session.cluster))])
+    elif (
+        decision.framework is not None
+        and decision.outcome in (Outcome.UNSCHEDULABLE, Outcome.GATED)
+        and session.cluster.nodes.count
+        and not _calls_extenders(session, decision)
+    ):
+        context, closed = FixContext(session, unbound_pod, decision), frozenset(closed_nodes)
+        candidates += CandidateGenerator(
+            context, costs, closed, allow_disruptive=limits.allow_disruptive
+        ).for_any_node()
+    return Screen(FixVerifier(session, unbound_pod), filter(allows, candidates), limits, costs)
+
+
+def _calls_extenders(session: Session, decision: Decision) -> bool:
+    """Return whether trials would call an extender, which may have side effects."""
+    scheduler = session.scheduler
+    return scheduler.transport is not None and bool(scheduler.extenders.interested_clients(decision.pod.pod))
+
+
+def suggestions_for_node(
+    session: Session, pod: Pod | PodRecord, decision: Decision, node_row: int, *, costs: Mapping[str, float] = COSTS
+) -> list[Suggestion]:
+    """Return fixes that make one node feasible. Another node may still score higher."""
+    if _calls_extenders(session, decision):
+        return []
+    unbound_pod = as_unbound_pod(pod)
+    candidates = CandidateGenerator(FixContext(session, unbound_pod, decision), costs)
+    verifier, node = FixVerifier(session, unbound_pod), session.cluster.nodes.names[node_row]
+    return Screen(verifier, candidates.for_node(node_row), DEFAULT_LIMITS, costs, node).run()
+
+
+def preferences_for_node(
+    session: Session, pod: Pod | PodRecord, node_row: int, competing_rows: Sequence[int]
+) -> list[Suggestion]:
+    """Return changes that make a feasible node win: a preferred affinity, or cordoning its rivals."""
+    unbound_pod = as_unbound_pod(pod)
+    verifier, node = FixVerifier(session, unbound_pod), session.cluster.nodes.objects[node_row]
+    fixes = []
+    for steps in preference_fixes(
+        to_document(unbound_pod), node, [session.cluster.nodes.objects[r] for r in competing_rows]
+    ):
+        verification = verifier.verify(steps)
+        if verification is not None and verification.node == node.name:
+            fixes.append(Suggestion(verifier.compose_steps(steps), fix_cost(steps), verification, highest_risk(steps)))
+    return fixes
+
+
+class Screen:
+    """Tries candidates in order of cost until enough schedule the pod, on `node` if that is given."""
+
+    def __init__(
+        self,
+        verifier: FixVerifier,
+        candidates: Iterable[FixSteps],
+        search_limits: SearchLimits,
+        costs: Mapping[str, float] = COSTS,
+        node: str | None = None,
+    ) -> None:
+        self._verifier, self._search_limits, self._cost_by_fix_kind = verifier, search_limits, costs
+        self._required_node = node
+        ranked = (((highest_risk(each) is Risk.DISRUPTIVE, fix_cost(each, costs)), each) for each in candidates)
+        self._candidates = sorted(ranked, key=lambda pair: pair[0])
+
+    def run(self, confirm: Confirm | None = None, known: Iterable[Suggestion] = ()) -> list[Suggestion]:
+        """Return the best of the candidates and the `known` fixes, cheapest first and disruptive ones last.
+
+        Those that help only some replicas are a last resort.
+        """
+        limits, verifier = self._search_limits, self._verifier
+        fixes = {_dedup_key(fix.changes): self._rated(fix) for fix in known}
+        for rank, steps in self._candidates:
+            complete = {key: fix for key, fix in fixes.items() if not fix.verification.unscheduled_replicas}
+            if sum(_fix_rank(fix) <= rank for fix in complete.values()) >= limits.max_fixes:
+                break
+            is_affordable = verifier.trial_count < limits.max_trials or verifier.is_cached(steps)
+            is_covered = _dedup_key(steps) in complete or any(
+                _includes_steps(steps, fix.changes) for fix in complete.values()
+            )
+            if not is_affordable or is_covered or (rank[0] and not limits.allow_disruptive):
+                continue
+            if (fix := self._screened(steps)) and confirm:
+                fix = confirm(fix)
+            if fix and ((fix := self._rated(fix)).risk is not Risk.DISRUPTIVE or limits.allow_disruptive):
+                key = _dedup_key(tuple(step for step in fix.changes if step.kind != "rollout"))
+                fixes[key] = min(
+                    fixes.get(key, fix), fix, key=lambda each: each.verification.unscheduled_replicas or 0
+                )
+        return self._best(fixes.values())
+
+    def _best(self, fixes: Iterable[Suggestion]) -> list[Suggestion]:
+        ordered = sorted(fixes, key=_fix_rank)
+        if self._cost_by_fix_kind == COSTS:  # a preemption never precedes a fix of equal risk that needs none
+            ordered.sort(key=lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.changes[0].kind == "priority"))
+        if any(not fix.verification.unscheduled_replicas and fix.risk is not Risk.DISRUPTIVE for fix in ordered):
+            ordered = [fix for fix in ordered if not fix.verification.unscheduled_replicas]
+        best = [fix for fix in ordered if not any(self._supersedes(other, fix) for other in ordered)]
+        return best[: self._search_limits.max_fixes]
+
+    def _supersedes(self, other_fix: Suggestion, fix: Suggestion) -> bool:
+        """Return whether `other_fix` is a part of `fix`, or by default, a cheaper alternative to a workaround."""
+        if other_fix.verification.unscheduled_replicas:
+            return False
+        fix_kind, is_cheaper = (
+            fix.changes[0].kind,
+            not self._search_limits.allow_disruptive and other_fix.cost < fix.cost,
+        )
+        if is_cheaper and (
+            fix_kind in ("spread-drop", "pod-limit")
+            or fix_kind == other_fix.changes[0].kind == "spread-relax"
+            or (fix_kind == "label-node" and other_fix.changes[0].dedup_key == "idle")
+        ):
+            return True
+        return len(other_fix.changes) < len(fix.changes) and _includes_steps(fix.changes, other_fix.changes)
+
+    def _screened(self, steps: FixSteps) -> Suggestion | None:
+        """Check a candidate for one pod, and then for the pods that it evicts."""
+        verification = self._verifier.verify(steps, allow_preemption=steps[0].kind == "priority")
+        if verification is None or (self._required_node is not None and self._required_node not in verification.nodes):
+            return None
+        steps, verification = self._drop_unneeded_steps(steps, verification)
+        risk = eviction_risk(self._verifier, verification)
+        if risk is not None and steps[0].kind == "priority" and steps[0].risk is not None:
+            risk = self._preemption_risk(verification, steps[0].risk)
+        if risk is None or (risk is Risk.DISRUPTIVE and not self._search_limits.allow_disruptive):
+            return None
+        return Suggestion(self._verifier.compose_steps(steps), 0, verification, risk)
+
+    def _preemption_risk(self, verification: Verification, intended_risk: Risk) -> Risk:
+        """Rate a preemption that a fix intends. A victim without a controller would be lost."""
+        victims = (self._verifier.session.find(*victim.split("/", 1)) for victim in verification.victims)
+        is_replaced = (victim and is_recreated(victim.pod) and not is_daemon_set_pod(victim.pod) for victim in victims)
+        return intended_risk if all(is_replaced) else Risk.DISRUPTIVE
+
+    def _rated(self, fix: Suggestion) -> Suggestion:
+        cost = self._final_cost(fix.changes, fix.verification)
+        return replace(fix, cost=cost, risk=max(fix.risk, highest_risk(fix.changes)))
+
+    def _drop_unneeded_steps(self, steps: FixSteps, verification: Verification) -> tuple[FixSteps, Verification]:
+        """Drop unnecessary changes."""
+        for step in steps if len(steps) > 1 else ():
+            fewer_steps = tuple(other_step for other_step in steps if other_step is not step)
+            reduced_result = self._verifier.verify(fewer_steps)
+            if reduced_result is not None and (
+                self._required_node is None or self._required_node in reduced_result.nodes
+            ):
+                return self._drop_unneeded_steps(fewer_steps, reduced_result)
+        return steps, verification
+
+    def _final_cost(self, steps: FixSteps, verification: Verification) -> float:
+        """Return the cost, including victims and evicted pods that stay pending."""
+        cost = fix_cost(steps, self._cost_by_fix_kind)
+        if any(step.kind == "move" for step in steps):
+            unscheduled_count = sum(
+                1 for displacement in verification.evicted_pods if displacement.target_node is None
+            )
+            cost += unscheduled_count * (self._cost_by_fix_kind["evict"] - self._cost_by_fix_kind["move"])
+        return round(cost + 0.5 * len(verification.victims), 2)
+
+
+def _dedup_key(steps: FixSteps) -> object:
+    """Return a key that is equal for the same fix on different nodes."""
+    return tuple((c.kind, "" if c.node_row is not None else c.dedup_key or c.text) for c in steps)
+
+
+def _includes_steps(steps: FixSteps, required_steps: FixSteps) -> bool:
+    """Return whether `steps` include all of `required_steps`."""
+    return all(any(_step_implies(step, other_step) for step in steps) for other_step in required_steps)
+
+
+def _step_implies(step: FixStep, other_step: FixStep) -> bool:
+    """Return whether a change implies another, as a deeper request cut does."""
+    if step.kind == other_step.kind in ("request", "node-repair") and step.dedup_key == other_step.dedup_key:
+        return step.cost_factor >= other_step.cost_factor
+    return step.text == other_step.text
+
+
+def _fix_rank(fix: Suggestion) -> tuple[bool, float]:
+    return fix.risk is Risk.DISRUPTIVE, fix.cost

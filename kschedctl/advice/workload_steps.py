@@ -1,0 +1,151 @@
+"""The steps that come from the candidates for one pod. Each covers all workloads with the same setting."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from kschedctl.advice.change_step import ChangeStep, Steps
+from kschedctl.advice.confirmation import Confirmation
+from kschedctl.advice.fix_kinds import FIX_KINDS, Risk, Trait, has_trait
+from kschedctl.advice.fix_step import Reference, highest_risk
+from kschedctl.advice.patch_target import deployment_source
+from kschedctl.advice.question import Failures
+from kschedctl.advice.question_steps import MAX_WORKLOADS
+from kschedctl.advice.screen import Suggestion
+from kschedctl.advice.trials import Trials
+from kschedctl.advice.workload_changes import patch_changes
+from kschedctl.objects.json_patch import Operation, to_document, value_at
+from kschedctl.objects.phrases import format_names
+from kschedctl.whatif.changes.changes import Delete
+from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.workloads import WorkloadKey
+
+
+def workload_repairs(trials: Trials, failures: Failures) -> Iterator[Steps]:
+    """Apply the best fix for each cause, if it corrects the workloads instead of making up for missing capacity."""
+    are_few = len(failures.workloads) <= MAX_WORKLOADS
+    for keys in failures.workloads_by_cause[:MAX_WORKLOADS]:
+        for key in keys if are_few else dict.fromkeys([keys[0], keys[-1]]):
+            for fix, confirmation in _candidates(trials, failures, key):
+                kind = fix.changes[0].kind
+                if has_trait(kind, Trait.CAPACITY) or (kind == "rollout" and len(failures.workloads) > 1):
+                    break
+                if step := _confirmed_step(fix, confirmation):
+                    yield from _for_cause(step, key, keys, failures, alone=are_few)
+                    break
+
+
+def workload_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
+    """Apply any fix for one of the first workloads. Those that evict or preempt pods come last."""
+    for key in list(failures.workloads)[-MAX_WORKLOADS:]:
+        keys = next(keys for keys in failures.workloads_by_cause if key in keys)
+        candidates = _candidates(trials, failures, key)
+        for fix, confirmation in sorted(
+            candidates, key=lambda pair: has_trait(pair[0].changes[0].kind, Trait.DISPLACES)
+        ):
+            if fix.changes[0].kind != "new-node" and (step := _confirmed_step(fix, confirmation)):
+                yield from _for_cause(
+                    step, key, [] if has_trait(step.kind, Trait.CAPACITY) else keys, failures, alone=True
+                )
+
+
+def nodes_may_help(trials: Trials, failures: Failures) -> bool:
+    """Return False if many workloads fail, and no new node helps the one that stands for their main cause."""
+    if len(failures.workloads) <= MAX_WORKLOADS:
+        return True
+    candidates = _candidates(trials, failures, failures.workloads_by_cause[0][0])
+    return any(fix.changes[0].kind == "new-node" for fix, _ in candidates)
+
+
+def _candidates(trials: Trials, failures: Failures, key: WorkloadKey) -> list[tuple[Suggestion, Confirmation]]:
+    """Return the screened candidates for a workload, best first."""
+    result, pod = failures.workloads[key]
+    if (blocked := trials.question.blocked_pod(result, pod)) is None:
+        return []
+    part = next(part for part, each in failures.failing if each is result)
+    confirmation = Confirmation(trials, part, blocked, failures.steps)
+    own = confirmation.own_candidates()
+    return [(fix, confirmation) for fix in (blocked.screen.run(known=own) if blocked.screen else own)]
+
+
+def _confirmed_step(candidate: Suggestion, confirmation: Confirmation) -> ChangeStep | None:
+    fix = confirmation.confirm(candidate) if confirmation.step(candidate) else None
+    if (
+        fix is None
+        or fix.verification.unscheduled_replicas
+        or max(fix.risk, highest_risk(fix.changes)) is Risk.DISRUPTIVE
+    ):
+        return None
+    # The search asks the whole question next, so the proof is never that of one pod.
+    verification = replace(fix.verification, unscheduled_replicas=0)
+    return confirmation.step(replace(fix, verification=verification, risk=max(fix.risk, highest_risk(fix.changes))))
+
+
+def _for_cause(
+    step: ChangeStep, key: WorkloadKey, keys: Sequence[WorkloadKey], failures: Failures, *, alone: bool
+) -> Iterator[Steps]:
+    """Yield a workload's fix for all `keys` that have the same setting, and then perhaps for it alone."""
+    step = replace(step, workloads=frozenset([key]))
+    if shared_step := _for_same_setting(step, key, keys, failures):
+        yield (shared_step,)
+    if alone:
+        yield (step,)
+
+
+def _for_same_setting(
+    step: ChangeStep, key: WorkloadKey, keys: Sequence[WorkloadKey], failures: Failures
+) -> ChangeStep | None:
+    """Return one step that makes the patch of workload `key` in all of `keys` that have the same setting."""
+    patches = [change for change in step.changes if not isinstance(change, Delete)]
+    if len(keys) < 2 or not all(
+        isinstance(each, JsonPatch) and each.reference == Reference(*key).path for each in patches
+    ):
+        return None
+    operations = [operation for patch in patches if isinstance(patch, JsonPatch) for operation in patch.operations]
+    definitions, documents = failures.definitions, dict(_documents(keys, failures))
+    if key not in documents or step.manual:
+        return None
+    setting = _setting(documents[key], operations)
+    sharing = [
+        other for other in documents if other.kind == key.kind and _setting(documents[other], operations) == setting
+    ]
+    if len(sharing) < 2:
+        return None
+    sources = {deployment_source(obj) for other in sharing if (obj := definitions.live_object(Reference(*other)))}
+    is_live = any(definitions.file_of(Reference(*other)) is None for other in sharing)
+    effects = [
+        FIX_KINDS[step.kind].consequence,
+        "the rollouts restart their pods" if is_live else "",
+        f"change it in {format_names(sorted(filter(None, sources)), 2)}" if any(sources) else "",
+    ]
+    return replace(
+        step,
+        changes=tuple(each for other in sharing for each in patch_changes(Reference(*other), operations, definitions)),
+        subject="",
+        consequence="; ".join(filter(None, effects)),
+        workloads=frozenset(sharing),
+        places=tuple(map(str, sharing)),
+    )
+
+
+def _documents(keys: Sequence[WorkloadKey], failures: Failures) -> Iterator[tuple[WorkloadKey, Any]]:
+    """Yield the workloads that a user can patch, as the failing simulations have them."""
+    for key in sorted(keys):
+        workload = failures.workloads[key][0].api_state.ownership.workload(key)
+        if workload is not None and workload.metadata.controller is None and failures.definitions.has(Reference(*key)):
+            yield key, to_document(workload)
+
+
+def _setting(document: Any, operations: Sequence[Operation]) -> list[object]:
+    """Return what a patch overwrites, and what identifies the list entries that it edits, such as a topologyKey."""
+    setting: list[object] = []
+    for operation in operations:
+        parent_path = operation["path"].rpartition("/")[0]
+        parent = value_at(document, parent_path)
+        setting += [value_at(document, operation["path"]), parent is None]
+        if isinstance(parent, dict) and parent_path.rpartition("/")[2].isdecimal():
+            setting.append({name: value for name, value in parent.items() if name not in ("name", "labelSelector")})
+    return setting

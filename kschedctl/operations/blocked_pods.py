@@ -1,0 +1,130 @@
+"""Collect the candidates for a pod that has no node, leaving out those that contradict its cause or the question."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.costs import COSTS
+from kschedctl.advice.fix_context import as_unbound_pod, index_workloads
+from kschedctl.advice.fix_step import FixSteps, ObjectCreation, Reference
+from kschedctl.advice.patch_target import PatchTarget, patch_target_for_pods
+from kschedctl.advice.question import PodToFix
+from kschedctl.advice.screen import Allows, any_steps, pod_screen
+from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
+from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.pod import Pod
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.inspectors import newly_unschedulable_nodes, owner_cause_at_end
+from kschedctl.operations.owner_causes import OwnerCause
+from kschedctl.reports.cause.evidence import workarounds
+from kschedctl.reports.cause.model import RootCause
+from kschedctl.reports.cause.of_pods import cause_of_pods
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.simulation.pod_groups import waits_for_group
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.disruption.drain import DrainSimulation
+from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import Ownership
+
+
+class CandidateFinder(Struct, frozen=True):
+    """How to look for the fixes of single pods."""
+
+    definitions: Definitions
+    closed_nodes: Collection[str] = ()
+    limits: SearchLimits = DEFAULT_LIMITS
+    costs: Mapping[str, float] = field(default_factory=lambda: COSTS)
+    allows: Allows = any_steps
+
+    def for_pod(
+        self,
+        session: Session,
+        pod: Pod | PodRecord,
+        decision: Decision | AdmissionRejection,
+        cause: RootCause | None,
+        owner: OwnerCause | None,
+    ) -> PodToFix:
+        """Return the candidates for one pod. The cluster must stay as it was for the `decision`."""
+        blocked = self._blocked(session, pod, [as_unbound_pod(pod)])
+        if owner is not None and owner.fixes is not None:
+            return replace(blocked, candidates=owner.fixes)
+        kinds = workarounds(cause)
+
+        def allows(steps: FixSteps) -> bool:
+            return kinds.isdisjoint(step.kind for step in steps) and self.allows(steps)
+
+        screen = pod_screen(
+            session, pod, decision, limits=self.limits, costs=self.costs, closed_nodes=self.closed_nodes, allows=allows
+        )
+        return replace(blocked, screen=screen)
+
+    def for_group(self, session: Session, pod: Pod | PodRecord, new_members: Sequence[Pod] = ()) -> PodToFix:
+        """Return the candidates that schedule a pod with its pod group."""
+        from kschedctl.advice.group_screen import group_suggestions  # most clusters have no pod groups
+
+        advice = group_suggestions(
+            session, pod, new_members, search_limits=self.limits, costs=self.costs, closed_nodes=self.closed_nodes
+        )
+        blocked = self._blocked(session, pod, advice.equivalent_pods or [as_unbound_pod(pod)])
+        return replace(blocked, candidates=advice.fixes, is_in_group=True)
+
+    def _blocked(self, session: Session, pod: Pod | PodRecord, patched_pods: Sequence[Pod]) -> PodToFix:
+        ownership, unbound_pod = index_workloads(session), as_unbound_pod(pod)
+        return PodToFix(unbound_pod, ownership.root_owner(unbound_pod), self.target(patched_pods, ownership))
+
+    def target(self, pods: Sequence[Pod], ownership: Ownership) -> PatchTarget:
+        """Return the objects that define some equivalent pods. A pod's own manifest comes before its owner."""
+
+        def as_defined(pod: Pod) -> Pod:
+            has_manifest = self.definitions.file_of(Reference("Pod", pod.namespace, pod.name)) is not None
+            return replace(pod, metadata=replace(pod.metadata, owner_references=())) if has_manifest else pod
+
+        target = patch_target_for_pods(list(map(as_defined, pods)), ownership)
+        return replace(target, file=self.definitions.file_of(target.target))
+
+
+def blocked_at_end(
+    cluster: Cluster, definitions: Definitions, result: SimulationResult, pod: TrackedPod
+) -> PodToFix | None:
+    """Return the candidates for a pod that is unschedulable at the end of a simulation of a cluster."""
+    session, record = result.session, pod.record
+    if record is None or record.pod.source is None:
+        return None
+    closed = newly_unschedulable_nodes(cluster.session.cluster, session.cluster) | cluster.closed
+    closed = closed.union(result.nodes if isinstance(result, DrainSimulation) else ())
+    candidates = CandidateFinder(definitions, closed)
+    if waits_for_group(session, record):
+        return candidates.for_group(session, record)
+    if not isinstance(result, UpgradeSimulation):  # an upgrade brings its nodes back
+        candidates = replace(candidates, allows=_keeps_question(result, closed))
+    decision = session.scheduler.decide(record, session.cluster)
+    return candidates.for_pod(session, record, decision, cause_of_pods([pod]), owner_cause_at_end(result, pod))
+
+
+def _keeps_question(result: SimulationResult, closed_nodes: Collection[str]) -> Allows:
+    """Reject new nodes in a zone that was failed, or in a pool of several nodes that was emptied."""
+    open_nodes = [node for node in result.api_state.nodes if node.name not in closed_nodes]
+    pool_sizes = Counter(map(node_pool, result.api_state.loaded.all(Node)))
+    emptied = {pool for pool, size in pool_sizes.items() if pool and size > 1} - set(map(node_pool, open_nodes))
+
+    def allows(steps: FixSteps) -> bool:
+        creations = (edit for step in steps for edit in step.edits if isinstance(edit, ObjectCreation))
+        return not any(
+            not result.api_state.autoscaling.failed_domains.isdisjoint(node.metadata.labels.items())
+            or (bool(open_nodes) and node_pool(node) in emptied)
+            for creation in creations
+            for node in creation.objects
+            if isinstance(node, Node)
+        )
+
+    return allows

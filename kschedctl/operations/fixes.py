@@ -1,0 +1,209 @@
+"""Search for the fixes of a simulation, drain or scenario, and add them to its report."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Final, TypeVar
+
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import best_effort
+from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.confirmation import Confirmation
+from kschedctl.advice.question import FailedPart, PodToFix, Review, TrialInputs, WholeQuestion
+from kschedctl.advice.search import FixSearch
+from kschedctl.advice.trials import MAX_CYCLES, Trials, trial_options
+from kschedctl.operations.blocked_pods import blocked_at_end
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.fix_reports import ReportedFix, reported_fix
+from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.reports.cause.evidence import workarounds
+from kschedctl.reports.cause.model import RootCause
+from kschedctl.reports.cause.of_pods import cause_of_pods
+from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.simulate.model import Simulation
+from kschedctl.reports.suggest.build import mark_verified_for_one_pod, pdb_fix_report, suggestion_reports
+from kschedctl.reports.suggest.model import SuggestionReport
+from kschedctl.reports.suggest.remedies import RemedyReport, is_complete, is_fixed
+from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.pod_groups import waits_for_group
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.orders import Question
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import WorkloadKey
+
+ReportT = TypeVar("ReportT", "Simulation", "Drain")
+Reviewer = Callable[[SimulationResult, TrialInputs], Review]
+
+_MAX_WORKLOADS: Final = 5
+_MAX_WORKLOADS_IF_LARGE: Final = 2
+_MAX_SMALL_CLUSTER_NODES: Final = 1000
+_MAX_PODS_FOR_SEVERAL: Final = 2000
+_CYCLES_FOR_WORKLOADS: Final = 2000
+_CYCLES_IF_FIXED: Final = 200
+"""With a complete fix for the question, those for single workloads appear only in JSON."""
+
+
+def whole_question(
+    cluster: Cluster,
+    release: ManifestSet,
+    options: SchedulingOptions,
+    first: SimulationResult,
+    main: Question,
+    review: Reviewer,
+) -> WholeQuestion:
+    """Describe a question whose `main` simulation gave `first`, which was inspected."""
+    definitions, blocked_pods = Definitions(release, first.api_state.loaded), dict[WorkloadKey, PodToFix | None]()
+
+    def blocked_pod(result: SimulationResult, pod: TrackedPod) -> PodToFix | None:
+        if pod.workload not in blocked_pods:
+            blocked_pods[pod.workload] = blocked_at_end(cluster, definitions, result, pod)
+        return blocked_pods[pod.workload]
+
+    causes = {pod.workload: pod for pod in reversed(first.pending)}
+    return WholeQuestion(
+        session=cluster.session,
+        options=trial_options(options),
+        spec=replace(first.spec, record_events=False),
+        main=main,
+        definitions=definitions,
+        pod_templates=cluster.pod_templates,
+        review=review,
+        blocked_pod=blocked_pod,
+        misconfigured=frozenset(
+            key
+            for key, pod in causes.items()
+            if (cause := cause_of_pods([pod])) and cause.decisive and cause.code != "Deadlock"
+        ),
+        closed_nodes=cluster.closed,
+    )
+
+
+class Advice:
+    """The fixes for a question, and for its single workloads and PDBs. They share one search.
+
+    Args:
+        prepared: The cluster and the release.
+        options: The scheduler options.
+        first: The inspected result of `main`.
+        main: The simulation that the command runs first.
+        review: Checks such a result. By default it must succeed, and the checks must find no blocker in it.
+        review_cycles: The scheduling cycles that a review takes.
+    """
+
+    def __init__(
+        self,
+        prepared: PreparedSimulation,
+        options: SchedulingOptions,
+        first: SimulationResult,
+        main: Question,
+        review: Reviewer | None = None,
+        review_cycles: int = 0,
+    ) -> None:
+        self._prepared, self._first, self._part = prepared, first, FailedPart(main)
+        cluster = prepared.cluster
+        question = whole_question(cluster, prepared.release, options, first, main, review or self._review)
+        self._trials = Trials(replace(question, review_cycles=review_cycles), len(first.tasks), first)
+        # A replay has its own order of events, and extenders would get new calls.
+        self._can_ask = first.spec.replay is None and cluster.session.scheduler.transport is None
+        self._trials.allow(MAX_CYCLES if self._can_ask else 0)
+        self._search = FixSearch(self._trials)
+        self.found = self._for_question()
+        self.fixes = [each.fix for each in self.found]
+
+    @property
+    def remedies(self) -> list[RemedyReport]:
+        """The fixes for the whole question, as steps to read."""
+        return [each.remedy for each in self.found]
+
+    def _review(self, result: SimulationResult, inputs: TrialInputs) -> Review:
+        if not result.succeeds:
+            return Review([self._part])
+        cluster, settled = self._prepared.cluster, replace(self._prepared, release=inputs.release).settled(result)
+        return Review(
+            is_blocked=any(caveat.blocks for caveat in (*cluster.summary.caveats, *cluster.caveats(settled)))
+        )
+
+    @best_effort
+    def _for_question(self) -> list[ReportedFix]:
+        fixes = self._search.for_question(self._trials.review(())) if self._can_ask else []
+        return [reported_fix(fix, self._trials.question.definitions) for fix in fixes]
+
+    @best_effort
+    def for_pdbs(self) -> list[SuggestionReport]:
+        """Return the fixes for the PDBs that block the drain."""
+        self._trials.allow(MAX_CYCLES if self._can_ask else 0)
+        return [pdb_fix_report(fix, self._trials.question.definitions) for fix in self._search.for_pdbs(self._part)]
+
+    def with_suggestions(self, report: ReportT, scale_up: ScaleUpOutcome | None) -> ReportT:
+        """Add fixes to the first few groups of pending pods. `scale_up` is a preview of what the autoscalers do."""
+        cycles = _CYCLES_IF_FIXED if is_complete(self.remedies) else _CYCLES_FOR_WORKLOADS
+        self._trials.allow(cycles if self._can_ask else 0)
+        first, pending = self._first, {pod.name: pod for pod in self._first.tasks if pod.pending}
+        is_large = first.session.cluster.nodes.count > _MAX_SMALL_CLUSTER_NODES
+        count = (
+            1 if len(first.tasks) > _MAX_PODS_FOR_SEVERAL else _MAX_WORKLOADS_IF_LARGE if is_large else _MAX_WORKLOADS
+        )
+        searches, gangs = (
+            iter(range(count)),
+            {f"{pod.pod.namespace}/{pod.pod.spec.pod_group}": pod for pod in reversed(pending.values())},
+        )
+
+        def suggestions(pods: Sequence[TrackedPod], cause: RootCause | None = None) -> list[SuggestionReport]:
+            return self._for_workload(pods, cause, scale_up) if pods and next(searches, None) is not None else []
+
+        groups = [
+            replace(group, suggestions=suggestions([gangs[group.name]]))
+            if group.exists and not group.satisfied and group.name in gangs
+            else group
+            for group in report.groups
+        ]
+        by_position = {
+            index: suggestions(pods, group.cause)
+            for index, group in sorted(enumerate(report.pending), key=lambda pair: pair[1].already_pending)
+            if (pods := [pending[name] for name in group.pods if name in pending and self._is_alone(pending[name])])
+        }
+        groups_of_pending = [
+            replace(group, suggestions=by_position.get(i, [])) for i, group in enumerate(report.pending)
+        ]
+        return _with_details(replace(report, pending=groups_of_pending, groups=groups))
+
+    def _is_alone(self, pod: TrackedPod) -> bool:
+        is_unschedulable = pod.outcome is Outcome.UNSCHEDULABLE and pod.record is not None
+        return is_unschedulable and not (pod.record and waits_for_group(self._first.session, pod.record))
+
+    @best_effort
+    def _for_workload(
+        self, pods: Sequence[TrackedPod], cause: RootCause | None, scale_up: ScaleUpOutcome | None
+    ) -> list[SuggestionReport]:
+        question = self._trials.question
+        if (blocked := question.blocked_pod(self._first, pods[0])) is None:
+            return []
+        confirmation, unwanted = Confirmation(self._trials, self._part, blocked), workarounds(cause)
+        if blocked.is_in_group and scale_up is not None and scale_up.succeeds:
+            unwanted |= {"new-node"}
+        fixes = self._search.for_workload(confirmation, scale_up)
+        fixes = [fix for fix in fixes if unwanted.isdisjoint(step.kind for step in fix.changes)]
+        if not (self._first.succeeds or is_fixed(self.remedies, str(blocked.workload))):
+            own = filter(None, map(confirmation.as_fix, fixes))
+            self.fixes += [reported_fix(fix, question.definitions).fix for fix in own if fix.helps]
+        reports = suggestion_reports(fixes, blocked.target, question.definitions)
+        is_for_others = blocked.workload.kind == "Pod" and pods[1:]
+        return list(map(mark_verified_for_one_pod, reports)) if is_for_others else reports
+
+
+def _with_details(report: ReportT) -> ReportT:
+    """Repeat the fixes of pending pods in their explanations, if the report has those."""
+    if not isinstance(report, Simulation) or not any(pod.detail for pod in report.pods):
+        return report
+    fixes = {name: group.suggestions for group in report.pending for name in group.pods if group.suggestions}
+    pods = [
+        replace(pod, detail=replace(pod.detail, suggestions=fixes[name], searched="briefly"))
+        if pod.detail and (name := f"{pod.namespace}/{pod.name}") in fixes
+        else pod
+        for pod in report.pods
+    ]
+    return replace(report, pods=pods)

@@ -1,0 +1,236 @@
+"""Search for the fixes that `explain` and `preempt` show. They ask whether the pods' workloads get all their pods."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.best_effort import best_effort, candidate_errors
+from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.confirmation import Confirmation
+from kschedctl.advice.fix_context import as_unbound_pod, index_workloads
+from kschedctl.advice.fix_step import Reference
+from kschedctl.advice.question import FailedPart, PodToFix, Review, TrialInputs, WholeQuestion
+from kschedctl.advice.search import FixSearch
+from kschedctl.advice.search_limits import SearchLimits
+from kschedctl.advice.trials import Trials, trial_options
+from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.operations.blocked_pods import CandidateFinder
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.fix_reports import ReportedFix, reported_fix
+from kschedctl.operations.fixes import whole_question
+from kschedctl.operations.inspectors import add_owner_causes, inspector
+from kschedctl.operations.owner_causes import owner_cause
+from kschedctl.operations.pod_selection import PodEvaluationRequest
+from kschedctl.operations.prepared import head_of
+from kschedctl.reports.cause.model import RootCause
+from kschedctl.reports.explain.model import ReasonGroup
+from kschedctl.reports.suggest.build import suggestion_reports
+from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.suggest.model import SuggestionReport
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.simulation.pod_groups import waits_for_group
+from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.changes import Change, Delete, Scale
+from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.orders import Question
+from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+from kschedctl.whatif.stalled_rollouts import ResumeRollouts
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
+from kschedctl.workloads.controllers import is_recreated
+
+_ROLLOUT_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet")
+_SCALABLE: Final = (Deployment, StatefulSet, ReplicaSet, ReplicationController)
+_ORDERS: Final = 4
+_MAX_PODS_TO_SIMULATE: Final = 2000
+
+
+class PodAdvice(Struct, frozen=True):
+    """The fixes for one pod's workload, and those of them that can be saved."""
+
+    suggestions: list[SuggestionReport] = []
+    fixes: list[FixReport] = []
+
+
+class _Asked(Struct, frozen=True, dict=True):
+    """The pods that were requested, and the `refused` workloads, whose controllers cannot create theirs."""
+
+    cluster: Cluster
+    requests: Sequence[PodEvaluationRequest]
+    refused: Sequence[WorkloadKey] = ()
+
+    @cached_property
+    def _chains(self) -> list[tuple[WorkloadKey, ...]]:
+        ownerships = {id(each.cluster): each.cluster.session for each in self.requests}
+        indexes = {key: index_workloads(session) for key, session in ownerships.items()}
+        return [
+            (WorkloadKey("Pod", pod.namespace, pod.name), *indexes[id(request.cluster)].owner_chain(pod))
+            for request in self.requests
+            for pod in (
+                as_unbound_pod(request.pod),
+                *request.gang_candidates,
+                *map(as_unbound_pod, request.equivalent_pods),
+            )
+        ]
+
+    @cached_property
+    def workloads(self) -> frozenset[WorkloadKey]:
+        return frozenset([*self.refused, *(chain[-1] for chain in self._chains)])
+
+    @cached_property
+    def part(self) -> FailedPart:
+        return FailedPart(Question(), lambda pod: pod.workload in self.workloads)
+
+    @cached_property
+    def release(self) -> ManifestSet:
+        without_file = (each.pod for each in self.requests if isinstance(each.pod, Pod) and not each.is_from_cluster)
+        return next((each.release for each in self.requests if each.release.objects), ManifestSet(tuple(without_file)))
+
+    def applies(self, obj: TopLevel) -> bool:
+        """Leave out the other pods and workloads of the manifests, since each is evaluated separately."""
+        key = workload_key(obj)
+        return not isinstance(obj, (Pod, *WORKLOAD_TYPES)) or any(key in chain for chain in self._chains)
+
+    def spec(self, store: Store) -> SimulationSpec:
+        """Let controllers continue their work, add the additional replicas, and recreate the running pods."""
+        resumed, changes = list(self.refused), list[Change]()
+        for request in self.requests:
+            pod, workload = request.pod, request.workload
+            if isinstance(pod, PodRecord) and pod.pod.source:
+                resumed += [key for key in [store.workload_of(pod.pod.source)] if key.kind in _ROLLOUT_KINDS]
+                is_replaced = pod.pod.node_name and is_recreated(pod.pod)
+                changes += [Delete(Reference("Pod", pod.namespace, pod.name).path)] if is_replaced else []
+            elif workload is not None and workload.from_cluster:
+                key = WorkloadKey(workload.kind, workload.namespace, workload.name)
+                if isinstance(obj := store.ownership.workload(key), _SCALABLE):
+                    changes.append(Scale(Reference(*key).path, (replica_count(obj) or 0) + 1))
+        return SimulationSpec(
+            manifests=list(filter(self.applies, self.release.objects)),
+            changes=[ResumeRollouts(tuple(resumed)), *changes],
+            count_excess_pods=True,
+            measures_slack=self.cluster.options.orders != 1,
+            pending_of=self.workloads,
+        )
+
+    def review(self, result: SimulationResult, _: TrialInputs) -> Review:
+        return Review([self.part] if self.part.problem(result) else [])
+
+
+def candidates_for(request: PodEvaluationRequest) -> CandidateFinder:
+    """Return how to look for the fixes of a requested pod."""
+    origin = request.loaded_cluster
+    return CandidateFinder(
+        Definitions(_Asked(origin, [request]).release, origin.records.store), request.cluster.closed
+    )
+
+
+@best_effort
+def advice_for_pod(
+    request: PodEvaluationRequest,
+    cause: RootCause | None,
+    reasons: Sequence[ReasonGroup],
+    scale_up: ScaleUpOutcome | None,
+    limits: SearchLimits,
+    costs: Mapping[str, float],
+) -> list[PodAdvice]:
+    """Return one result for a pod without a node, or none if the search fails.
+
+    `scale_up` is a preview of what the autoscalers do.
+    """
+    session, candidates = request.cluster.session, replace(candidates_for(request), limits=limits, costs=costs)
+    if waits_for_group(session, request.pod) and not (
+        isinstance(request.pod, PodRecord) and request.pod.pod.node_name
+    ):
+        blocked = candidates.for_group(session, request.pod, request.gang_candidates)
+        return [_confirmed(request, candidates, blocked, scale_up)]
+    with evaluate_pod(session, request.pod, request.gang_candidates) as decision:
+        is_rejected = isinstance(decision, AdmissionRejection)
+        if isinstance(request.pod, PodRecord) and (is_rejected or not request.pod.pod.source):
+            return []
+        owner = (
+            None
+            if isinstance(decision, AdmissionRejection) or not cause
+            else owner_cause(session, decision.pod, reasons)
+        )
+        blocked = candidates.for_pod(session, request.pod, decision, cause, owner)
+        return [_confirmed(request, candidates, blocked, scale_up)]
+
+
+def _confirmed(
+    request: PodEvaluationRequest,
+    candidates: CandidateFinder,
+    blocked: PodToFix,
+    scale_up: ScaleUpOutcome | None,
+) -> PodAdvice:
+    cluster, definitions = request.loaded_cluster, candidates.definitions
+    asked = _Asked(cluster, [replace(request, equivalent_pods=())])
+    question = WholeQuestion(
+        session=cluster.session,
+        options=replace(trial_options(cluster.options), orders=cluster.options.orders or _ORDERS),
+        spec=asked.spec(definitions.cluster),
+        main=asked.part.question,
+        definitions=definitions,
+        pod_templates=cluster.pod_templates,
+        review=asked.review,
+        applies=asked.applies,
+    )
+    trials = Trials(question, _pod_count(request, blocked))
+    trials.allow(candidates.limits.max_scheduled_pods if cluster.session.scheduler.transport is None else 0)
+    confirmation = Confirmation(trials, asked.part, blocked)
+    found = FixSearch(trials).for_workload(confirmation, scale_up)
+    found = [confirmation.in_all_orders(fix) for fix in found if blocked.target.can_apply(fix.changes)]
+    fixes = []
+    for suggestion in found:
+        if fix := confirmation.as_fix(suggestion):
+            if fix.is_for_one_pod and blocked.workload.kind == "Pod" and not blocked.is_in_group:
+                fix = replace(fix, is_complete=True)  # the screen has asked all there is to ask
+            # The command says no if running pods must go first, through a rollout or a preemption.
+            needs_rollout = not request.is_from_cluster and suggestion.changes[-1].kind == "rollout"
+            if needs_rollout or suggestion.verification.victims:
+                fix = replace(fix, is_complete=False)
+            fixes.append(reported_fix(fix, definitions).fix)
+    return PodAdvice(suggestion_reports(found, blocked.target, definitions), fixes)
+
+
+def _pod_count(request: PodEvaluationRequest, blocked: PodToFix) -> int:
+    """Estimate how many pods a trial schedules. Setting up four nodes is as much work as one."""
+    session = request.cluster.session
+    workload, nodes = index_workloads(session).workload(blocked.workload), session.cluster.nodes.count
+    replicas = nodes if blocked.workload.kind == "DaemonSet" else (workload and replica_count(workload)) or 1
+    return max(replicas, 1 + len(request.equivalent_pods), len(request.gang_candidates)) + nodes // 4
+
+
+@best_effort
+def fixes_for_all(
+    cluster: Cluster, requests: Sequence[PodEvaluationRequest], refused: Sequence[WorkloadKey] = ()
+) -> list[ReportedFix]:
+    """Return the fixes with which several pods and `refused` workloads get all their pods together."""
+    requests = [request for request in requests if isinstance(request.pod, Pod) or request.pod.pod.source]
+    pod_count = sum(1 + len(request.equivalent_pods) for request in requests)
+    if not cluster.options.fixes or cluster.session.scheduler.transport or pod_count > _MAX_PODS_TO_SIMULATE:
+        return []
+    asked, options = _Asked(cluster, requests, refused), trial_options(cluster.options)
+    with candidate_errors():
+        spec, make_inspector = asked.spec(cluster.records.store), inspector(cluster, head_of(cluster))
+        first = simulate(cluster.session, options, spec, inspector=make_inspector)
+        add_owner_causes(first)
+        question = whole_question(cluster, asked.release, options, first, asked.part.question, asked.review)
+        trials = Trials(replace(question, applies=asked.applies), len(first.tasks), first)
+        fixes = FixSearch(trials).for_question(trials.review(()))
+        # A simulation that does not reproduce a refusal cannot verify a fix for it.
+        unproven = frozenset(refused) - trials.failures([asked.part]).blocked
+        fixes = [
+            replace(fix, is_complete=fix.is_complete and not unproven, remaining=fix.remaining | unproven)
+            for fix in fixes
+        ]
+        return [reported_fix(fix, question.definitions) for fix in fixes]
+    return []
