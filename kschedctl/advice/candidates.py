@@ -111,6 +111,7 @@ class CandidateGenerator:
 
     def _all_candidates(self) -> Iterator[FixSteps]:
         context = self._fix_context
+        yield from filter(None, [*((step,) for step in context.typo_steps()), context.typo_steps()])
         node_groups = list(islice(context.nodes_by_failed_filters(), 64))
         for plugin_names, node_rows in node_groups[:_MAX_NODE_GROUPS]:
             yield from islice(self._candidates_for_nodes(plugin_names, node_rows), _MAX_COMBINATIONS)

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import cached_property
-from typing import Final
+from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -13,9 +13,11 @@ from msgspec.structs import replace
 from kschedctl.advice import kubectl
 from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.patch_target import is_allowed_pod_update
+from kschedctl.objects.json_patch import Operation, add_op, remove_op, value_at
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.store import Store
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
@@ -24,8 +26,15 @@ from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, manife
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 
-IMMUTABLE_KINDS: Final = ("PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate", "StorageClass")
+_IMMUTABLE_KINDS: Final = ("PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate", "StorageClass")
 """Kinds that must be recreated to change their spec."""
+
+
+def is_recreated_by(change: Change) -> bool:
+    """Return whether a change is a patch of an immutable field, for which its object must be recreated."""
+    if not isinstance(change, JsonPatch) or reference_key(change.reference).kind not in _IMMUTABLE_KINDS:
+        return False
+    return not all(operation["path"].startswith("/metadata/") for operation in change.operations)
 
 
 def change_target(change: Change) -> Reference | None:
@@ -45,6 +54,8 @@ class Definitions(Struct, frozen=True, dict=True):
 
     release: ManifestSet
     cluster: Store
+    base: ManifestSet | None = None
+    """The base revision of the release, if there is one."""
 
     def file_of(self, target: Reference) -> str | None:
         """Return the file that defines an object, if the release has it."""
@@ -67,7 +78,19 @@ class Definitions(Struct, frozen=True, dict=True):
             for change in changes
             if not isinstance(change, AddObject)
         )
-        return bool(changes) and all(map(self.has, filter(None, targets)))
+        return bool(changes) and all(map(self.has, filter(None, targets))) and all(map(self._fits_manifest, changes))
+
+    def _fits_manifest(self, change: Change) -> bool:
+        """Return False for the removal of a field that only the live object has."""
+        index = manifest_index(self.release.objects, change.reference) if isinstance(change, JsonPatch) else None
+        if index is None or (document := self._written.get(id(self.release.objects[index]))) is None:
+            return True
+        first = self.as_patch(change)[0]
+        return first["op"] != "remove" or value_at(document, first["path"]) is not None
+
+    @cached_property
+    def _written(self) -> Mapping[int, Any]:
+        return self.release.documents_by_id()
 
     def pending_pods(self, workload: Reference) -> list[Pod]:
         """Return the pods of a workload that wait for a node in the cluster."""
@@ -108,6 +131,23 @@ class Definitions(Struct, frozen=True, dict=True):
                 return [kubectl.kubectl("taint", "nodes", node, f"{taint}-")]
         return []
 
+    def as_patch(self, change: Change) -> Sequence[Operation]:
+        """Return what a change does to one object as a JSON Patch, or nothing if it has no such form."""
+        match change:
+            case JsonPatch(_, operations):
+                return operations
+            case Scale(_, replicas):
+                return [add_op(replicas, "spec", "replicas")]
+            case Cordon(_, cordoned):
+                return [add_op(cordoned, "spec", "unschedulable")]
+            case LabelNodes(_, key, value):
+                return [add_op(value, "metadata", "labels", key)]
+            case TaintNodes(name, taint, remove=True) if node := self.cluster.find(Node, name):
+                return (
+                    [remove_op("spec", "taints", node.spec.taints.index(taint))] if taint in node.spec.taints else []
+                )
+        return []
+
     def _group_of(self, target: Reference) -> str:
         """Return the API group of a custom resource, since other operators may use the name of its kind too."""
         kind = find_kind(target.kind)
@@ -136,7 +176,7 @@ class Definitions(Struct, frozen=True, dict=True):
             # Deleting a running pod would bypass its PDB.
             is_kept = isinstance(obj, Pod) and (obj.spec.node_name or obj.metadata.controller)
             return [] if is_kept else [kubectl.recreate(target, change.operations)]
-        if target.kind in IMMUTABLE_KINDS:
+        if is_recreated_by(change):
             return [kubectl.recreate(target, change.operations)]
         # A Job's template and a StatefulSet's claim templates are immutable, and an owner reverts what it controls.
         is_immutable = (target.kind, target.group) == ("Job", "") or any(

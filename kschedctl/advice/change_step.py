@@ -7,6 +7,7 @@ from msgspec import Struct
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.fix_kinds import Proof, Risk, Trait, has_trait
 from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference
+from kschedctl.causes.suspect import SuspectField
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
 from kschedctl.workloads import WorkloadKey
@@ -26,6 +27,7 @@ class ChangeStep(Struct, frozen=True):
         places: The workloads in which to make it, if `text` does not say so.
         scaled: The workload that gets more replicas, if any.
         manual: The changes that need a person, such as a repair or a value that only the user knows.
+        evidence: What shows that the settings which it changes are at fault.
     """
 
     kind: str
@@ -38,6 +40,7 @@ class ChangeStep(Struct, frozen=True):
     places: tuple[str, ...] = ()
     scaled: WorkloadKey | None = None
     manual: tuple[Change, ...] = ()
+    evidence: tuple[SuspectField, ...] = ()
 
     def replaces(self, earlier: ChangeStep) -> bool:
         """Return whether it raises a limit again, so that the earlier step has no effect left."""
@@ -56,7 +59,15 @@ class ChangeStep(Struct, frozen=True):
         edits = tuple(
             ObjectPatch(Reference(*reference_key(each.reference)), tuple(each.operations)) for each in patches
         )
-        return FixStep(self.kind, self.text, edits, changes=self.changes, note=self.consequence, risk=self.risk)
+        return FixStep(
+            self.kind,
+            self.text,
+            edits,
+            changes=self.changes,
+            note=self.consequence,
+            risk=self.risk,
+            evidence=self.evidence,
+        )
 
 
 Steps = tuple[ChangeStep, ...]

@@ -99,7 +99,10 @@ class Confirmation:
             return None
         steps, key, left = (*self._earlier, step), self.blocked.workload, fix.verification.unscheduled_replicas
         failures = self._trials.attempt([self.part], steps) if self._can_try(fix) else None
-        is_tried = failures is not None and any(pod.workload == key for pod in failures.results[0].tasks)
+        has_pods = failures is not None and any(pod.workload == key for pod in failures.results[0].tasks)
+        is_tried = has_pods or (
+            failures is not None and bool(step.evidence) and left == 0
+        )  # undoing a change may need no new pod
         passes = failures is not None and is_tried and not failures.any_left and self._trials.review(steps).passes
         return Fix(
             steps,

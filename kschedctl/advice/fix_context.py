@@ -10,6 +10,8 @@ import numpy as np
 import numpy.typing as npt
 from msgspec.structs import replace
 
+from kschedctl.advice.fix_step import FixStep, FixSteps, PodPatch
+from kschedctl.causes.near_misses import Vocabulary, near_misses
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.tolerations import is_tolerated
@@ -23,7 +25,7 @@ from kschedctl.scheduler.framework.runtime import PreFilterPhase
 from kschedctl.scheduler.plugins.node_unschedulable import NodeUnschedulable
 from kschedctl.scheduler.plugins.taint_toleration import TaintToleration
 from kschedctl.simulation.session import Session
-from kschedctl.workloads import WORKLOAD_TYPES, Ownership
+from kschedctl.workloads import WORKLOAD_TYPES, Ownership, WorkloadKey
 
 _UNSCHEDULABLE_PLUGIN, _TAINT_PLUGIN = NodeUnschedulable.spec.name, TaintToleration.spec.name
 
@@ -68,6 +70,15 @@ class FixContext:
     def ownership(self) -> Ownership:
         """The cluster's workloads."""
         return index_workloads(self.session)
+
+    @cached_property
+    def _typos(self) -> FixSteps:
+        return typo_steps(self.pod, self.session)
+
+    def typo_steps(self, *sections: str) -> FixSteps:
+        """Return the corrections of all near misses in some fields of the spec, or in any."""
+        paths = tuple(f"/spec/{section}" for section in sections or [""])
+        return tuple(step for step in self._typos if step.evidence[0].path.startswith(paths))
 
     @cached_property
     def rows(self) -> Rows:
@@ -198,6 +209,12 @@ class FixContext:
             key=lambda row: (round(float(shortfalls[row]), 6), len(node_names[row]), node_names[row]),
         )
         return np.array(sorted_rows[:max_rows], np.int64)
+
+
+def typo_steps(pod: Pod, session: Session) -> FixSteps:
+    """Return a step for each value in a pod's spec that names nothing in the cluster, but nearly does."""
+    suspects = near_misses(WorkloadKey("Pod", pod.namespace, pod.name), pod.spec, ("spec",), Vocabulary(session))
+    return tuple(FixStep("typo", each.text, (PodPatch(each.operations),), evidence=each.evidence) for each in suspects)
 
 
 def as_unbound_pod(pod: Pod | PodRecord) -> Pod:

@@ -49,6 +49,8 @@ FIX_KINDS: Final[Mapping[str, FixKind]] = {
     "autoscale": FixKind(
         0.5, Risk.SAFE, "no action is needed. Without --autoscale, only existing nodes count for the verdict"
     ),
+    "revert": FixKind(0.6, Risk.TRADE_OFF, "undoes that change"),
+    "setting": FixKind(1.2, Risk.TRADE_OFF, "first find out why it is set"),
     "typo": FixKind(0.8, Risk.TRADE_OFF, "changes the placement if it was not a typo"),
     "uncordon": FixKind(
         1, Risk.TRADE_OFF, "opens it to all pods, so first find out why it is cordoned", Trait.CAPACITY
@@ -93,6 +95,7 @@ FIX_KINDS: Final[Mapping[str, FixKind]] = {
     "new-volume": FixKind(4, Risk.SAFE, "needs a disk on that node", Trait.MANUAL),
     "new-class": FixKind(4, Risk.SAFE, "needs a provisioner", Trait.ASSUMED | Trait.MANUAL),
     "devices": FixKind(4, Risk.DISRUPTIVE, "the pod gets fewer or different devices"),
+    "undo": FixKind(4.5, Risk.TRADE_OFF, "undoes a change that may be meant"),
     "scale-down": FixKind(
         5, Risk.DISRUPTIVE, "takes replicas from another workload", Trait.CAPACITY | Trait.DISPLACES
     ),

@@ -12,6 +12,7 @@ from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.meta import TopLevel
 
 if TYPE_CHECKING:
+    from kschedctl.causes.suspect import SuspectField
     from kschedctl.whatif.changes.changes import Change
 
 
@@ -97,6 +98,7 @@ class FixStep(Struct, frozen=True):
         dedup_key: Only the cheapest fix of each topic is reported. Defaults to the text.
         risk: Its risk, if that differs from its kind's.
         is_manual: Whether only the user knows a value, so that there is no command.
+        evidence: What shows that the settings which it changes are at fault.
         with_node_count: Returns the same change for another number of new nodes.
     """
 
@@ -110,6 +112,7 @@ class FixStep(Struct, frozen=True):
     dedup_key: str = ""
     risk: Risk | None = None
     is_manual: bool = False
+    evidence: tuple[SuspectField, ...] = ()
     with_node_count: Callable[[int], FixStep] | None = None
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import permutations
 from typing import Final
 
 from msgspec import Struct
@@ -14,17 +15,20 @@ from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.patch_target import deployment_source
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
+from kschedctl.causes.suspect import SuspectField
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.json_patch import Operation, add_op, remove_op, to_document
+from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
 from kschedctl.simulation.disruption_budgets import PdbState, split_by_scale
+from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.disruption.drain import DrainSimulation
-from kschedctl.workloads import replica_count, workload_key
+from kschedctl.workloads import WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.replica_bounds import ReplicaBounds
 
 _CONTROLLER_LABELS: Final = ("batch.kubernetes.io/job-name", "job-name", "pod-template-generation")
@@ -275,3 +279,33 @@ def pdb_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         yield tuple(each[0] for each in steps.values())
     if len(steps) == 1:
         yield from ((step,) for each in steps.values() for step in each[1:2])
+
+
+def overlap_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
+    """Delete a PDB if another one also selects all of its pods, and keeps at least as many of them running."""
+    overlaps = {
+        tuple(pdb.name for pdb in pod.blocking_pdbs): (pod.blocking_pdbs, result.api_state)
+        for result in failures.results
+        for pod in (result.pdb_blocked_pods if isinstance(result, DrainSimulation) else ())
+        if len(pod.blocking_pdbs) > 1
+    }
+    for pdbs, api_state in overlaps.values():
+        newest_first = sorted(pdbs, key=lambda pdb: pdb.source.metadata.creation_timestamp or "", reverse=True)
+        for spare, kept in permutations(newest_first, 2):
+            pods = api_state.candidate_pods(spare.source.namespace, spare.selector).values()
+            is_covered = all(kept.selects(pod) for pod in pods if spare.selects(pod))
+            is_as_strict = kept.expected_pods - kept.desired_healthy <= spare.expected_pods - spare.desired_healthy
+            if is_covered and is_as_strict and spare.source.metadata.controller is None:
+                key, source = (
+                    WorkloadKey("PodDisruptionBudget", *object_key(spare.source)),
+                    deployment_source(spare.source),
+                )
+                step = ChangeStep(
+                    "pdb",
+                    f"Delete PDB {spare.name}, since {kept.name} protects the same pods",
+                    (Delete(Reference(*key).path),),
+                    consequence=f"remove it from {source}" if source else "the other PDB still limits evictions",
+                    evidence=(SuspectField(key, "/spec/selector"),),
+                )
+                yield (step,)
+                break

@@ -12,6 +12,7 @@ from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.lost_groups import failed_zones
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.screen import Screen, Suggestion
+from kschedctl.causes.what_changed import WhatChanged
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -108,7 +109,7 @@ class TrialInputs(Struct, frozen=True):
     release: ManifestSet
 
 
-class WholeQuestion(Struct, frozen=True, kw_only=True):
+class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
     """What the user asked.
 
     Attributes:
@@ -138,6 +139,12 @@ class WholeQuestion(Struct, frozen=True, kw_only=True):
     misconfigured: frozenset[WorkloadKey] = frozenset()
     closed_nodes: frozenset[str] = frozenset()
     applies: Callable[[TopLevel], bool] = lambda _: True
+
+    @cached_property
+    def what_changed(self) -> WhatChanged:
+        """The suspects in the cluster and the release."""
+        definitions = self.definitions
+        return WhatChanged(self.session, definitions.cluster, definitions.release, definitions.base)
 
 
 class Failures(Struct, frozen=True, dict=True):
@@ -245,6 +252,8 @@ class Failures(Struct, frozen=True, dict=True):
             needs_quota = any(pod.blocked_by_quota and step.scaled == pod.workload for pod in self.pods)
             return needs_quota or self._blocking_pdbs < earlier._blocking_pdbs
         if step.workloads:
+            if step.evidence:
+                return self.blocked < earlier.blocked and self.blocked.isdisjoint(step.workloads)
             lacking = {pod.workload for pod in self.pods}
             return lacking < {pod.workload for pod in earlier.pods} and lacking.isdisjoint(step.workloads)
         return self._deficit < earlier._deficit

@@ -11,8 +11,8 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.candidates import CandidateGenerator
 from kschedctl.advice.costs import COSTS, fix_cost
 from kschedctl.advice.evictions import eviction_risk
-from kschedctl.advice.fix_context import FixContext, as_unbound_pod
-from kschedctl.advice.fix_generators.pod_settings import class_typo_fixes, preference_fixes
+from kschedctl.advice.fix_context import FixContext, as_unbound_pod, typo_steps
+from kschedctl.advice.fix_generators.pod_settings import preference_fixes
 from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import FixStep, FixSteps, highest_risk
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
@@ -65,12 +65,11 @@ def pod_screen(
     The cluster must be in the state in which `decision` was made, and stay so while the screen runs.
     """
     unbound_pod, candidates = as_unbound_pod(pod), list[FixSteps]()
-    if isinstance(decision, AdmissionRejection):
+    if isinstance(decision, AdmissionRejection) or decision.framework is None:
         calls_extenders = session.scheduler.transport is not None and session.scheduler.configuration.extenders
-        candidates += [] if calls_extenders else filter(None, [tuple(class_typo_fixes(unbound_pod, session.cluster))])
+        candidates += [] if calls_extenders else filter(None, [typo_steps(unbound_pod, session)])
     elif (
-        decision.framework is not None
-        and decision.outcome in (Outcome.UNSCHEDULABLE, Outcome.GATED)
+        decision.outcome in (Outcome.UNSCHEDULABLE, Outcome.GATED)
         and session.cluster.nodes.count
         and not _calls_extenders(session, decision)
     ):

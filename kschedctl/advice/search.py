@@ -17,7 +17,7 @@ from kschedctl.advice.change_step import ChangeStep, Fix, Steps
 from kschedctl.advice.confirmation import Confirmation
 from kschedctl.advice.costs import fix_cost
 from kschedctl.advice.fix_step import highest_risk
-from kschedctl.advice.pdb_steps import PdbFix, pdb_fixes, pdb_steps
+from kschedctl.advice.pdb_steps import PdbFix, overlap_steps, pdb_fixes, pdb_steps
 from kschedctl.advice.question import FailedPart, Failures, PodToFix, Review
 from kschedctl.advice.question_steps import (
     autoscale_step,
@@ -33,10 +33,13 @@ from kschedctl.advice.question_steps import (
     uncordon_steps,
 )
 from kschedctl.advice.screen import Suggestion
+from kschedctl.advice.suspect_steps import culprit_candidates, slip_steps, undo_steps
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, RUNS_FOR_ORDERS, Trials
 from kschedctl.advice.verifier import Verification
 from kschedctl.advice.workload_steps import nodes_may_help, workload_repairs, workload_steps
 from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.changes.changes import Delete
+from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.orders import OrderComparison, Question
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 
@@ -45,7 +48,9 @@ _MAX_ALTERNATIVES: Final = 2
 
 _Generator = Callable[[Trials, Failures], Iterator[Steps]]
 _GENERATORS: Final[tuple[_Generator, ...]] = (
+    slip_steps,
     pdb_steps,
+    overlap_steps,
     quota_steps,
     stale_pod_steps,
     uncordon_steps,
@@ -55,11 +60,12 @@ _GENERATORS: Final[tuple[_Generator, ...]] = (
     workload_repairs,
     deadlock_steps,
     node_steps,
+    undo_steps,
     workload_steps,
     surge_steps,
     headroom_steps,
 )
-"""In order of preference: what adding nodes cannot replace, then capacity, then what has a trade-off."""
+"""In order of preference: slips, what adding nodes cannot replace, then capacity, then what has a trade-off."""
 _FOR_OTHER_ORDERS: Final[tuple[_Generator, ...]] = (binding_mode_steps, autoscaler_steps, node_steps)
 """A question that passes in some orders has no wrong setting."""
 
@@ -94,12 +100,20 @@ class FixSearch:
 
     def for_workload(self, confirmation: Confirmation, scale_up: ScaleUpOutcome | None = None) -> list[Suggestion]:
         """Return the fixes for one workload, best first. `scale_up` is a preview of what the autoscalers do."""
-        blocked, own = confirmation.blocked, filter(None, map(confirmation.confirm, confirmation.own_candidates()))
-        fixes = blocked.screen.run(confirmation.confirm, own) if blocked.screen else list(own)
-        for candidate in self._autoscaler_candidates(confirmation, scale_up) if blocked.screen else ():
+        blocked = confirmation.blocked
+        own = list(filter(None, map(confirmation.confirm, confirmation.own_candidates())))
+        if blocked.screen is None:
+            return own
+        found = culprit_candidates(self.trials, confirmation.part, blocked.workload)
+        fixes = _distinct(blocked.screen.run(confirmation.confirm, [*found, *own]), confirmation)
+        slips = [fix for fix in fixes[:1] if fix.changes[0].kind in ("revert", "typo")]
+        for candidate in self._autoscaler_candidates(confirmation, scale_up):
             if (fix := confirmation.confirm(candidate)) and not fix.verification.unscheduled_replicas:
                 fix = replace(fix, cost=fix_cost(fix.changes), risk=highest_risk(fix.changes))
-                return [fix, *(each for each in fixes if all(step.kind != "new-node" for step in each.changes))]
+                others = (
+                    each for each in fixes[len(slips) :] if all(step.kind != "new-node" for step in each.changes)
+                )
+                return [*slips, fix, *others]
         return fixes
 
     def for_pdbs(self, part: FailedPart) -> list[PdbFix]:
@@ -186,6 +200,7 @@ class FixSearch:
             tried.add("new-node")
         generators: list[_Generator] = [pdb_steps]
         generators += [node_steps] if "new-node" not in tried and nodes_may_help(trials, failures) else []
+        generators += [] if fix.steps[0].evidence else [undo_steps]
         generators += [workload_steps, surge_steps] if len(failures.workloads) == 1 else [surge_steps]
         for steps in (steps for generator in generators for steps in self._candidates(generator, failures)):
             if _approach(steps[0]) in tried or not trials.runs_left:
@@ -210,6 +225,20 @@ class FixSearch:
         if self.trials.runs_left:
             with candidate_errors():
                 yield from generator(self.trials, failures)
+
+
+def _distinct(fixes: Sequence[Suggestion], confirmation: Confirmation) -> list[Suggestion]:
+    """Drop each fix that writes the same values as an earlier one."""
+    by_effect: dict[object, Suggestion] = {}
+    for fix in fixes:
+        changes = step.changes if (step := confirmation.step(fix)) else ()
+        patches = [each for each in changes if isinstance(each, JsonPatch)]
+        edits = frozenset(
+            (each.reference, op["path"], repr(op.get("value"))) for each in patches for op in each.operations
+        )
+        is_patch = patches and all(isinstance(each, JsonPatch | Delete) for each in changes)
+        by_effect.setdefault(edits if is_patch else id(fix), fix)
+    return list(by_effect.values())
 
 
 def _is_pod_of(blocked: PodToFix, pod: TrackedPod) -> bool:

@@ -188,6 +188,8 @@ class FixVerifier:
         (pod_record,) = [session.add_candidate(pod)] if self._is_pending(pod) else NewPods(session).enter([pod])
         if not isinstance(pod_record, PodRecord) or self._adds_unknown_mutation(pod_record.pod):
             return None
+        if pod_record.pod.spec.scheduler_name not in self._scheduler.frameworks:
+            return None
         cycle_result = run_cycle(self._scheduler, cluster, pod_record, preempt=allow_preemption)
         if cycle_result.node is None:
             return None

@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from kschedctl.advice.change_commands import IMMUTABLE_KINDS, Definitions, change_target
+from kschedctl.advice.change_commands import Definitions, change_target, is_recreated_by
 from kschedctl.advice.change_step import ChangeStep
 from kschedctl.advice.fix_kinds import FIX_KINDS, Trait, has_trait
 from kschedctl.advice.fix_step import (
@@ -56,11 +56,13 @@ def change_step(fix: Suggestion, target: PatchTarget, definitions: Definitions) 
     patched_live = (each for each in changes if isinstance(each, JsonPatch) and _is_live(each, definitions))
     if not all(map(definitions.commands, patched_live)):
         # Without the main change, deleting or recreating other objects would do harm or nothing.
-        manual += (each for each in changes if _deletes(each) and _is_live(each, definitions))
+        manual += (
+            each
+            for each in changes
+            if (isinstance(each, Delete) or is_recreated_by(each)) and _is_live(each, definitions)
+        )
     manual_targets = set(map(change_target, manual)) | {each for each in target.targets if target.owner}
-    effects = list(consequences(fix, target))
-    if stale_pods := [each for each in changes if _is_pod_deletion(each) and pod_patches(fix.changes)]:
-        effects.append(f"then delete its {plural(len(stale_pods), 'pending pod')}, which would keep the old spec")
+    effects = consequences(fix, target, changes)
     name = str(WorkloadKey(target.target.kind, target.target.namespace, target.target.name))
     is_own_change = any((each := change_target(change)) and each.path == target.target.path for change in changes)
     return ChangeStep(
@@ -73,6 +75,7 @@ def change_step(fix: Suggestion, target: PatchTarget, definitions: Definitions) 
             [*effects, *filter(None, [(source := change_in(fix, target)) and f"change it in {source}"])]
         ),
         places=(name,) if is_own_change and target.target.name not in fix.text.split("/")[-1:] else (),
+        evidence=tuple(each for step in fix.changes if step.changes for each in step.evidence),
         manual=tuple(
             change for change in changes if change in manual or change_target(change) in manual_targets - {None}
         ),
@@ -134,11 +137,6 @@ def _merged(changes: Sequence[Change]) -> list[Change]:
 
 def _is_pod_deletion(change: Change) -> bool:
     return isinstance(change, Delete) and reference_key(change.reference).kind == "Pod"
-
-
-def _deletes(change: Change) -> bool:
-    is_recreated = isinstance(change, JsonPatch) and reference_key(change.reference).kind in IMMUTABLE_KINDS
-    return is_recreated or isinstance(change, Delete)
 
 
 def _is_live(change: Change, definitions: Definitions) -> bool:
@@ -205,10 +203,11 @@ def is_for_one_pod(fix: Suggestion, target: PatchTarget) -> bool:
     return fix.verification.unscheduled_replicas is None and (target.target.kind != "Pod" or bool(target.owner))
 
 
-def consequences(fix: Suggestion, target: PatchTarget) -> list[str]:
-    """Return what to expect from a fix for one workload, as clauses."""
+def consequences(fix: Suggestion, target: PatchTarget, changes: Sequence[Change]) -> list[str]:
+    """Return what to expect from a fix for one workload, as clauses. `changes` are its public changes."""
     result = fix.verification
     clauses = [*(step.note or FIX_KINDS[step.kind].consequence for step in fix.changes), *_displacements(fix)]
+    clauses.append(deletion_clause(changes))
     if result.restarts and target.file is None:
         clauses.append(f"the rollout restarts {plural(result.restarts, 'pod')}")
     if target.needs_new_pod(fix.changes):
@@ -222,6 +221,12 @@ def consequences(fix: Suggestion, target: PatchTarget) -> list[str]:
         elif is_for_one_pod(fix, target):
             clauses.append(ONE_POD_NOTE)
     return list(dict.fromkeys(filter(None, clauses)))
+
+
+def deletion_clause(changes: Sequence[Change]) -> str:
+    """Name the pending pods that must be deleted after a patch, if there are any."""
+    count = sum(map(_is_pod_deletion, changes)) if any(isinstance(each, JsonPatch) for each in changes) else 0
+    return f"then delete its {plural(count, 'pending pod')}, which would keep the old spec" if count else ""
 
 
 def _displacements(fix: Suggestion) -> Iterator[str]:

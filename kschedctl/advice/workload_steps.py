@@ -34,7 +34,7 @@ def workload_repairs(trials: Trials, failures: Failures) -> Iterator[Steps]:
                 if has_trait(kind, Trait.CAPACITY) or (kind == "rollout" and len(failures.workloads) > 1):
                     break
                 if step := _confirmed_step(fix, confirmation):
-                    yield from _for_cause(step, key, keys, failures, alone=are_few)
+                    yield from for_cause(step, key, keys, failures, alone=are_few)
                     break
 
 
@@ -47,7 +47,7 @@ def workload_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             candidates, key=lambda pair: has_trait(pair[0].changes[0].kind, Trait.DISPLACES)
         ):
             if fix.changes[0].kind != "new-node" and (step := _confirmed_step(fix, confirmation)):
-                yield from _for_cause(
+                yield from for_cause(
                     step, key, [] if has_trait(step.kind, Trait.CAPACITY) else keys, failures, alone=True
                 )
 
@@ -84,7 +84,7 @@ def _confirmed_step(candidate: Suggestion, confirmation: Confirmation) -> Change
     return confirmation.step(replace(fix, verification=verification, risk=max(fix.risk, highest_risk(fix.changes))))
 
 
-def _for_cause(
+def for_cause(
     step: ChangeStep, key: WorkloadKey, keys: Sequence[WorkloadKey], failures: Failures, *, alone: bool
 ) -> Iterator[Steps]:
     """Yield a workload's fix for all `keys` that have the same setting, and then perhaps for it alone."""
@@ -128,13 +128,14 @@ def _for_same_setting(
         consequence="; ".join(filter(None, effects)),
         workloads=frozenset(sharing),
         places=tuple(map(str, sharing)),
+        evidence=tuple(replace(each, owner=other) for other in sharing for each in step.evidence),
     )
 
 
 def _documents(keys: Sequence[WorkloadKey], failures: Failures) -> Iterator[tuple[WorkloadKey, Any]]:
     """Yield the workloads that a user can patch, as the failing simulations have them."""
     for key in sorted(keys):
-        workload = failures.workloads[key][0].api_state.ownership.workload(key)
+        workload = failures.results[0].api_state.ownership.workload(key)
         if workload is not None and workload.metadata.controller is None and failures.definitions.has(Reference(*key)):
             yield key, to_document(workload)
 

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.inspectors import add_owner_causes
+from kschedctl.operations.inspectors import add_causes
 from kschedctl.operations.prepared import head_of
 from kschedctl.reports.drain.build import drain_report
 from kschedctl.reports.drain.model import Drain
@@ -51,7 +51,7 @@ def with_drain_advice(
             )
             is_repeat = only_unmanaged and any(report.treated("refuse") for report in drain_reports)
             if check_result.smallest_surge is None and len(drain_reports) < _MAX_DRAINS_WITH_STEPS and not is_repeat:
-                add_owner_causes(drain_result)
+                add_causes(drain_result, cluster)
                 report = drain_report(
                     drain_result, head_of(cluster), after_removal=find_pending_until_node_removal(drain_result)
                 )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -12,11 +12,13 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.costs import COSTS
 from kschedctl.advice.fix_context import as_unbound_pod, index_workloads
-from kschedctl.advice.fix_step import FixSteps, ObjectCreation, Reference
+from kschedctl.advice.fix_kinds import Risk
+from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectCreation, ObjectPatch, Reference
 from kschedctl.advice.patch_target import PatchTarget, patch_target_for_pods
 from kschedctl.advice.question import PodToFix
-from kschedctl.advice.screen import Allows, any_steps, pod_screen
+from kschedctl.advice.screen import Allows, Suggestion, any_steps, pod_screen
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
+from kschedctl.advice.verifier import Verification
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod
@@ -66,7 +68,7 @@ class CandidateFinder(Struct, frozen=True):
         screen = pod_screen(
             session, pod, decision, limits=self.limits, costs=self.costs, closed_nodes=self.closed_nodes, allows=allows
         )
-        return replace(blocked, screen=screen)
+        return replace(blocked, screen=screen, candidates=list(_own_step(cause)))
 
     def for_group(self, session: Session, pod: Pod | PodRecord, new_members: Sequence[Pod] = ()) -> PodToFix:
         """Return the candidates that schedule a pod with its pod group."""
@@ -91,6 +93,13 @@ class CandidateFinder(Struct, frozen=True):
 
         target = patch_target_for_pods(list(map(as_defined, pods)), ownership)
         return replace(target, file=self.definitions.file_of(target.target))
+
+
+def _own_step(cause: RootCause | None) -> Iterator[Suggestion]:
+    """Yield the advice of a cause as a candidate, if it is a patch."""
+    if cause is not None and cause.patch and (owner := cause.object) is not None:
+        patch = ObjectPatch(Reference(owner.kind, owner.namespace or "", owner.name), tuple(cause.patch))
+        yield Suggestion((FixStep("setting", cause.next_step, (patch,)),), 0, Verification("", ()), Risk.SAFE)
 
 
 def blocked_at_end(

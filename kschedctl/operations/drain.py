@@ -19,7 +19,7 @@ from kschedctl.findings.subjects import DrainedNodes, UpgradedPools
 from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster, announce_failure
-from kschedctl.operations.inspectors import add_owner_causes, inspector
+from kschedctl.operations.inspectors import add_causes, inspector
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.orders import order_fixes, repeat_question
 from kschedctl.operations.prepared import PreparedSimulation
@@ -127,7 +127,7 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         announce_failure(cluster, observer)
     # This comes first, because a trial of a new node discards the scheduler's cached results.
     after_removal = find_pending_until_node_removal(drain_result)
-    add_owner_causes(drain_result)
+    add_causes(drain_result, cluster)
     uses_eviction_api = not question.disable_eviction and any(
         drained_pod.is_evictable for drained_pod in drain_result.pods
     )

@@ -204,7 +204,7 @@ def explain_request(
 def _wants_fixes(report: Explanation, request: PodEvaluationRequest) -> bool:
     """Check whether a pod fails. The first requested pod of a group carries the group's fixes."""
     if report.group is None:
-        return report.outcome in ("Unschedulable", "Gated", "Invalid")
+        return report.outcome in ("Unschedulable", "Gated", "Invalid", "NoProfile")
     pod = request.pod
     members = (
         each for each in request.gang_candidates if isinstance(pod, Pod) and each.spec.pod_group == pod.spec.pod_group

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -11,14 +12,15 @@ from msgspec.structs import replace
 from kschedctl.advice.change_commands import Definitions, change_target
 from kschedctl.advice.change_step import ChangeStep, Fix
 from kschedctl.advice.fix_generators.new_nodes import add_nodes_text
-from kschedctl.advice.fix_kinds import FIX_KINDS, Risk
+from kschedctl.advice.fix_kinds import FIX_KINDS, Risk, Trait, has_trait
+from kschedctl.advice.fix_step import Reference
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.well_known import ZONE
-from kschedctl.reports.model import Caveat, NamedObject
-from kschedctl.reports.suggest.fixes import FixChange, FixReport
+from kschedctl.reports.model import Caveat, NamedObject, Setting
+from kschedctl.reports.suggest.fixes import Correction, FixChange, FixReport
 from kschedctl.reports.suggest.remedies import RemedyChange, RemedyNodes, RemedyReport
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.autoscaler_changes import SetPoolLimit
@@ -27,6 +29,8 @@ from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WorkloadKey
+
+_MAX_SHARED_SETTINGS: Final = 6
 
 
 class ReportedFix(Struct, frozen=True):
@@ -56,12 +60,49 @@ def reported_fix(found: Fix, definitions: Definitions) -> ReportedFix:
         text=". ".join(step.text for step in steps),
         proof=found.proof,
         risk=str(max(map(_risk, found.steps))),
-        helps=[NamedObject(kind=key.kind, namespace=key.namespace, name=key.name) for key in sorted(found.helps)],
+        helps=list(map(_named, sorted(found.helps))),
+        corrects=[each for step in found.steps for each in _corrections(step, found, definitions)],
         changes=[
             each for index, each in enumerate(changes) if "autoscale" not in each.entry or each not in changes[:index]
         ],
     )
     return ReportedFix(report, fix)
+
+
+def _corrections(step: ChangeStep, fix: Fix, definitions: Definitions) -> Iterator[Correction]:
+    """Yield the settings that a step corrects, for each workload that it is known to be for."""
+    if has_trait(step.kind, Trait.CAPACITY) and step.kind != "uncordon":
+        return
+    settings = [
+        Setting(
+            object=_named(each.owner),
+            path=each.path,
+            value=each.now,
+            before=each.before,
+            source=each.source,
+            label=each.label,
+        )
+        if each.source
+        else Setting(object=_named(each.owner), path=each.path)
+        for each in step.evidence
+    ] or [
+        Setting(object=_named(target), path=operation["path"].removesuffix("/-"))
+        for change in step.changes
+        if (target := change_target(change)) is not None
+        for operation in definitions.as_patch(change)
+    ]
+    is_for_all = len(fix.helps) == 1 or not fix.steps[1:]
+    by_owner = {_named(key): list[Setting]() for key in sorted(step.workloads or (fix.helps if is_for_all else ()))}
+    shared = [each for each in settings if each.object not in by_owner][:_MAX_SHARED_SETTINGS]
+    for setting in settings:
+        if setting.object in by_owner:
+            by_owner[setting.object].append(setting)
+    for workload, own in by_owner.items():
+        yield from (Correction(workload=workload, setting=each) for each in (*own, *shared))
+
+
+def _named(key: WorkloadKey | Reference) -> NamedObject:
+    return NamedObject(kind=key.kind, namespace=key.namespace or None, name=key.name)
 
 
 def node_fixes(
@@ -93,7 +134,7 @@ def _change_reports(step: ChangeStep, definitions: Definitions) -> list[FixChang
 def _change_report(change: Change, commands: list[str], definitions: Definitions) -> FixChange:
     target = change_target(change)
     if target is not None:
-        subject = NamedObject(kind=target.kind, namespace=target.namespace or None, name=target.name)
+        subject = _named(target)
     elif isinstance(change, AddNode):
         subject = NamedObject(
             kind="NewNode", name=change.like or change.name or (change.template.name if change.template else "")
@@ -105,7 +146,7 @@ def _change_report(change: Change, commands: list[str], definitions: Definitions
     return FixChange(
         object=subject,
         file=definitions.file_of(target) if target and isinstance(change, JsonPatch) else None,
-        patch=list(map(dict, change.operations)) if isinstance(change, JsonPatch) else [],
+        patch=list(map(dict, definitions.as_patch(change))),
         commands=commands,
         entry=dict(change_entry(change)),
     )

@@ -54,9 +54,13 @@ def whole_question(
     first: SimulationResult,
     main: Question,
     review: Reviewer,
+    base: ManifestSet | None = None,
 ) -> WholeQuestion:
     """Describe a question whose `main` simulation gave `first`, which was inspected."""
-    definitions, blocked_pods = Definitions(release, first.api_state.loaded), dict[WorkloadKey, PodToFix | None]()
+    definitions, blocked_pods = (
+        Definitions(release, first.api_state.loaded, base),
+        dict[WorkloadKey, PodToFix | None](),
+    )
 
     def blocked_pod(result: SimulationResult, pod: TrackedPod) -> PodToFix | None:
         if pod.workload not in blocked_pods:
@@ -92,6 +96,7 @@ class Advice:
         main: The simulation that the command runs first.
         review: Checks such a result. By default it must succeed, and the checks must find no blocker in it.
         review_cycles: The scheduling cycles that a review takes.
+        base: The base revision of the release.
     """
 
     def __init__(
@@ -102,10 +107,11 @@ class Advice:
         main: Question,
         review: Reviewer | None = None,
         review_cycles: int = 0,
+        base: ManifestSet | None = None,
     ) -> None:
         self._prepared, self._first, self._part = prepared, first, FailedPart(main)
         cluster = prepared.cluster
-        question = whole_question(cluster, prepared.release, options, first, main, review or self._review)
+        question = whole_question(cluster, prepared.release, options, first, main, review or self._review, base)
         self._trials = Trials(replace(question, review_cycles=review_cycles), len(first.tasks), first)
         # A replay has its own order of events, and extenders would get new calls.
         self._can_ask = first.spec.replay is None and cluster.session.scheduler.transport is None

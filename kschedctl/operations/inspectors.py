@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
+from kschedctl.objects.storage import StorageClass
 from kschedctl.operations.cluster import Cluster
+from kschedctl.reports.cause.evidence import with_records
+from kschedctl.reports.cause.of_pods import cause_of_pods
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.explain.shortfalls import record_report
+from kschedctl.reports.scale_up.build import pool_reason_report
 from kschedctl.reports.simulate.build import make_explainer
 from kschedctl.reports.simulate.pending_inspection import Inspection, Inspector
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.volumes.claims import claim_class_name
+from kschedctl.simulation.records import Record
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
@@ -73,14 +80,27 @@ def unschedulable_groups(result: SimulationResult) -> list[list[TrackedPod]]:
     return list(groups.values())
 
 
-def add_owner_causes(result: SimulationResult) -> None:
-    """Attach the causes that lie with their owners to the pods that are unschedulable at the end of a simulation."""
+def add_causes(result: SimulationResult, cluster: Cluster) -> None:
+    """Diagnose the pods that are unschedulable at the end of a simulation of a cluster."""
     for pods in unschedulable_groups(result)[:_MAX_TRACED]:
-        if owner := owner_cause_at_end(result, pods[0]):
-            first = pods[0].inspected
-            traced = replace(first, cause=owner.cause, advice=None)
+        first, owner = pods[0].inspected, owner_cause_at_end(result, pods[0])
+        cause = owner.cause if owner else cause_of_pods(pods[:1])
+        records = list(map(record_report, _current_records(result, pods[0], cluster)))
+        if cause is not None and (owner or records):
+            reasons = list(map(pool_reason_report, pods[0].no_scale_up_reasons))
+            traced = replace(first, cause=with_records(cause, records, reasons), advice=None)
             for pod in (pod for pod in pods if pod.inspected is first):
                 pod.inspected = traced
+
+
+def _current_records(result: SimulationResult, pod: TrackedPod, cluster: Cluster) -> Iterator[Record]:
+    """Yield the failures of a pod's PVCs, unless the question changes those or their StorageClass."""
+    api_state = result.api_state
+    for claim in cluster.records.pvcs_of(pod.pod) if pod.pod.spec.volumes else ():
+        objects = (claim, api_state.loaded.find(StorageClass, claim_class_name(claim)))
+        is_unchanged = all(api_state.find(type(each), each.name, each.namespace) == each for each in objects if each)
+        if is_unchanged and (record := cluster.records.pvc_failure(claim)):
+            yield record
 
 
 def owner_cause_at_end(result: SimulationResult, pod: TrackedPod) -> OwnerCause | None:

@@ -26,7 +26,7 @@ from kschedctl.operations.blocked_pods import CandidateFinder
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.fix_reports import ReportedFix, reported_fix
 from kschedctl.operations.fixes import whole_question
-from kschedctl.operations.inspectors import add_owner_causes, inspector
+from kschedctl.operations.inspectors import add_causes, inspector
 from kschedctl.operations.owner_causes import owner_cause
 from kschedctl.operations.pod_selection import PodEvaluationRequest
 from kschedctl.operations.prepared import head_of
@@ -222,7 +222,7 @@ def fixes_for_all(
     with candidate_errors():
         spec, make_inspector = asked.spec(cluster.records.store), inspector(cluster, head_of(cluster))
         first = simulate(cluster.session, options, spec, inspector=make_inspector)
-        add_owner_causes(first)
+        add_causes(first, cluster)
         question = whole_question(cluster, asked.release, options, first, asked.part.question, asked.review)
         trials = Trials(replace(question, applies=asked.applies), len(first.tasks), first)
         fixes = FixSearch(trials).for_question(trials.review(()))

@@ -7,6 +7,7 @@ from contextlib import nullcontext
 from typing import TYPE_CHECKING, BinaryIO
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.errors import Place, UsageError
@@ -26,8 +27,9 @@ from kschedctl.reports.explain.pending_overview import (
 )
 from kschedctl.reports.explain.recorded_event import compare_with_recorded
 from kschedctl.reports.kueue.model import KueueDecision
-from kschedctl.reports.model import Caveat, ClusterSummary, PodSummary, WorkloadSummary
+from kschedctl.reports.model import Caveat, ClusterSummary, NamedObject, PodSummary, WorkloadSummary
 from kschedctl.reports.summaries import pod_summary, with_caveats, workload_summary
+from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.recorded_message import recorded_scheduler_message
@@ -106,7 +108,9 @@ class PodEvaluationRequest(Struct, frozen=True):
 
     def pod_summary(self, *, priority: int | None = None, running_on: str | None = None) -> PodSummary:
         """Build the report's pod summary."""
-        return pod_summary(
+        pod = self.pod if isinstance(self.pod, Pod) else self.pod.pod
+        owner = root_owner(pod, self.cluster.session.cluster.objects) if pod.metadata.controller else None
+        summary = pod_summary(
             self.pod.namespace,
             self.pod.name,
             priority=priority,
@@ -114,6 +118,9 @@ class PodEvaluationRequest(Struct, frozen=True):
             running_on=running_on,
             workload=self.workload,
             equal_pods=[pod_record.name for pod_record in self.equivalent_pods],
+        )
+        return replace(
+            summary, owner=owner and NamedObject(kind=owner.kind, namespace=owner.namespace, name=owner.name)
         )
 
     def compare_with_recorded(self, decision: Decision) -> EventComparison | None:

@@ -67,7 +67,9 @@ def scenario_advice(
 
     trial_kinds = (expectations.survives_nodes, expectations.survives_zones, expectations.evicts_pods)
     review_cycles = len(cluster.session.loaded_pods) * sum(map(bool, trial_kinds))
-    return Advice(prepared, baseline.inputs(baseline.release).options, first, main, review, review_cycles)
+    return Advice(
+        prepared, baseline.inputs(baseline.release).options, first, main, review, review_cycles, baseline.base
+    )
 
 
 def with_preemption_note(remedy: RemedyReport) -> RemedyReport:
@@ -152,6 +154,7 @@ def for_all_scenarios(fixes: Sequence[FixReport], passes: Callable[[Sequence[Fix
         text=". ".join(dict.fromkeys(fix.text for fix in firsts)),
         risk="safe" if all(fix.risk == "safe" for fix in firsts) else "trade-off",
         helps=list(dict.fromkeys(each for fix in firsts for each in fix.helps)),
+        corrects=[each for fix in firsts for each in fix.corrects],
         changes=list({repr(change.entry): change for fix in firsts for change in fix.changes}.values()),
     )
     is_promising = all(fix.proof not in ("partial", "one-pod") for fix in firsts)

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.advice.fix_context import as_unbound_pod
 from kschedctl.findings.checks.recorded_failures import WORKLOAD_WAITING
 from kschedctl.objects.apps import CronJob, Job
-from kschedctl.objects.core import LimitRange, ResourceQuota
+from kschedctl.objects.core import LimitRange
 from kschedctl.objects.kueue import KueueWorkload, is_queued
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import pod_requests
@@ -54,7 +54,7 @@ if TYPE_CHECKING:
     from kschedctl.simulation.records import Records
 
 _MAX_REPORTS = 3
-_MAX_QUOTA_SEARCHES = 3
+_MAX_REFUSAL_SEARCHES = 5
 
 
 def explain_stuck(cluster: Cluster, namespace: str | None = None) -> Iterator[Explanation]:
@@ -123,7 +123,7 @@ class StuckWorkloads:
     def __init__(self, cluster: Cluster, namespace: str | None = None, workload: WorkloadKey | None = None) -> None:
         self.cluster, self.namespace, self._workload = cluster, namespace, workload
         self._records: Records = cluster.records
-        self._fixes_by_namespace: dict[str, list[ReportedFix]] = {}
+        self._fixes_by_rivals: dict[tuple[WorkloadKey, ...], list[ReportedFix]] = {}
         self._fixes_by_workload: dict[WorkloadKey, list[ReportedFix]] = {}
 
     @cached_property
@@ -192,8 +192,10 @@ class StuckWorkloads:
         count = sum(shortfall.count for shortfall in shortfalls)
         workload, text = shortfalls[0].workload, shortfalls[0].reason.text
         report = shortfall_report(shortfalls[0], count, *self._pod_counts(workload))
-        if "exceeded quota" not in text:
+        if report.blocked_by.stage != "create" or report.blocked_by.code in CONSEQUENCES:
             return report
+        if "exceeded quota" not in text:
+            return replace(report, remedies=[each.remedy for each in self._refusal_fixes(workload, [workload])])
         # Workloads compete for a quota, so a limit that covers only one of them may admit another's pods instead.
         rivals = self._shortfalls
         if self._workload is not None:
@@ -204,7 +206,7 @@ class StuckWorkloads:
             if each.workload.namespace == workload.namespace and "exceeded quota" in each.reason.text
         ]
         increases = recorded_increases(text, workload.namespace, ((each.reason.text, each.count) for each in rivals))
-        remedies = [each.remedy for each in self._quota_fixes(workload, rivals)]
+        remedies = [each.remedy for each in self._refusal_fixes(workload, [each.workload for each in rivals])]
         store, remark = self._records.store, ""
         if (owner := store.ownership.workload(workload)) is not None:
             limit_ranges = [each for each in store.all(LimitRange) if each.namespace == workload.namespace]
@@ -215,18 +217,14 @@ class StuckWorkloads:
                 return replace(report, quota_increases=increases, remark=remark, too_large=resource, remedies=remedies)
         return replace(report, quota_increases=increases, remark=remark, remedies=remedies)
 
-    def _quota_fixes(self, workload: WorkloadKey, rivals: Sequence[Shortfall]) -> list[ReportedFix]:
-        """Return the fixes for a workload and its `rivals`, which a quota of their namespace refuses."""
+    def _refusal_fixes(self, workload: WorkloadKey, rivals: Sequence[WorkloadKey]) -> list[ReportedFix]:
+        """Return the fixes for a workload whose pods are refused. Its `rivals` include itself."""
         from kschedctl.operations.pod_fixes import fixes_for_all  # most reports need no simulation
 
-        found, namespace = self._fixes_by_namespace, workload.namespace
-        if namespace not in found:
-            can_search = len(found) < _MAX_QUOTA_SEARCHES and self._records.store.all(ResourceQuota)
-            workloads = list(dict.fromkeys(each.workload for each in rivals))
-            found[namespace] = fixes_for_all(self.cluster, (), workloads) if can_search else []
-        self._fixes_by_workload[workload] = [
-            each for each in found[namespace] if is_fixed([each.remedy], str(workload))
-        ]
+        found, keys = self._fixes_by_rivals, tuple(dict.fromkeys(rivals))
+        if keys not in found:
+            found[keys] = fixes_for_all(self.cluster, (), keys) if len(found) < _MAX_REFUSAL_SEARCHES else []
+        self._fixes_by_workload[workload] = [each for each in found[keys] if is_fixed([each.remedy], str(workload))]
         return self._fixes_by_workload[workload]
 
     def _excess_requests(self, spec: PodSpec) -> Iterator[tuple[str, int, int]]:

@@ -24,7 +24,7 @@ from kschedctl.findings.subjects import RepeatedQuestion
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster, announce_failure
-from kschedctl.operations.inspectors import add_owner_causes, inspector
+from kschedctl.operations.inspectors import add_causes, inspector
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.orders import order_fixes, repeat_question
 from kschedctl.operations.prepared import PreparedSimulation, head_of
@@ -141,7 +141,7 @@ def simulate_with_report(
         simulation_result = run(spec)
     if repeats and not simulation_result.succeeds:
         announce_failure(cluster, observer)
-    add_owner_causes(simulation_result)
+    add_causes(simulation_result, cluster)
     settled_cluster = prepared_simulation.settled(simulation_result, Effects(drains=will_drain))
     repeated = RepeatedQuestion()
     if repeats:

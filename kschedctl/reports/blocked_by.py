@@ -84,7 +84,7 @@ def pod_answer(outcome: str, cluster: ClusterSummary) -> SimulatedAnswer:
 
 def pod_failure(outcome: str, message: str, pod: PodSummary, block_reason: BlockedBy | None) -> Caveat:
     """Return why a single pod gets no node."""
-    owner = pod.workload or NamedObject(kind="Pod", namespace=pod.namespace, name=pod.name)
+    owner = pod.workload or pod.owner or NamedObject(kind="Pod", namespace=pod.namespace, name=pod.name)
     workloads = [str(WorkloadKey(owner.kind, pod.namespace, owner.name))]
     block_code = BlockCode.OTHER_SCHEDULER if outcome == "NoProfile" else BlockCode.UNSCHEDULABLE
     return (block_reason or BlockedBy(stage="schedule", code=block_code.value, message=message)).failure(

@@ -126,6 +126,33 @@ def failure(
     )
 
 
+class Setting(ReportObject, frozen=True, kw_only=True):
+    """A field of an object."""
+
+    object: Annotated[NamedObject | None, doc("The object. Null for the pod, whichever object defines it.")] = None
+    path: Annotated[str, doc("A JSON Pointer to the field. Empty for the whole object.")]
+    value: Annotated[str | None, doc("Its value as text, if it has changed. Empty if it is no longer set.")] = None
+    before: Annotated[str | None, doc("Its earlier value as text, if that is known. Empty if it was not set.")] = None
+    source: Annotated[str, doc("Where `before` is from, such as the running revision.")] = ""
+    label: Annotated[str, doc("The field's name in messages, if it has changed.")] = ""
+
+
+class BlockedCause(ReportObject, frozen=True, kw_only=True):
+    """Why a workload does not get its pods."""
+
+    code: Annotated[str, doc("A stable identifier for scripts.")]
+    text: Annotated[str, doc("The cause in words.")]
+    settings: Annotated[list[Setting], doc("The fields that are responsible, the most likely first.")] = []
+
+
+class Blocked(ReportObject, frozen=True, kw_only=True):
+    """A workload that does not get its pods, or whose pods cannot be evicted."""
+
+    workload: Annotated[NamedObject, doc("The workload, or a pod without a controller.")]
+    cause: BlockedCause
+
+
+BlockedList = Annotated[list[Blocked], doc("The workloads that make the verdict no, each with its cause.")]
 VerdictName = Literal["yes", "no", "unknown"]
 Verdict = Annotated[VerdictName, doc("No if a finding blocks, unknown if one could change the result, else yes.")]
 Findings = Annotated[list[Caveat], doc("The failures of the simulation, then the caveats.")]
@@ -297,6 +324,7 @@ class PodSummary(ReportObject, frozen=True, kw_only=True):
     workload: Annotated[
         WorkloadSummary | None, doc("The requested workload. Null if a pod was requested directly.")
     ] = None
+    owner: Annotated[NamedObject | None, doc("The top of its chain of owners. Null if that is not known.")] = None
     equal_pods: Annotated[
         list[str],
         doc("Equivalent pending pods in the same namespace, each of which gets this result when evaluated alone."),

@@ -9,7 +9,7 @@ from typing import Annotated, Any
 
 from msgspec.structs import replace
 
-from kschedctl.reports.model import Report, ReportObject, Verdict, VerdictName, doc
+from kschedctl.reports.model import Blocked, BlockedList, NamedObject, ReportObject, Verdict, VerdictName, doc
 from kschedctl.reports.suggest.fixes import FixReport
 
 
@@ -17,6 +17,8 @@ class ListSummary(ReportObject, frozen=True, kw_only=True):
     """The keys that a List has beside its items."""
 
     verdict: Verdict = "yes"
+    outcome: Annotated[str | None, doc("That of the first item whose verdict is no, or else of the first.")] = None
+    blocked: BlockedList = []
     fixes: Annotated[list[FixReport], doc("A fix for all items together, if there is one, and then their own.")] = []
 
 
@@ -29,23 +31,29 @@ class ReportList:
     def __init__(self, reports: Iterable[Any], find_shared_fixes: Callable[[], list[FixReport]] = list) -> None:
         self._reports, self._find_shared_fixes = reports, find_shared_fixes
         self._verdicts, self._own_fixes = Counter[str](), list[FixReport]()
+        self._outcomes, self._blocked = dict[bool, str | None](), dict[NamedObject, Blocked]()
 
     def __iter__(self) -> Iterator[Any]:
         for report in self._reports:
-            if isinstance(report, Report):
-                self._verdicts[getattr(report, "verdict")] += 1  # noqa: B009
-                self._own_fixes += getattr(report, "fixes")  # noqa: B009
+            if verdict := getattr(report, "verdict", None):
+                self._verdicts[verdict] += 1
+                self._own_fixes += report.fixes
+                self._outcomes.setdefault(verdict == "no", getattr(report, "outcome", None))
+                for entry in report.blocked_workloads:
+                    self._blocked.setdefault(entry.workload, entry)
             yield report
 
     @cached_property
     def summary(self) -> ListSummary:
         """The summary. Read it after all reports."""
         verdict: VerdictName = "no" if self._verdicts["no"] else "unknown" if self._verdicts["unknown"] else "yes"
+        outcome = self._outcomes.get(True, self._outcomes.get(False))
+        summary = ListSummary(verdict=verdict, outcome=outcome, blocked=list(self._blocked.values()))
         if self._verdicts["no"] < 2:
-            return ListSummary(verdict=verdict, fixes=self._own_fixes)
+            return replace(summary, fixes=self._own_fixes)
         # A fix for one item leaves the others as they are.
         own = (fix if fix.proof == "one-pod" else replace(fix, proof="partial") for fix in self._own_fixes)
         fixes: dict[str, FixReport] = {}
         for fix in (*self._find_shared_fixes(), *own):
             fixes.setdefault(repr([change.entry for change in fix.changes]), fix)
-        return ListSummary(verdict=verdict, fixes=list(fixes.values()))
+        return replace(summary, fixes=list(fixes.values()))

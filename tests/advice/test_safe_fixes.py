@@ -10,7 +10,7 @@ from builders import node, pod
 from kschedctl import Cluster, explain
 from kschedctl.advice import kubectl
 from kschedctl.advice.fix_step import Reference
-from kschedctl.advice.typos import closest_name
+from kschedctl.causes.near_misses import closest_name
 from tests.consistency import cli
 from tests.consistency import manifests as m
 

@@ -6,7 +6,11 @@ import jsonschema
 import pytest
 import yaml
 
+from kschedctl.advice.change_commands import Definitions
+from kschedctl.simulation.store import Store
 from kschedctl.sources.custom_workloads import built_in_rules, pod_templates_schema
+from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.manifests import ManifestSet, load_manifests
 
 NODE = {
     "apiVersion": "v1",
@@ -193,14 +197,14 @@ def test_suggested_fix_patches_the_custom_resource(run, simulated):
     assert "/spec/tasks/0/template/spec/containers/0/resources/requests/cpu" in paths
 
 
-def test_suggested_kubectl_command_includes_api_group(simulated):
+def test_suggested_command_patches_the_manifest_or_names_the_api_group(simulated):
     big = custom("batch.volcano.sh/v1alpha1", "Job", tasks=[{"name": "w", "replicas": 1, "template": template("9")}])
     (group,) = simulated(big)["pending"]
+    assert group["suggestions"][0]["commands"][0].startswith("kubectl patch --local -f release.yaml")
 
-    commands = [command for suggestion in group["suggestions"] for command in suggestion["commands"]]
-    assert any(
-        command.startswith("kubectl patch job.batch.volcano.sh web -n default --type=json") for command in commands
-    ) or any(command.startswith("kubectl get job.batch.volcano.sh web -n default -o yaml") for command in commands)
+    live = Definitions(ManifestSet(), Store(load_manifests(["release.yaml"]).objects))
+    (command,) = live.commands(JsonPatch("default/Job/web", [{"op": "remove", "path": "/spec/queue"}]))
+    assert command.startswith("kubectl patch job.batch.volcano.sh web -n default --type=json")
 
 
 def spark(kind="Scala", executor=None, **spec):

@@ -31,7 +31,8 @@ spec:
 """
 
 pytestmark = pytest.mark.usefixtures("in_the_root")
-EMPTY_LIST = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "List", "items": [], "verdict": "yes", "fixes": []}
+EMPTY_LIST = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "List", "items": [], "verdict": "yes"}
+EMPTY_LIST |= {"outcome": None, "blocked": [], "fixes": []}
 
 
 def explain_args(fixture, *more):
@@ -494,7 +495,7 @@ def test_missing_pvc_is_reported_with_hint(run):
     [
         ("table", "✓ No pending pods in the cluster\n"),
         ("json", json.dumps(EMPTY_LIST, indent=2) + "\n"),
-        ("yaml", "apiVersion: kschedctl.dev/v1alpha1\nkind: List\nitems: []\nverdict: 'yes'\nfixes: []\n"),
+        ("yaml", yaml.safe_dump(EMPTY_LIST, sort_keys=False)),
         ("name", ""),
     ],
 )

@@ -25,9 +25,8 @@ def break_search(monkeypatch):
 
 
 def without_suggestions(text):
-    return json.loads(
-        text, object_hook=lambda fields: fields | {"suggestions": [], "helps": [], "fixes": [], "remedies": []}
-    )
+    from_search = {key: [] for key in ("suggestions", "helps", "fixes", "remedies", "settings")}
+    return json.loads(text, object_hook=lambda fields: fields | from_search)
 
 
 @pytest.mark.slow(keep=2)

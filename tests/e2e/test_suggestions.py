@@ -119,6 +119,36 @@ def test_relax_anti_affinity_fix_schedules_all_replicas(cluster, fix):
     cluster.expect(web=Pods(running=2), db=Pods(running=1))
 
 
+@pytest.mark.parametrize(
+    ("fix", "kind", "spec"),
+    [
+        ("revert", "Deployment", m.pod_spec(500_000)),
+        ("revert", "StatefulSet", m.pod_spec(500, nodeSelector={"pool": "retired"})),
+        ("undo", "Deployment", m.pod_spec(9000)),
+    ],
+)
+def test_undoing_a_change_completes_the_rollout(cluster, fix, kind, spec):
+    cluster.add_nodes("a1")
+    before = m.pod_spec(500, nodeSelector={"pool": "general"})
+    workload = m.deployment if kind == "Deployment" else m.stateful_set
+    cluster.apply(workload("web", 2, before))
+    cluster.expect(web=Pods(running=2))
+    cluster.apply(workload("web", 2, before | spec))
+    run_fix(cluster, fix)
+    cluster.kubectl("rollout", "status", f"{kind}/web")
+    cluster.expect(web=Pods(running=2))
+
+
+def test_removing_the_selected_node_of_a_pvc_schedules_the_pod(cluster):
+    cluster.add_nodes("a1")
+    claim = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC)
+    claim["metadata"]["annotations"] = {"volume.kubernetes.io/selected-node": "gone"}
+    cluster.apply(m.storage_class(), claim, web("Job", m.pod_spec(500, **MOUNT)))
+    run_fix(cluster, "setting")
+    cluster.settle()
+    cluster.expect(web=Pods(running=1))
+
+
 def test_rollout_fix_unblocks_stuck_deployment(cluster):
     cluster.add_nodes("a1")
     cluster.apply(m.deployment("web", 2, m.pod_spec(2000)))

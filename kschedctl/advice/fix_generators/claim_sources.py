@@ -58,8 +58,7 @@ def volume_claim_source(context: FixContext, claim_use: ClaimUse, claim: Persist
             "spec", "volumes", volume_index(context, claim_use), "ephemeral", "volumeClaimTemplate"
         )
         return ClaimSource(claim_reference, f"volume {claim_use.volume}", _POD, template_pointer)
-    claim_exists = bool(claim.metadata.uid or claim.metadata.creation_timestamp or claim.status.phase == "Bound")
-    stateful_set = stateful_set_of(context)
+    claim_exists, stateful_set = _exists(claim), stateful_set_of(context)
     for template_index, template in enumerate(stateful_set.spec.volume_claim_templates if stateful_set else ()):
         if stateful_set is not None and claim.name == f"{template.name}-{context.pod.name}":
             if claim_exists and not _is_repeated(context, stateful_set, template, claim):
@@ -87,7 +86,16 @@ def _is_repeated(
         not claim.spec.volume_name
         and template.spec.resources == claim.spec.resources
         and template.spec.storage_class_name in (None, claim.spec.storage_class_name)
-        and not all(context.cluster.objects.find(PersistentVolumeClaim, name, claim.namespace) for name in names)
+        and not all(
+            _exists(context.cluster.objects.find(PersistentVolumeClaim, name, claim.namespace)) for name in names
+        )
+    )
+
+
+def _exists(claim: PersistentVolumeClaim | None) -> bool:
+    """Return False also for a PVC that only the simulation has created."""
+    return claim is not None and bool(
+        claim.metadata.uid or claim.metadata.creation_timestamp or claim.status.phase == "Bound"
     )
 
 

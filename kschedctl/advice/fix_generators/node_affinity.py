@@ -12,7 +12,6 @@ from msgspec.structs import replace
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
-from kschedctl.advice.typos import closest_name
 from kschedctl.objects.json_patch import add_labels, add_op, remove_op, replace_op
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.node import Node
@@ -47,7 +46,7 @@ _TERMS_PATH: Final = (
 def node_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
     """Correct typos, relax or remove requirements, or label a node."""
     is_satisfiable = bool(required_node_mask(context.spec, context.cluster).any())
-    if typo_steps := () if is_satisfiable else tuple(_typo_fixes(context)):
+    if typo_steps := () if is_satisfiable else context.typo_steps("nodeSelector", "affinity/nodeAffinity"):
         yield typo_steps
     # If the pod's pool exists, a label would move an unrelated node into it.
     has_pool = is_satisfiable and selects_pool(context.spec)
@@ -105,40 +104,6 @@ def _required_labels(spec: PodSpec) -> Iterator[tuple[str, Sequence[str], tuple[
                     requirement.key,
                     requirement.values,
                     ("spec", *_TERMS_PATH, term_index, "matchExpressions", index),
-                )
-
-
-def _typo_fixes(context: FixContext) -> Iterator[FixStep]:
-    labels_per_node = [node.metadata.labels for node in context.cluster.nodes.objects]
-    known_label_keys, selector_path = (
-        {label_key for node_labels in labels_per_node for label_key in node_labels},
-        ("spec", "nodeSelector"),
-    )
-    for label_key, values, path in _required_labels(context.pod.spec):
-        field_description, known_values = (
-            "node affinity" if path else "nodeSelector",
-            {node_labels[label_key] for node_labels in labels_per_node if label_key in node_labels},
-        )
-        if corrected_name := closest_name(label_key, known_label_keys):
-            operations = (
-                (replace_op(corrected_name, *path, "key"),)
-                if path
-                else (remove_op(*selector_path, label_key), add_op(values[0], *selector_path, corrected_name))
-            )
-            yield FixStep(
-                "typo", f"Change {field_description} key {label_key} to {corrected_name}", (PodPatch(operations),)
-            )
-        for index, label_value in enumerate(values if known_values.isdisjoint(values) else ()):
-            if corrected_name := closest_name(label_value, known_values):
-                operation = (
-                    replace_op(corrected_name, *path, "values", index)
-                    if path
-                    else replace_op(corrected_name, *selector_path, label_key)
-                )
-                yield FixStep(
-                    "typo",
-                    f"Change {field_description} {label_key} from {label_value} to {corrected_name}",
-                    (PodPatch((operation,)),),
                 )
 
 

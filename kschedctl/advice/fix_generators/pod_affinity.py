@@ -11,6 +11,7 @@ from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import FixStep, FixSteps, PodPatch
 from kschedctl.objects.constraints import PodAffinityTerm
 from kschedctl.objects.json_patch import add_op, add_with_parents, remove_op
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.selectors import SelectorError, parse_label_selector
 from kschedctl.objects.well_known import HOSTNAME, REGION, ZONE
 from kschedctl.scheduler.cache.arrays import Ints
@@ -49,11 +50,30 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[FixSteps]]:
             add_preferred = add_with_parents(context.document, preferred_term, *term_path[:3], _PREFERRED, "-")
             make_preferred = FixStep("affinity-drop", fix_text, (PodPatch((remove_op(*term_path), add_preferred)),))
             term_fixes: list[FixSteps] = [(make_preferred,)]
+            if affinity_field == "podAffinity" and (namespaces := _namespaces_with_matches(context, term)):
+                patch = PodPatch((add_op([*term.namespaces, *namespaces], *term_path, "namespaces"),))
+                fix_text = f"Add {format_names(namespaces)} to the namespaces of the {rule_text}"
+                term_fixes.append((FixStep("typo", fix_text, (patch,), note="the pod follows the pods there"),))
             for other_key in _other_topology_keys(term.topology_key, wider=affinity_field == "podAffinity"):
                 patch = PodPatch((add_op(other_key, *term_path, "topologyKey"),))
                 fix_text = f"Change the {rule_text} from {current_key} to {other_key}"
                 term_fixes.append((FixStep("affinity-relax", fix_text, (patch,)),))
             yield term_fixes
+
+
+def _namespaces_with_matches(context: FixContext, term: PodAffinityTerm) -> list[str]:
+    """Return the only namespace whose pods a term's selector matches, if the term does not search it."""
+    classes = context.cluster.pods.classes
+    try:
+        selector = parse_label_selector(term.label_selector)
+    except SelectorError:
+        return []
+    pods = (classes[index].pod for index in range(len(classes)))
+    namespaces = {pod.namespace for pod in pods if selector.matches(pod.labels)}
+    is_searched = term.namespace_selector is not None or not namespaces.isdisjoint(
+        term.namespaces or [context.pod.namespace]
+    )
+    return [] if is_searched or len(namespaces) > 1 else list(namespaces)
 
 
 def _other_topology_keys(topology_key: str, *, wider: bool) -> tuple[str, ...]:

@@ -10,14 +10,11 @@ from msgspec.structs import replace
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectCreation, ObjectPatch, PodPatch, Reference
-from kschedctl.advice.typos import closest_name
-from kschedctl.objects.core import PriorityClass, RuntimeClass
+from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.json_patch import add_op, add_with_parents, remove_op
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
-from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME
-from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _MAX_CLASSES = 4
@@ -107,18 +104,3 @@ def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node])
             )
             for competing_node in competing_nodes
         )
-
-
-def class_typo_fixes(pod: Pod, cluster: ClusterState) -> Iterator[FixStep]:
-    """Correct a misspelled PriorityClass or RuntimeClass, for which the API server rejects a pod."""
-    for class_field, class_name, existing_classes in (
-        ("priorityClassName", pod.spec.priority_class_name, cluster.objects.all(PriorityClass)),
-        ("runtimeClassName", pod.spec.runtime_class_name, cluster.objects.all(RuntimeClass)),
-    ):
-        class_names = [c.name for c in existing_classes.values() if not c.name.startswith("system-")]
-        if class_name and (corrected_name := closest_name(class_name, class_names)):
-            yield FixStep(
-                "typo",
-                f"Change {class_field} from {class_name} to {corrected_name}",
-                (PodPatch((add_op(corrected_name, "spec", class_field),)),),
-            )

@@ -9,7 +9,6 @@ from msgspec.structs import replace
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.claim_sources import claim_from_stateful_set, is_stateful_set_claim
 from kschedctl.advice.fix_generators.pvc_helpers import (
-    claim_name_patch,
     create_storage_class_step,
     delete_claim,
     new_claim,
@@ -19,7 +18,6 @@ from kschedctl.advice.fix_generators.pvc_helpers import (
 )
 from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import ControllerEffect, FixStep, ObjectCreation, ObjectReplacement, PodPatch
-from kschedctl.advice.typos import closest_name
 from kschedctl.errors import InputError
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.storage import PersistentVolumeClaim
@@ -50,14 +48,8 @@ def missing_claim_fixes(context: FixContext, claim_use: ClaimUse, catalog: Stora
         fix_text = f"If the cluster has no PVC {claim.name}, create it and a StorageClass for it"
         edits, note = ((*step.edits, ObjectCreation((claim,))), "the volume starts empty")
         yield replace(step, text=fix_text, edits=edits, note=note, risk=Risk.TRADE_OFF)
-    claim_names = [key.name for key in catalog.claims if key.namespace == claim_use.key.namespace]
-    corrected_name = None if is_from_stateful_set else closest_name(claim_use.key.name, claim_names)
-    if corrected_name:
-        yield FixStep(
-            "typo",
-            f"Change claimName from {claim_use.key.name} to {corrected_name}",
-            (claim_name_patch(context, claim_use, corrected_name),),
-        )
+    if not is_from_stateful_set:
+        yield from context.typo_steps(f"volumes/{volume_index(context, claim_use)}/")
 
 
 def missing_ephemeral_fixes(context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog) -> Iterator[FixStep]:

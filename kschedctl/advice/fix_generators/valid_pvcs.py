@@ -24,7 +24,7 @@ from kschedctl.advice.fix_generators.pvc_helpers import (
     provisioning_effects,
 )
 from kschedctl.advice.fix_step import FixStep, ObjectCreation, ObjectPatch, ObjectReplacement, Reference
-from kschedctl.advice.typos import closest_name
+from kschedctl.causes.near_misses import closest_name
 from kschedctl.objects.json_patch import add_op, add_with_parents, to_document
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.storage import PersistentVolumeClaim, PersistentVolumeClaimStatus, StorageClass

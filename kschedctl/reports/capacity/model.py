@@ -8,16 +8,17 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
     API_VERSION,
+    BlockedList,
     Caveat,
     ClusterSummary,
     Findings,
-    Report,
     ReportObject,
     SchedulerSummary,
     SimulatedAnswer,
@@ -83,13 +84,14 @@ class AutoscalerReach(ReportObject, frozen=True, kw_only=True):
     default_maximum: Annotated[bool, doc("Whether the maximum is only KEDA's default.")]
 
 
-class Capacity(Report, frozen=True, kw_only=True):
+class Capacity(DiagnosedReport, frozen=True, kw_only=True):
     """How many more pods fit."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Capacity"], doc("The report kind.")] = "Capacity"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary

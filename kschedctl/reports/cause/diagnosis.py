@@ -8,10 +8,12 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.cause.origins import Origin, Origins
+from kschedctl.reports.cause.settings import settings_of
 from kschedctl.reports.cause.wording import (
     DELETE_POD_STEP,
     LOCAL_VOLUME_STEPS,
@@ -187,6 +189,16 @@ def _diagnose(reasons: Sequence[ReasonGroup], origins: Origins, with_cordons: bo
         field=origin.field or ".".join(map(str, reason.field_path)),
         decisive=origin.owner is not None and reason.too_large,
         recurs=origin.recurs,
+        settings=[
+            *settings_of(reason, obstacles[0][1], origin),
+            *(setting for limit in reversed(limits) for setting in settings_of(limit, limit.nodes, origin_of(limit))),
+        ],
+        key=f"{summary} on {len(nodes)} from {min(nodes)}"
+        if reason.cause.code in _SHORTAGES and not reason.too_large
+        else "",
+        patch=[{"op": "remove", "path": origin.path or pointer(*origin.field.split("."))}]
+        if origin.is_removable
+        else [],
     )
     if summary == _SPLIT_VOLUMES:
         return replace(cause, text=f"{cause.text}. New nodes do not help", decisive=True)

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, Any
 
-from kschedctl.reports.model import NamedObject, ReportObject, doc
+from kschedctl.objects.json_patch import pointer
+from kschedctl.reports.model import BlockedCause, NamedObject, ReportObject, Setting, doc
 
 
 class RootCause(ReportObject, frozen=True, kw_only=True):
@@ -19,6 +20,19 @@ class RootCause(ReportObject, frozen=True, kw_only=True):
     field: Annotated[str, doc("The setting's path in that object, or else in the pod. May be empty.")] = ""
     decisive: Annotated[bool, doc("Whether other changes, such as more nodes, would only work around it.")] = False
     recurs: Annotated[bool, doc("Whether the setting would affect other pods too after a fix for these.")] = False
+
+    settings: Annotated[list[Setting], doc("The fields that are responsible, the most likely first.")] = []
+    key: Annotated[str, doc("Equal for workloads with the same cause on the same nodes. May be empty.")] = ""
+    patch: Annotated[list[dict[str, Any]], doc("`nextStep` as a JSON Patch for `object`, if it is one.")] = []
+
+    def as_blocked_cause(self) -> BlockedCause:
+        """Return it for the `blocked` of a report."""
+        owned = (
+            [Setting(object=self.object, path=pointer(*self.field.split(".")) * bool(self.field))]
+            if self.object
+            else []
+        )
+        return BlockedCause(code=self.code, text=self.full_text, settings=self.settings or owned)
 
     @property
     def precedes_capacity(self) -> bool:

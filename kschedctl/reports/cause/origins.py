@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.core import LimitRange, Namespace, RuntimeClass
+from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.meta import NodeSelector, TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import PodSpec
@@ -21,7 +22,7 @@ from kschedctl.products.accelerators import names_accelerator
 from kschedctl.reports.cause.static_binding import missing_default_texts, named_volume_texts, unbound_claim_texts
 from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.reports.explain.request_breakdown import request_parts_text, request_setters
-from kschedctl.reports.model import NamedObject
+from kschedctl.reports.model import NamedObject, Setting
 from kschedctl.scheduler.cache.mutation.platform_admission import platform_with_default_label
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
@@ -54,6 +55,9 @@ class Origin(Struct, frozen=True):
         is_static_binding: Whether a PVC waits for one of the PVs that an administrator creates, on any node.
         recurs: Whether the setting would affect other pods too.
         zones: The zones that a requirement on the zone could select instead.
+        path: `field` as a JSON Pointer, if it has list indexes or keys with dots.
+        is_removable: Whether `next_step` only removes that field.
+        settings: The fields of further objects that are in the way.
     """
 
     requirement: str = ""
@@ -70,6 +74,9 @@ class Origin(Struct, frozen=True):
     is_static_binding: bool = False
     recurs: bool = False
     zones: tuple[str, ...] = ()
+    path: str = ""
+    is_removable: bool = False
+    settings: tuple[Setting, ...] = ()
 
 
 class Origins(Struct, frozen=True):
@@ -202,7 +209,7 @@ def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> I
     )
     was_defaulted = pod.metadata.creation_timestamp and _LIMIT_RANGER in pod.metadata.annotations
     for limit_range in objects.all(LimitRange).values():
-        for item in limit_range.spec.limits if limit_range.namespace == pod.namespace else ():
+        for index, item in enumerate(limit_range.spec.limits) if limit_range.namespace == pod.namespace else ():
             defaults = {"defaultRequest": item.default_request, "default": item.default, "max": item.max}
             for key, values in (defaults | {"min": item.min}).items() if item.type == "Container" else ():
                 default = parse_quantities(values).get(resource)
@@ -212,6 +219,7 @@ def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> I
                         remark=f"{subject} {verb} no request, so {setting} applies",
                         owner=_named(limit_range),
                         field=f"spec.limits.{key}.{resource}",
+                        path=pointer("spec", "limits", index, key, resource),
                         next_step=f"Set resources.requests.{resource} on {subject} to what {need}, or lower {setting}"
                         + " and delete the pending pods" * bool(pod.metadata.creation_timestamp),
                     )
@@ -220,6 +228,7 @@ def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> I
                         remark=f"the pod was created with a higher default request than {setting} gives now",
                         owner=_named(limit_range),
                         field=f"spec.limits.{key}.{resource}",
+                        path=pointer("spec", "limits", index, key, resource),
                         next_step="Delete the pending pods, so that their replacements get the current default",
                     )
                 if default is not None:
@@ -251,7 +260,8 @@ def _claim_origin(cause: Cause, claim: PersistentVolumeClaim, spec: PodSpec, obj
         volume = None if claim.metadata.deletion_timestamp else objects.find(PersistentVolume, claim.spec.volume_name)
         if volume and (named := named_volume_texts(claim, volume)):
             clause, step, field = named
-            yield Origin(owner=_named(volume), field=field, next_step=step, clause=clause, is_static_binding=True)
+            origin = Origin(owner=_named(volume), field=field, next_step=step, clause=clause, is_static_binding=True)
+            yield replace(origin, is_removable=field == "spec.claimRef.uid" and volume.status.phase != "Failed")
         yield from _unusable_claim(claim, storage_class, objects)
     elif volume := objects.find(PersistentVolume, claim.spec.volume_name):
         location, remark = _location(volume), ""
@@ -274,9 +284,10 @@ def _claim_origin(cause: Cause, claim: PersistentVolumeClaim, spec: PodSpec, obj
         )
     elif node := claim.metadata.annotations.get(SELECTED_NODE_ANNOTATION):
         step = f"If {node} is gone, remove the annotation {SELECTED_NODE_ANNOTATION} from PVC {claim.name}"
-        yield Origin(
+        origin = Origin(
             f"the selected node of PVC {claim.name} ({node})", "", _named(claim), "metadata.annotations", step
         )
+        yield replace(origin, path=pointer("metadata", "annotations", SELECTED_NODE_ANNOTATION), is_removable=True)
     elif storage_class:
         step = f"Use a StorageClass whose allowedTopologies include the pod's nodes for PVC {claim.name}"
         requirement = f"allowedTopologies of StorageClass {storage_class.name}"

@@ -10,7 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.lost_groups import retired_pools
-from kschedctl.advice.typos import closest_name
+from kschedctl.causes.near_misses import closest_name
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -29,6 +29,7 @@ from kschedctl.reports.cause.origins import Origin, Origins
 from kschedctl.reports.cause.spread import emptiest_domains
 from kschedctl.reports.cause.wording import STATUS_TAINTS
 from kschedctl.reports.explain.model import ReasonGroup
+from kschedctl.reports.model import NamedObject, Setting
 from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.scheduler.cache.affinity_terms import AffinityTerm
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
@@ -103,6 +104,7 @@ def with_surroundings(
     for addition in (*additions, *filter(None, [idle])):
         remark = "; ".join(filter(None, (origin.remark, addition.remark)))
         origin = replace(origin, remark=remark, next_step=addition.next_step or origin.next_step)
+        origin = replace(origin, settings=(*origin.settings, *addition.settings))
     return replace(
         origins,
         extended={reason.cause: origin},
@@ -236,6 +238,7 @@ def _wrong_effect(reasons: Sequence[ReasonGroup], decision: Decision) -> RootCau
                 text=f"{summary}. Only that keeps the pod off {nodes_phrase(list(nodes))}",
                 next_step=f"Tolerate {key} with effect {taint.effect}, or omit the effect of the toleration",
                 field="spec.tolerations",
+                settings=[Setting(path="/spec/tolerations")],
                 decisive=True,
             )
     return None
@@ -419,7 +422,11 @@ def _largest_consumer(resource: str, nodes: Sequence[str], decision: Decision) -
         elif amount > total * (0.5 if nodes[1:] else _MIN_SHARE_OF_ONE_NODE):
             used, allocatable = (format_resource_amount(resource, each) for each in (amount, total))
             pods = plural(pod_counts[owner], "pod")
-            yield Origin(remark=f"{owner} holds {used} of the {allocatable} there ({pods})")
+            replicas = Setting(
+                object=NamedObject(kind=owner.kind, namespace=owner.namespace, name=owner.name), path="/spec/replicas"
+            )
+            settings = (replicas,) if pod_counts[owner] > 1 and owner.kind in ("Deployment", "StatefulSet") else ()
+            yield Origin(remark=f"{owner} holds {used} of the {allocatable} there ({pods})", settings=settings)
 
 
 def _repacking_may_help(request: int, free: Sequence[int], movable: Sequence[Sequence[int]]) -> bool:

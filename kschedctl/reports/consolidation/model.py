@@ -8,15 +8,16 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.drain.scale_down import ScaleDownReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
     API_VERSION,
+    BlockedList,
     Caveat,
     ClusterSummary,
     Findings,
-    Report,
     ReportObject,
     SchedulerSummary,
     SimulatedAnswer,
@@ -87,13 +88,14 @@ class StayingNodes(ReportObject, frozen=True):
     pods: Annotated[list[str], doc("The pods responsible.")]
 
 
-class Consolidation(Report, frozen=True, kw_only=True):
+class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
     """A plan for removing nodes."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Consolidation"], doc("The report kind.")] = "Consolidation"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary

@@ -2,22 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Annotated, Final, Literal
 
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.drain.scale_down import ScaleDownReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
     API_VERSION,
+    BlockedCause,
+    BlockedList,
     Caveat,
     ClusterSummary,
     Findings,
-    Report,
     ReportObject,
     SchedulerSummary,
     SimulatedAnswer,
@@ -34,6 +36,7 @@ from kschedctl.reports.simulate.model import (
     ResourceLoad,
     TimelineEvent,
     WorkloadPlacement,
+    pending_causes_by_workload,
     workload_failures,
 )
 from kschedctl.reports.simulate.pod_groups import GroupOfPods
@@ -101,13 +104,14 @@ class WaitsForRemoval(ReportObject, frozen=True, kw_only=True):
     avoided_by_honor: Annotated[bool, doc("Whether nodeTaintsPolicy: Honor avoids the wait, verified by simulation.")]
 
 
-class Drain(Report, frozen=True, kw_only=True):
+class Drain(DiagnosedReport, frozen=True, kw_only=True):
     """The result of draining nodes."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Drain"], doc("The report kind.")] = "Drain"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("Changes applied before the drain, in order.")]
@@ -198,3 +202,7 @@ class Drain(Report, frozen=True, kw_only=True):
         """See `Report.failures`."""
         failures = list(workload_failures(self.workloads, self.cluster))
         return failures or [failure("drain-blocked", "the nodes cannot be emptied", "evict")]
+
+    def causes(self) -> Mapping[str, BlockedCause]:
+        """See `DiagnosedReport.causes`."""
+        return pending_causes_by_workload(self.pending)

@@ -10,6 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.units import format_resource_amount
+from kschedctl.reports.blocked import change_rows
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.document import (
     Block,
@@ -117,6 +118,7 @@ def document(
         else:
             printed_groups.append(group)
     registry, cause = context.registry or IN_TREE, sentences.cause_sentence(report)
+    steps = [] if report.stories else step_rows(report)
     report_document = ReportDocument(
         Headline(_TONES.get(report.outcome, Tone.NO), sentences.verdict(report)),
         lead_lines=[sentences.score_summary(report)] if report.scheduled else [],
@@ -126,7 +128,7 @@ def document(
         build_charts=lambda: _build_charts(report, registry, group),
         key_figures=explain_key_figures(report),
         blocks=[
-            FactList.from_pairs([*[("cause", cause)] * bool(cause), *([] if report.stories else step_rows(report))]),
+            FactList.from_pairs([*[("cause", cause)] * bool(cause), *change_rows(report.blocked_workloads), *steps]),
             *_blocks(report, group, registry),
         ],
         fits_screen=not report.stories and report.searched != "fully",

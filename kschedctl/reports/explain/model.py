@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Annotated, Literal
 
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.node_details import NodeStory
@@ -18,15 +19,17 @@ from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import (
     API_VERSION,
+    BlockedCause,
+    BlockedList,
     Caveat,
     ClusterSummary,
     Code,
     Findings,
     NamedObject,
     PodSummary,
-    Report,
     ReportObject,
     SchedulerSummary,
+    Setting,
     SimulatedAnswer,
     Verdict,
     doc,
@@ -370,13 +373,14 @@ class Predecessors(ReportObject, frozen=True, kw_only=True):
     max_unavailable: Annotated[int | None, doc("Its maxUnavailable in pods (all for Recreate). Null if unknown.")]
 
 
-class Explanation(Report, frozen=True, kw_only=True):
+class Explanation(DiagnosedReport, frozen=True, kw_only=True):
     """Where a pod would be scheduled, or why it is unschedulable."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Explanation"], doc("The report kind.")] = "Explanation"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
@@ -482,3 +486,12 @@ class Explanation(Report, frozen=True, kw_only=True):
                 self.outcome, self.message or (self.event.message if self.event else ""), self.pod, self.blocked_by
             )
         ]
+
+    def causes(self) -> Mapping[str, BlockedCause]:
+        """See `DiagnosedReport.causes`."""
+        if self.cause is None or self.shortfall is not None:
+            return {}
+        cause = self.cause.as_blocked_cause()
+        if self.predecessors is not None:
+            cause = replace(cause, settings=[*cause.settings, Setting(path="/spec/strategy")])
+        return dict.fromkeys(self.findings[0].workloads, cause)

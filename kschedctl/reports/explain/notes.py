@@ -36,6 +36,12 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
     note_rows: list[tuple[str, str]] = []
     if report.predecessors is not None and report.suggestions:
         note_rows += [("rollout", note_text) for note_text in list(rollout_notes(report.predecessors))[1:]]
+    if (
+        report.predecessors is not None
+        and report.cause is not None
+        and report.cause.code == CauseCode.INSUFFICIENT_RESOURCE
+    ):
+        note_rows.append(("shortage", report.cause.text))
     note_rows += _comparison_rows(report)
     if (tie_text := sentences.tie_break_text(report)) is not None:
         note_rows.append(("tie", tie_text))

@@ -138,7 +138,7 @@ def cause_and_group(report: Explanation) -> tuple[str, str]:
         if report.preemption is not None and report.needs_preemption:
             cause += f"; fits {sentences.preempting_text(report.preemption)}"
             return cause, f"{report.cause.summary}; fits by preemption"
-        return cause, report.cause.summary
+        return cause, report.cause.key or report.cause.summary
     return cause, cause
 
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.causes.refusals import find_refusal
 from kschedctl.findings.checks.rejections import host_access_step
 from kschedctl.findings.checks.volumes import MULTI_ATTACH, RECREATE_STEP
 from kschedctl.findings.start_failures import StartFailure, start_failure_of
@@ -63,23 +64,6 @@ _CODE_LABELS: Final = {
 }
 CONSEQUENCES: Final = ("earlier-replica", "rollout-stuck")
 """The codes of shortfalls that follow from another pod's."""
-_REFUSAL_STEPS: Final = (
-    (
-        "insufficient quota to match these scopes",
-        "No quota is exceeded, but this cluster admits that PriorityClass only under one. Create a ResourceQuota in "
-        "the namespace whose scopeSelector selects it, or use another PriorityClass",
-    ),
-    (
-        "violates PodSecurity",
-        "Set the fields that the message names. If the pods need those privileges, ask for a namespace whose "
-        "pod-security.kubernetes.io/enforce label allows them",
-    ),
-    ("no PriorityClass with name", "Create that PriorityClass, or correct priorityClassName in the template"),
-    ("error looking up service account", "Create that ServiceAccount, or correct serviceAccountName in the template"),
-    ("failed calling webhook", "Restore the Service and pods behind that webhook; the controller then retries"),
-    (" usage per ", "Bring the template's requests and limits within the namespace's LimitRange, or widen it"),
-)
-"""The step for each part of a message with which the API server refuses a pod."""
 _WITHOUT_SURGE_STEP: Final = "or try maxSurge: 0 and maxUnavailable: 1, which frees an old pod's quota first"
 _IMAGE_HINT: Final = "Check the image name, registry access and imagePullSecrets"
 _START_HINTS: Final = {
@@ -318,8 +302,8 @@ def _refusal_step(shortfall: ShortfallReport, namespace: str) -> str:
         return quota_advice(shortfall.quota_increases, in_rollout=in_rollout)
     if "violates PodSecurity" in reason.message and (step := host_access_step(reason.message, namespace)):
         return step
-    if reason.stage == "create" and (steps := [step for text, step in _REFUSAL_STEPS if text in reason.message]):
-        return steps[0]
+    if reason.stage == "create" and (refusal := find_refusal(reason.message)):
+        return refusal.next_step
     return TOLERATION_ADVICE if reason.code == "never-evicted" else ""
 
 

@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
+from kschedctl.reports.blocked import change_rows
 from kschedctl.reports.document import (
     Block,
     CheckItem,
@@ -72,7 +73,8 @@ def _blocks(report: Gate) -> Iterator[Block]:
             rows = [("error", scenario.error)]
         open_caveats = [caveat for caveat in scenario.caveats if caveat.is_open]
         visible_rows = [*sentences.margin_rows(scenario), *caveat_facts(open_caveats)]
-        visible_rows[:0] = sentences.main_rows(rows)[:_MAX_VISIBLE]
+        changed = [] if scenario.passed else change_rows(report.blocked_workloads)
+        visible_rows[:0] = [*changed, *sentences.main_rows(rows)[:_MAX_VISIBLE]]
         blocks = [*_cause_list(all_causes[:_MAX_VISIBLE]), *_facts(visible_rows, shown_rows, 3 * _MAX_VISIBLE)]
         if (impact := scenario.impact) is not None and impact not in shown_impacts:
             shown_impacts.append(impact)

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.reports.blocked import change_rows
 from kschedctl.reports.document import (
     NEXT_STEP_LABEL,
     Block,
@@ -49,7 +50,7 @@ def document(report: Gate, context: DocumentContext = _NO_CONTEXT) -> ReportDocu
     scenarios = sorted(report.scenarios, key=lambda scenario: scenario.passed)
     advice = FactList.from_pairs(row for scenario in scenarios for row in sentences.advice_rows(scenario)).facts
     blocks = [
-        FactList.from_pairs(cause_rows(scenarios)),
+        FactList.from_pairs([*cause_rows(scenarios), *change_rows(report.blocked_workloads)]),
         FactList([fact for fact in advice if fact.label == NEXT_STEP_LABEL]),
         MediaSpecificBlock(
             frozenset({OutputMedium.HTML} if len(scenarios) > 1 else ()), lambda: summary_table(report)

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import Annotated, Literal
 
+from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.model import (
     API_VERSION,
+    BlockedCause,
+    BlockedList,
     Caveat,
     Findings,
-    Report,
     ReportObject,
     SchedulerSummary,
     SimulatedAnswer,
@@ -197,13 +200,14 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
         return "yes" if is_met else "no"
 
 
-class Gate(Report, frozen=True, kw_only=True):
+class Gate(DiagnosedReport, frozen=True, kw_only=True):
     """The results of all scenarios."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Gate"], doc("The report kind.")] = "Gate"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     version: Annotated[str, doc("Version of kschedctl.")]
     scheduler: SchedulerSummary
     passed: Annotated[bool, doc("Whether every scenario passed.")]
@@ -234,6 +238,11 @@ class Gate(Report, frozen=True, kw_only=True):
             for expectation in scenario.expectations
             for finding in expectation.findings
         )
+
+    def causes(self) -> Mapping[str, BlockedCause]:
+        """See `DiagnosedReport.causes`."""
+        simulations = (scenario.simulation for scenario in reversed(self.scenarios) if not scenario.passed)
+        return {name: cause for each in simulations if each is not None for name, cause in each.causes().items()}
 
     def all_caveats(self) -> Sequence[Caveat]:
         """See `Report.all_caveats`."""

@@ -8,14 +8,15 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
     API_VERSION,
+    BlockedList,
     Caveat,
     ClusterSummary,
     Findings,
-    Report,
     ReportObject,
     SchedulerSummary,
     SimulatedAnswer,
@@ -57,13 +58,14 @@ class UselessShape(ReportObject, frozen=True):
     price_per_hour: Annotated[float, doc("Price of one node.")]
 
 
-class NodePlan(Report, frozen=True, kw_only=True):
+class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
     """A plan for adding nodes."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["NodePlan"], doc("The report kind.")] = "NodePlan"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary

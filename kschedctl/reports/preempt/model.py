@@ -8,18 +8,19 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import (
     API_VERSION,
+    BlockedList,
     Caveat,
     ClusterSummary,
     Code,
     Findings,
     PodSummary,
-    Report,
     ReportObject,
     SchedulerSummary,
     SimulatedAnswer,
@@ -158,13 +159,14 @@ class Aftermath(ReportObject, frozen=True):
     cut: Annotated[bool, doc("Whether the simulation stopped before evaluating all of them.")]
 
 
-class Preemption(Report, frozen=True, kw_only=True):
+class Preemption(DiagnosedReport, frozen=True, kw_only=True):
     """Which pods a pod would preempt, on which node, and what happens to them."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Preemption"], doc("The report kind.")] = "Preemption"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary

@@ -254,6 +254,7 @@ def pending_groups(tracked_pods: Iterable[TrackedPod]) -> list[PendingGroup]:
         PendingGroup(
             workload=str(group_pods[0].workload),
             workloads=len({tracked_pod.workload for tracked_pod in group_pods}),
+            other_workloads=list(dict.fromkeys(str(pod.workload) for pod in group_pods))[1:],
             outcome=_outcome_name(group_pods[0]),
             pods=[tracked_pod.name for tracked_pod in group_pods],
             counted=_unsimulated_count(group_pods),

@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
+from kschedctl.reports.blocked import change_rows
 from kschedctl.reports.document import (
     Block,
     DocumentContext,
@@ -90,6 +91,7 @@ def _blocks(report: Simulation) -> Iterator[Block]:
     yield from uncreated_blocks(report.not_created, report.pending, report.refused)
     rest = _without_explained_pods(report)
     yield FactList.from_pairs([*group_causes(report.groups), *pending_causes(rest.pending), *stuck_rollouts(report)])
+    yield FactList.from_pairs(change_rows(report.blocked_workloads))
     yield default_only(FactList.from_pairs(sentences.completed_rollouts(report, is_brief=True)))
     yield wide_only(FactList.from_pairs(sentences.completed_rollouts(report, is_brief=False)))
     yield FactList.from_pairs([*sentences.notes(report), *simulation_fix_rows(rest)])

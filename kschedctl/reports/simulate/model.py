@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Annotated, Literal
 
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.reports.blocked import DiagnosedReport, cause_of_finding
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.model import Explanation, OutcomeName, ReasonGroup
@@ -15,10 +16,11 @@ from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
     API_VERSION,
+    BlockedCause,
+    BlockedList,
     Caveat,
     ClusterSummary,
     Findings,
-    Report,
     ReportObject,
     SchedulerSummary,
     SimulatedAnswer,
@@ -122,6 +124,7 @@ class PendingGroup(CountedPods, frozen=True, kw_only=True):
     already_pending: Annotated[bool, doc("Whether the pods were pending before any change.")] = False
     held_by: Annotated[BlockedBy | None, doc("For outcome Gated: the controller's reason, if one holds them.")] = None
     cause: Annotated[RootCause | None, doc("For outcome Unschedulable: the setting that is responsible.")] = None
+    other_workloads: Annotated[list[str], doc("Kind/name of the further workloads in the group.")] = []
 
 
 class NotCreatedGroup(CountedPods, frozen=True, kw_only=True):
@@ -315,13 +318,14 @@ def workload_failures(workloads: Iterable[WorkloadPlacement], cluster: ClusterSu
             yield workload.blocked_by.failure([workload.title], workload.source)
 
 
-class Simulation(Report, frozen=True, kw_only=True):
+class Simulation(DiagnosedReport, frozen=True, kw_only=True):
     """The result of scheduling many pods."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Simulation"], doc("The report kind.")] = "Simulation"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("The changes, in the order in which they were applied.")]
@@ -408,3 +412,18 @@ class Simulation(Report, frozen=True, kw_only=True):
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
         return workload_failures(self.workloads, self.cluster)
+
+    def causes(self) -> Mapping[str, BlockedCause]:
+        """See `DiagnosedReport.causes`."""
+        own = {name: cause_of_finding(each) for each in reversed(list(self.failures())) for name in each.workloads}
+        return own | pending_causes_by_workload(self.pending)
+
+
+def pending_causes_by_workload(groups: Sequence[PendingGroup]) -> dict[str, BlockedCause]:
+    """Return the cause of each workload that has unschedulable pods."""
+    return {
+        name: cause
+        for group in reversed(groups)
+        if group.cause is not None and (cause := group.cause.as_blocked_cause())
+        for name in (group.workload, *group.other_workloads)
+    }

@@ -49,9 +49,9 @@ def suggestion_reports(
             moves=[_move_report(displacement) for displacement in fix.verification.evicted_pods],
             needs_new_pod=patch_target.needs_new_pod(fix.changes),
             changes=_change_reports(fix, patch_target, definitions),
-            commands=_commands(change_step(fix, patch_target, definitions), definitions),
+            commands=_commands(step, definitions),
             risk=str(fix.risk),
-            consequence="; ".join(consequences(fix, patch_target)),
+            consequence="; ".join(consequences(fix, patch_target, step.changes)),
             remaining=fix.verification.unscheduled_replicas,
             one_pod_only=is_for_one_pod(fix, patch_target),
             change_in=change_in(fix, patch_target),
@@ -59,6 +59,7 @@ def suggestion_reports(
         )
         for fix in suggestions
         if patch_target.can_apply(fix.changes)
+        for step in [change_step(fix, patch_target, definitions)]
     ]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Any, Final
 
 from kschedctl.advice.fix_kinds import Proof
-from kschedctl.reports.model import NamedObject, ReportObject, doc
+from kschedctl.reports.model import NamedObject, ReportObject, Setting, doc
 
 
 class FixChange(ReportObject, frozen=True, kw_only=True):
@@ -15,9 +15,16 @@ class FixChange(ReportObject, frozen=True, kw_only=True):
         NamedObject, doc("What it changes. For new nodes, the kind is NewNode and the name is the copied node's.")
     ]
     file: Annotated[str | None, doc("The manifest in which to make it, or null if it is made in the cluster.")]
-    patch: Annotated[list[dict[str, Any]], doc("A JSON Patch (RFC 6902). Empty if the change is not one.")]
+    patch: Annotated[list[dict[str, Any]], doc("Its effect as a JSON Patch (RFC 6902). Empty if it has no such form.")]
     commands: Annotated[list[str], doc("Shell commands that make it. Empty if kubectl cannot.")]
     entry: Annotated[dict[str, Any], doc("The change as an entry of `changes` in a scenario or a `--changes` file.")]
+
+
+class Correction(ReportObject, frozen=True, kw_only=True):
+    """A setting that blocks a workload."""
+
+    workload: NamedObject
+    setting: Setting
 
 
 class FixReport(ReportObject, frozen=True, kw_only=True):
@@ -34,6 +41,7 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
     risk: Annotated[str, doc("`safe`, `trade-off` or, only with --suggest, `disruptive`.")]
     helps: Annotated[list[NamedObject], doc("The workloads that are no longer blocked.")]
     changes: Annotated[list[FixChange], doc("The changes, in order. All of them are needed.")]
+    corrects: Annotated[list[Correction], doc("What it corrects. Empty if it only makes up for capacity.")] = []
     scenario: Annotated[str | None, doc("In a gate, the only scenario that it was verified with.")] = None
 
 

@@ -5,14 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Annotated, Literal
 
+from msgspec import field
+
+from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import (
     API_VERSION,
+    BlockedList,
     Caveat,
     ClusterSummary,
     Findings,
     PodSummary,
-    Report,
     ReportObject,
     SimulatedAnswer,
     Verdict,
@@ -39,13 +42,14 @@ class VersionNode(ReportObject, frozen=True, kw_only=True):
     plugins: Annotated[dict[str, list[int]], doc("Weighted scores by version, for the plugins that differ.")]
 
 
-class ExplanationVersions(Report, frozen=True, kw_only=True):
+class ExplanationVersions(DiagnosedReport, frozen=True, kw_only=True):
     """One pod's scheduling result in two versions."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["ExplanationVersions"], doc("The report kind.")] = "ExplanationVersions"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     versions: Annotated[list[str], doc("The two versions, in the order given.")]
     pod: PodSummary
@@ -84,13 +88,14 @@ class PodVersions(ReportObject, frozen=True, kw_only=True):
     nodes: Annotated[list[str | None], doc("Its node by version.")]
 
 
-class SimulationVersions(Report, frozen=True, kw_only=True):
+class SimulationVersions(DiagnosedReport, frozen=True, kw_only=True):
     """One simulation's result in two versions."""
 
     api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["SimulationVersions"], doc("The report kind.")] = "SimulationVersions"
     verdict: Verdict = "unknown"
     findings: Findings = []
+    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     versions: Annotated[list[str], doc("The two versions, in the order given.")]
     cluster: ClusterSummary

@@ -23,7 +23,7 @@ from kschedctl.objects.merge_patch import merge_patch
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_selection import select_nodes
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.storage import CsiNode
+from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim
 from kschedctl.objects.template_digest import ROLLOUT_KINDS, ignored_fields
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
@@ -378,5 +378,7 @@ class Patch(Change):
             isinstance(patched_object, Pod) and patched_object.spec.node_name
         ):
             world.put(patched_object)
+        elif isinstance(patched_object, PersistentVolumeClaim) and not patched_object.spec.volume_name:
+            world.sync_claim(patched_object)  # unlike an apply, a patch can remove what controllers wrote
         else:
             apply_object(world, patched_object, self.rollout)

@@ -110,7 +110,7 @@ def owner_chain(pod: Pod, store: ObjectStore) -> tuple[WorkloadKey, ...]:
     return Ownership([workload] if workload else ()).owner_chain(pod)
 
 
-def root_owner(pod: AdmittedPod, store: ObjectStore) -> WorkloadKey:
+def root_owner(pod: AdmittedPod | Pod, store: ObjectStore) -> WorkloadKey:
     """Return the workload that reports name for a pod."""
     return owner_chain(Pod(metadata=pod.metadata), store)[-1]
 

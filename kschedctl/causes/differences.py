@@ -1,0 +1,170 @@
+"""Compare an object with an earlier version, and turn each difference into an edit that undoes it alone."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Final, NamedTuple
+
+from kschedctl.causes.suspect import Suspect, SuspectField, Tokens, field_label, value_text
+from kschedctl.objects.json_patch import Operation, add_with_parents, pointer, remove_op, replace_op, value_at
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.replica_sets import HASH_LABEL
+
+_SERVER_DEFAULTS: Final = frozenset(
+    {"default-scheduler", "Always", "TCP", "RollingUpdate", "25%", "OrderedReady", "Filesystem", "Equal", 0, 30}
+)
+"""The API server fills in these values, so a manifest without them has not changed."""
+_WITHOUT_EFFECT: Final = frozenset({"image", "status", "apiVersion", "kind", HASH_LABEL})
+_ENUM_VALUE: Final = re.compile(r"(?:[A-Z][a-z]+)+")
+_AMOUNT: Final = re.compile(r"(\d+(?:\.\d+)?)(m|[kMGTPE]|[KMGTPE]i|%)?")
+_SLIP_RATIO: Final = 100
+
+
+class _Difference(NamedTuple):
+    """A value that differs. None stands for one that is not set, and the index `-` for the end of a list."""
+
+    path: Tokens
+    old: Any
+    new: Any
+
+
+def undone_differences(
+    owner: WorkloadKey, old: Any, new: Any, source: str, is_known: Callable[[str], bool], written: Any
+) -> list[Suspect]:
+    """Return an edit for each difference between two documents of an object.
+
+    Args:
+        owner: The object.
+        old: The fields of its earlier version that may matter.
+        new: The same fields now.
+        source: Where `old` is from.
+        is_known: Tells whether a string names something in the cluster.
+        written: The whole document that the edits apply to.
+    """
+    groups: dict[object, list[_Difference]] = {}
+    for each in _differences(old, new, ()):
+        # A request and its limit often change together, and so do the old and the new name of a key.
+        is_entry = isinstance(each.path[-1], str) and (each.old is None) != (each.new is None)
+        value = value_text(each.new if each.old is None else each.old)
+        key = (each.path[:-1], value) if is_entry else (each.path[-1], value, value_text(each.new))
+        groups.setdefault(key if isinstance(each.path[-1], str) else each.path, []).append(each)
+    return [
+        Suspect(
+            _undo_text(group),
+            tuple(
+                SuspectField(
+                    owner,
+                    pointer(*each.path),
+                    field_label(each.path),
+                    value_text(each.new),
+                    value_text(each.old),
+                    source,
+                )
+                for each in sorted(group, key=lambda each: each.new is None)
+            ),
+            tuple(_undo(each, written) for each in group),
+            looks_meant=all(_looks_meant(each, is_known) for each in group),
+        )
+        for group in groups.values()
+        if all(each.new is None or value_at(written, pointer(*each.path)) is not None for each in group)
+    ]
+
+
+def _differences(old: Any, new: Any, path: Tokens) -> Iterator[_Difference]:
+    if old == new or (None in (old, new) and _is_default(old) and _is_default(new)):
+        return
+    if isinstance(old, dict) and isinstance(new, dict):
+        for key in dict.fromkeys([*new, *old]):
+            if key not in _WITHOUT_EFFECT and not key.startswith("kschedctl"):
+                yield from _differences(old.get(key), new.get(key), (*path, key))
+    elif isinstance(old, list) and isinstance(new, list):
+        yield from _list_differences(old, new, path)
+    elif isinstance(new, dict) and old is None and len(new) > 1 and isinstance(path[-1], str):
+        yield from _differences({}, new, path)  # only one of the new rules may be at fault
+    elif not (_is_named(old) and new is None) and not _is_same_amount(old, new):
+        yield _Difference(path, old, new)
+
+
+def _list_differences(old: list[Any], new: list[Any], path: Tokens) -> Iterator[_Difference]:
+    """Pair the entries by name or position. A container or volume is not restored, as we know only a part of it."""
+    if _is_named(old) and _is_named(new):
+        old_by_name = {each["name"]: each for each in old}
+        for index, each in enumerate(new):
+            if (earlier := old_by_name.get(each["name"])) is None:
+                yield _Difference((*path, index), None, each)
+            else:
+                yield from _differences(earlier, each, (*path, index))
+        return
+    removed, added = [each for each in old if each not in new], [i for i, each in enumerate(new) if each not in old]
+    if len(removed) == len(added):
+        for earlier, index in zip(removed, added, strict=True):
+            yield from _differences(earlier, new[index], (*path, index))
+        return
+    yield from (_Difference((*path, "-"), each, None) for each in removed)
+    yield from (_Difference((*path, index), None, new[index]) for index in added)
+
+
+def _is_named(value: Any) -> bool:
+    return isinstance(value, list) and all(isinstance(each, dict) and "name" in each for each in value)
+
+
+def _is_default(value: Any) -> bool:
+    if isinstance(value, dict | list):
+        return all(map(_is_default, value.values() if isinstance(value, dict) else value))
+    return value is None or (not isinstance(value, bool) and value in _SERVER_DEFAULTS)
+
+
+def _amount(value: Any) -> re.Match[str] | None:
+    return _AMOUNT.fullmatch(str(value)) if isinstance(value, str | int | float) else None
+
+
+def _nanos(amount: re.Match[str]) -> int:
+    return parse_quantity(amount[0].removesuffix("%")).nano
+
+
+def _is_same_amount(old: Any, new: Any) -> bool:
+    before, now = _amount(old), _amount(new)
+    return (
+        before is not None
+        and now is not None
+        and _nanos(before) == _nanos(now)
+        and ("%" in before[0]) == ("%" in now[0])
+    )
+
+
+def _looks_meant(difference: _Difference, is_known: Callable[[str], bool]) -> bool:
+    """Judge a change by its form. A slip loses a setting, mistakes a unit, or names something that does not exist."""
+    _, old, new = difference
+    if old is None or new is None:
+        return old is None and not (isinstance(new, str) and not _is_choice(new, is_known))
+    if (before := _amount(old)) and (now := _amount(new)):
+        has_other_unit = before[1] == now[1] and "%" not in before[0] + now[0]
+        return not has_other_unit and (_nanos(now) < _SLIP_RATIO * _nanos(before) or not _nanos(before))
+    return not isinstance(new, str) or _is_choice(new, is_known)
+
+
+def _is_choice(value: str, is_known: Callable[[str], bool]) -> bool:
+    return bool(_ENUM_VALUE.fullmatch(value) or _amount(value)) or is_known(value)
+
+
+def _undo(difference: _Difference, written: Any) -> Operation:
+    path, old, new = difference
+    if old is None:
+        return remove_op(*path)
+    return add_with_parents(written, old, *path) if new is None else replace_op(old, *path)
+
+
+def _undo_text(group: Sequence[_Difference]) -> str:
+    path, old, new = max(group, key=lambda each: each.old is not None)
+    label = " and ".join(
+        dict.fromkeys(field_label(each.path[:-1] if each.path[-1] == "-" else each.path) for each in group)
+    )
+    if old is None:
+        return f"Remove {value_text(new)} from {label}" if isinstance(path[-1], int) else f"Remove {label}"
+    if new is not None:
+        return f"Set {label} back to {value_text(old)}"
+    if renamed := next((each for each in group if each.old is None), None):
+        return f"Change the key {renamed.path[-1]} in {field_label(path[:-1])} back to {path[-1]}"
+    return f"Restore {value_text(old)} in {label}" if path[-1] == "-" else f"Restore {label}: {value_text(old)}"

@@ -1,0 +1,251 @@
+"""Find the values in a pod spec that name nothing in the cluster, but nearly do.
+
+What a value may name follows from the conventions of the API, such as `key` beside `values`, or `...Name`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from difflib import get_close_matches
+from functools import cached_property
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.causes.suspect import Suspect, SuspectField, Tokens, field_label
+from kschedctl.objects.containers import ResourceRequirements
+from kschedctl.objects.core import Namespace, PriorityClass
+from kschedctl.objects.json_patch import add_op, pointer, remove_op, replace_op
+from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.quantity import Quantity, parse_quantity
+from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, REGION, ZONE
+from kschedctl.products.accelerators import names_accelerator
+from kschedctl.simulation.session import Session
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.workloads.workload import pod_template
+
+_DISTINGUISHING_PARTS = re.compile(r"[a-z]{0,8}\d[a-z\d.]*|\b[a-z]\b|(?:ss|hd)d|[cgt]pu|xlarge")
+_KIND_BY_NOUN: Final = {"claim": "PersistentVolumeClaim"}
+_LABEL_MAPS: Final = ("nodeSelector", "matchLabels")
+_OTHER_SELECTORS: Final = ("labelSelector", "namespaceSelector", "selector")
+_LARGE_AMOUNT: Final = re.compile(r"(\d{3,9})(|G|Gi)")
+_SMALLER_UNITS: Final = {"": "m", "G": "M", "Gi": "Mi"}
+_UNIT_SLIP_FACTOR: Final = 4
+"""An amount that exceeds the largest node by less may be meant for a node that does not exist yet."""
+
+_Values = Mapping[str, set[str]]
+
+
+def closest_name(name: str, known_names: Collection[str]) -> str | None:
+    """Return the only known name that an unknown one resembles.
+
+    Names that differ in a number, a model or a one-letter part (`data-1`, `m5.large`, `team-a`) are different
+    things rather than typos.
+    """
+    if name in known_names:
+        return None
+    distinguishing_parts = _DISTINGUISHING_PARTS.findall(name.lower())
+    similar_names = {
+        known_name.lower(): known_name
+        for known_name in sorted(known_names)
+        if abs(len(known_name) - len(name)) <= 1
+        and _DISTINGUISHING_PARTS.findall(known_name.lower()) == distinguishing_parts
+    }
+    close_matches = get_close_matches(name.lower(), similar_names, 2, 0.8)
+    return similar_names.get(name.lower()) or (similar_names[close_matches[0]] if len(close_matches) == 1 else None)
+
+
+class Vocabulary:
+    """The labels, taints, resources and names of a cluster and of some objects that are added to it."""
+
+    def __init__(self, session: Session, added: Sequence[TopLevel] = ()) -> None:
+        self._session, self._added = session, added
+
+    @cached_property
+    def node_labels(self) -> _Values:
+        """The values of each node label."""
+        return _by_key(item for node in self._session.cluster.nodes.objects for item in node.metadata.labels.items())
+
+    @cached_property
+    def taints(self) -> _Values:
+        """The values of each taint."""
+        return _by_key(
+            (each.key, each.value) for node in self._session.cluster.nodes.objects for each in node.spec.taints
+        )
+
+    @cached_property
+    def other_labels(self) -> _Values:
+        """The values of each label of pods, pod templates and namespaces."""
+        cluster = self._session.cluster
+        pods = (cluster.pods.classes[index].pod for index in range(len(cluster.pods.classes)))
+        templates = (pod_template(each) for each in self._added if isinstance(each, WORKLOAD_TYPES))
+        objects = (*self._added, *cluster.objects.all(Namespace).values())
+        metadata = [each.metadata for each in pods] + [each.metadata for each in templates]
+        return _by_key(
+            item for each in (*metadata, *(obj.metadata for obj in objects)) for item in each.labels.items()
+        )
+
+    @cached_property
+    def largest_amounts(self) -> Mapping[str, Quantity]:
+        """The most that any node has of each resource."""
+        amounts = _by_key(
+            (name, str(amount))
+            for node in self._session.cluster.nodes.objects
+            for name, amount in node.status.allocatable.items()
+        )
+        return {name: max(map(parse_quantity, values)) for name, values in amounts.items()}
+
+    def names(self, field: str, namespace: str) -> set[str] | None:
+        """Return what a field such as `priorityClassName` or `namespaces` may name, or None if it is no reference."""
+        noun = (
+            field.removesuffix("Name") if field.endswith("Name") else field.removesuffix("s") * (field == "namespaces")
+        )
+        if noun == "scheduler":
+            return set(self._session.scheduler.frameworks)
+        if noun == "node":
+            return set(self._session.cluster.nodes.names)
+        if (kind := find_kind(_KIND_BY_NOUN.get(noun, noun)) if noun else None) is None:
+            return None
+        objects = (*self._session.cluster.objects.all(kind.type).values(), *self._added)
+        return {
+            each.name
+            for each in objects
+            if isinstance(each, kind.type) and (each.namespace == namespace or not kind.namespaced)
+            if not (isinstance(each, PriorityClass) and each.name.startswith("system-"))  # it preempts any other pod
+        }
+
+    def has(self, value: str) -> bool:
+        """Return whether any node has a label, taint or resource with this key or value."""
+        tables = (self.node_labels, self.taints)
+        return value in self.largest_amounts or any(
+            value == key or value in values for each in tables for key, values in each.items()
+        )
+
+
+def _by_key(items: Iterable[tuple[str, str]]) -> _Values:
+    values: dict[str, set[str]] = {}
+    for key, value in items:
+        values.setdefault(key, set()).add(value)
+    return values
+
+
+def near_misses(owner: WorkloadKey, spec: PodSpec, prefix: Tokens, vocabulary: Vocabulary) -> list[Suspect]:
+    """Return a correction for each value that is nearly right. `prefix` is the path of `spec` in its owner."""
+    return list(_Walk(owner, vocabulary).struct(spec, prefix))
+
+
+class _Walk(Struct, frozen=True):
+    owner: WorkloadKey
+    vocabulary: Vocabulary
+
+    def struct(self, obj: Struct, path: Tokens) -> Iterator[Suspect]:
+        if isinstance(obj, ResourceRequirements):
+            yield from self._amounts(obj, path)
+            return
+        for attribute, field in zip(obj.__struct_fields__, obj.__struct_encode_fields__, strict=True):
+            value = getattr(obj, attribute)
+            if isinstance(value, dict) and field in _LABEL_MAPS:
+                yield from self._label_map(value, (*path, field))
+            items = enumerate(value) if isinstance(value, tuple) else [(None, value)]
+            for index, item in items:
+                item_path = (*path, field) if index is None else (*path, field, index)
+                if isinstance(item, Struct):
+                    yield from self.struct(item, item_path)
+                elif isinstance(item, str) and item:
+                    yield from self._text(item, obj, field, item_path)
+
+    def _labels_for(self, path: Tokens) -> _Values:
+        if "tolerations" in path:
+            return self.vocabulary.taints
+        selects_others = any(isinstance(token, str) and token in _OTHER_SELECTORS for token in path)
+        return self.vocabulary.other_labels if selects_others else self.vocabulary.node_labels
+
+    def _text(self, value: str, parent: Struct, field: str, path: Tokens) -> Iterator[Suspect]:
+        key = getattr(parent, "key", "")
+        if field.lower().endswith("key"):
+            if right := _closest_key(value, self._labels_for(path)):
+                label = f"{_section(path)} key" if field == "key" else f"{field} from"
+                yield self._suspect(f"Change {label} {value} to {right}", path, value, right)
+        elif field in ("value", "values") and key:
+            known = self._labels_for(path).get(key, set())
+            if known.isdisjoint(getattr(parent, "values", ())) and (right := _closest_value(value, known)):
+                yield self._suspect(f"Change {_section(path)} {key} from {value} to {right}", path, value, right)
+        elif (names := self.vocabulary.names(field, self.owner.namespace)) and (right := _closest_value(value, names)):
+            yield self._suspect(f"Change {field} from {value} to {right}", path, value, right)
+
+    def _label_map(self, labels: Mapping[str, str], path: Tokens) -> Iterator[Suspect]:
+        known, section = self._labels_for(path), _section(path)
+        for key, value in labels.items():
+            if right := _closest_key(key, known):
+                operations = (remove_op(*path, key), add_op(value, *path, right))
+                evidence = SuspectField(self.owner, pointer(*path, key), section, key, right)
+                yield Suspect(f"Change {section} key {key} to {right}", (evidence,), operations)
+            elif right := _closest_value(value, known.get(key, ())):
+                yield self._suspect(f"Change {section} {key} from {value} to {right}", (*path, key), value, right)
+
+    def _amounts(self, resources: ResourceRequirements, path: Tokens) -> Iterator[Suspect]:
+        """Correct a resource's name or unit in the requests and the limits together."""
+        largest, sides = self.vocabulary.largest_amounts, {"requests": resources.requests, "limits": resources.limits}
+        for name in dict.fromkeys([*resources.requests, *resources.limits]):
+            amounts = {side: str(each[name]) for side, each in sides.items() if name in each}
+            first = SuspectField(self.owner, pointer(*path, next(iter(amounts)), name), name, name)
+            if right := _closest_key(name, largest):
+                edits = (
+                    (remove_op(*path, side, name), add_op(each, *path, side, right)) for side, each in amounts.items()
+                )
+                yield Suspect(f"Change resource {name} to {right}", (replace(first, before=right),), sum(edits, ()))
+            elif name in largest and (smaller := _in_smaller_unit(amounts, largest[name])):
+                now, side = next(iter(amounts.values())), next(iter(amounts))
+                operations = tuple(add_op(each, *path, side, name) for side, each in smaller.items())
+                text = f"Change the {name} {side.removesuffix('s')} from {now} to {smaller[side]}"
+                yield Suspect(text, (replace(first, now=now, before=smaller[side]),), operations)
+
+    def _suspect(self, text: str, path: Tokens, now: str, right: str) -> Suspect:
+        evidence = SuspectField(self.owner, pointer(*path), field_label(path), now, right)
+        return Suspect(
+            text, (evidence,), (replace_op(right, *path) if isinstance(path[-1], int) else add_op(right, *path),)
+        )
+
+
+def _section(path: Tokens) -> str:
+    """Name the part of the pod spec that a path leads into."""
+    tokens = path[len(path) - path[::-1].index("spec") :]
+    return str(tokens[1] if tokens[0] == "affinity" else tokens[0])
+
+
+def _in_smaller_unit(amounts: Mapping[str, str], largest: Quantity) -> dict[str, str]:
+    """Return the amounts that make sense only in the next smaller unit, if the first one is among them."""
+    corrected = {}
+    for side, amount in amounts.items():
+        match = _LARGE_AMOUNT.fullmatch(amount)
+        if match and 0 < _UNIT_SLIP_FACTOR * largest.nano < parse_quantity(amount).nano:
+            corrected[side] = match[1] + _SMALLER_UNITS[match[2]]
+    return corrected if next(iter(amounts)) in corrected else {}
+
+
+def _closest_value(value: str, known: Collection[str]) -> str | None:
+    """Like `closest_name`, and also ignore case and punctuation."""
+    if value in known:
+        return None
+    same_letters = [each for each in known if _letters(each) == _letters(value)]
+    return same_letters[0] if len(same_letters) == 1 else closest_name(value, known)
+
+
+def _closest_key(key: str, known: Collection[str]) -> str | None:
+    """Like `_closest_value`, and also accept another prefix if only one key has the name."""
+    if key in known:
+        return None
+    name = key.rpartition("/")[2]
+    same_name = [each for each in known if "/" in each and each.rpartition("/")[2] == name]
+    stable = [each for each in same_name if each in (HOSTNAME, ZONE, REGION, INSTANCE_TYPE)] or same_name
+    # Vendors use the same names for different hardware.
+    is_other_vendor = "/" in key and names_accelerator(key)
+    return _closest_value(key, known) or (stable[0] if len(stable) == 1 and not is_other_vendor else None)
+
+
+def _letters(text: str) -> str:
+    return re.sub(r"[^a-z0-9]", "", text.lower())

@@ -1,0 +1,72 @@
+"""A setting that may be what blocks a workload."""
+
+from __future__ import annotations
+
+import json
+from itertools import takewhile
+from textwrap import shorten
+from typing import TYPE_CHECKING, Final
+
+from msgspec import Struct
+
+from kschedctl.objects.json_patch import Operation
+from kschedctl.workloads import WorkloadKey
+
+if TYPE_CHECKING:
+    from kschedctl.whatif.changes.changes import Change
+
+Tokens = tuple[str | int, ...]
+"""The keys and indexes that lead to a field."""
+
+_MAX_VALUE_LENGTH: Final = 120
+
+
+class SuspectField(Struct, frozen=True):
+    """Why a field is suspected.
+
+    Attributes:
+        owner: The object that has the field.
+        path: A JSON Pointer to it.
+        label: Its name in messages.
+        now: Its value as text. Empty if it is not set.
+        before: Its earlier value as text. Empty if it was not set.
+        source: Where that value is from, such as `the running revision`. Empty if it is only a similar one.
+    """
+
+    owner: WorkloadKey
+    path: str
+    label: str = ""
+    now: str = ""
+    before: str = ""
+    source: str = ""
+
+
+class Suspect(Struct, frozen=True):
+    """A setting, and the edit that corrects it. It is the cause if that edit alone unblocks the workload.
+
+    Attributes:
+        text: The edit as an instruction.
+        evidence: The fields that it edits.
+        operations: The edit as a JSON Patch for the owner of the first.
+        changes: The edit, if it is not a patch.
+        looks_meant: Whether somebody probably wanted the current value, so that other fixes come first.
+    """
+
+    text: str
+    evidence: tuple[SuspectField, ...]
+    operations: tuple[Operation, ...] = ()
+    changes: tuple[Change, ...] = ()
+    looks_meant: bool = False
+
+
+def field_label(path: Tokens) -> str:
+    """Name a field by the end of its path, such as `resources.requests.cpu`."""
+    names = list(takewhile(lambda token: isinstance(token, str) and token != "spec", reversed(path)))
+    return ".".join(map(str, reversed(names))) or field_label(path[:-1])
+
+
+def value_text(value: object) -> str:
+    """Format a value as it could stand in a manifest. None stands for a field that is not set."""
+    if value is None or isinstance(value, str):
+        return value or '""' * (value is not None)
+    return shorten(json.dumps(value).replace('"', ""), _MAX_VALUE_LENGTH, placeholder=" ...")
