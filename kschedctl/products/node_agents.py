@@ -21,8 +21,16 @@ NODE_LABELERS: Final = (
         source="kubernetes-sigs.github.io/node-feature-discovery: Introduction",
     ),
     NodeLabeler(
-        ("nvidia.com/gpu.product", "nvidia.com/gpu.memory", "nvidia.com/gpu.count", "nvidia.com/gpu.family"),
+        # Not all of nvidia.com/gpu.* and nvidia.com/mig.*: the GPU Operator sets gpu.present and mig.config.
+        tuple(
+            f"nvidia.com/{prefix}"
+            for prefix in (
+                *("cuda.", "gfd.", "gpu.clique", "gpu.compute.", "gpu.count", "gpu.engines.", "gpu.family"),
+                *("gpu.imex-domain", "gpu.machine", "gpu.memory", "gpu.mode", "gpu.multiprocessors", "gpu.product"),
+                *("gpu.replicas", "gpu.sharing-strategy", "gpu.slices.", "mig-", "mig.strategy"),
+            )
+        ),
         ("gpu-feature-discovery",),
-        source="NVIDIA/k8s-device-plugin: docs/gpu-feature-discovery/README.md",
+        source="NVIDIA/k8s-device-plugin: docs/gpu-feature-discovery/README.md and internal/lm/resource.go",
     ),
 )
