@@ -109,6 +109,16 @@ def test_autoscaler_cannot_add_a_node_when_its_only_pod_is_evicted(ask, image, o
     assert (actual, "scaler has no running pod" in str(report)) == (code, bool(code))
 
 
+@pytest.mark.parametrize("verb", ["explain", "preempt"])
+@pytest.mark.parametrize("is_pending", [True, False])
+def test_single_pod_gets_no_node_from_a_pending_autoscaler(ask, verb, is_pending):
+    scaler = running("a", "scaler", template={"containers": [container(cpu="0", image=KARPENTER)]})
+    if is_pending:
+        scaler[-1]["spec"]["nodeName"], scaler[-1]["status"] = "", {"phase": "Pending"}
+    code, report = ask(f"{verb} -c c.json -f r.json --autoscale", c=[*cluster(pool()), *scaler], r=[web()])
+    assert (code, bool(report["cluster"]["scaleUp"]["newNodes"])) == (is_pending, not is_pending)
+
+
 def test_karpenter_with_no_replicas_adds_no_node(ask):
     assert ask(SIMULATE, c=cluster(pool(), STOPPED), r=[web()])[0] == 1
     ask("snapshot convert c.json --redact names -o s.json")

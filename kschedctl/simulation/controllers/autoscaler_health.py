@@ -71,8 +71,11 @@ def _is_running(api_state: ApiState, loaded_deployment: Deployment) -> bool:
     deployment = api_state.find(Deployment, loaded_deployment.name, loaded_deployment.namespace)
     if deployment is None or deployment.spec.replicas == 0:
         return False
-    pods = api_state.descendant_pods(workload_key(deployment))  # a partial input may have none
-    return not pods or any(pod.spec.node_name and not pod.is_terminating for pod in pods)
+    key = workload_key(deployment)
+    if pods := api_state.descendant_pods(key):
+        return any(pod.spec.node_name and not pod.is_terminating for pod in pods)
+    # A partial input may have no pods. A simulation for a single pod omits the pending ones, which the input shows.
+    return not api_state.original.descendant_pods(key)
 
 
 def autoscaler_updates(api_state: ApiState) -> list[TopLevel]:
