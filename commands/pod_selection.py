@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, BinaryIO, Generic, TypeVar, cast
 from msgspec import Struct
 
 from kschedctl.errors import UsageError
+from kschedctl.objects.core import Namespace
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT
@@ -62,6 +63,10 @@ class SelectedPods(Struct, frozen=True):
     """If no pod was named: everything that the workloads lack. `requests` are its unscheduled pods."""
     resizes: Sequence[PodEvaluationRequest] = ()
     """If no pod was named: the running pods whose deferred resize kube-scheduler would evaluate."""
+    namespace: str | None = None
+    """If no pod was named: the namespace that was asked about."""
+    hint: str = ""
+    """If that namespace has no pending pods: where others are."""
 
     def shows_reports(self, report: ReportOptions, *, has_details: bool) -> bool:
         """Return whether the reports are printed. In the default format, a long list has only its overview."""
@@ -145,12 +150,11 @@ def select_pods(
         stuck = _stuck_workloads(loaded_cluster, namespace) if with_shortfalls else None
         pending_requests = stuck.pending if stuck else requests_for_pending_pods(loaded_cluster, namespace)
         resize_requests = requests_for_resizes(loaded_cluster, namespace) if with_resizes else []
-        if (
-            not (pending_requests or (stuck and stuck.reports) or resize_requests)
-            and (namespace_error := _wrong_namespace_error(loaded_cluster, namespace)) is not None
-        ):
-            raise namespace_error
-        return SelectedPods(pending_requests, pending=True, stuck=stuck, resizes=resize_requests)
+        is_healthy = not (pending_requests or (stuck and stuck.reports) or resize_requests)
+        hint = _other_namespaces_hint(loaded_cluster, namespace) if is_healthy else ""
+        return SelectedPods(
+            pending_requests, pending=True, stuck=stuck, resizes=resize_requests, namespace=namespace, hint=hint
+        )
     stdin = BytesIO(stdin_bytes) if stdin_bytes else sys.stdin.buffer
     return SelectedPods(_pod_requests(loaded_cluster, manifest_paths, object_references, namespace, stdin, observer))
 
@@ -204,11 +208,8 @@ def explain_with_versions(
     if not manifest_paths and not object_references:
         namespace = explicit_namespace(namespace)
         pending_requests = pending_requests_by_version((first_version_cluster, second_version_cluster), namespace)
-        if (
-            not pending_requests[0]
-            and (namespace_error := _wrong_namespace_error(first_version_cluster, namespace)) is not None
-        ):
-            raise namespace_error
+        if not pending_requests[0] and (hint := _other_namespaces_hint(first_version_cluster, namespace)):
+            observer.note(hint)
         return explain_in_versions(pending_requests)
     requests = [
         _pod_requests(
@@ -290,15 +291,19 @@ def _selection_for_pods(cluster: Cluster, pods: Sequence[PodRecord]) -> Selected
     return SelectedPods(requests, pending=is_pending)
 
 
-def _wrong_namespace_error(cluster: Cluster, namespace: str | None) -> UsageError | None:
-    """Return an error if only other namespaces have pending pods, which suggests a wrong `-n`."""
+def _other_namespaces_hint(cluster: Cluster, namespace: str | None) -> str:
+    """Say where pods are pending, given a namespace that has none.
+
+    Raises:
+        UsageError: Pods are pending, and the input has no trace of that namespace, which suggests a wrong `-n`.
+    """
     namespaces = sorted({request.pod.namespace for request in requests_for_pending_pods(cluster)})
     if namespace is None or not namespaces:
-        return None
-    return UsageError(
-        f"no pending pods in namespace {namespace}",
-        hint=f"Pods are pending in {format_names(namespaces)}. Use -A, or pass a file or pod name.",
-    )
+        return ""
+    hint = f"Pods are pending in {format_names(namespaces)}. Use -A, or pass a file or pod name."
+    if all(namespace != (obj.name if type(obj) is Namespace else obj.metadata.namespace) for obj in cluster.objects):
+        raise UsageError(f"no pending pods in namespace {namespace}", hint=hint)
+    return hint
 
 
 def print_pod_results(
@@ -322,8 +327,9 @@ def print_pod_results(
     stuck, shows_reports = selection.stuck, selection.shows_reports(report, has_details=has_details)
     is_default = report.output is Format.TABLE and not report.quiet and not has_details
     if selection.pending and not (selection.requests or (stuck and stuck.reports) or selection.resizes):
-        scope = f"namespace {stuck.namespace}" if stuck and stuck.namespace else "the cluster"
-        leading_documents = [ReportDocument(Headline(Tone.YES, f"No pending pods in {scope}"))]
+        scope = f"namespace {selection.namespace}" if selection.namespace else "the cluster"
+        hints = [selection.hint] if selection.hint else []
+        leading_documents = [ReportDocument(Headline(Tone.YES, f"No pending pods in {scope}"), lead_lines=hints)]
     elif stuck is not None and stuck.has_several_causes:
         leading_documents = [] if is_default else [stuck.overview_document(headline, has_details=True)]
     elif selection.pending and selection.requests[1:]:
