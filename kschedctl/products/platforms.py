@@ -118,6 +118,7 @@ class ServerlessPods(ProductFact, frozen=True):
         reserved: What it adds to a pod's requests before it picks a size.
         unsupported_fields: The fields of a pod, its containers, ports and security contexts that it refuses.
         unsupported_drivers: The storage provisioners whose volumes it cannot mount.
+        labels: The labels of its nodes that a pod can select.
     """
 
     name: str
@@ -126,6 +127,7 @@ class ServerlessPods(ProductFact, frozen=True):
     reserved: Mapping[str, str]
     unsupported_fields: tuple[str, ...]
     unsupported_drivers: tuple[str, ...]
+    labels: Mapping[str, str]
 
 
 EKS_FARGATE: Final = ServerlessPods(
@@ -135,5 +137,6 @@ EKS_FARGATE: Final = ServerlessPods(
     {"memory": "256Mi"},
     ("hostNetwork", "hostPort", "privileged"),
     ("ebs.csi.aws.com", "kubernetes.io/aws-ebs"),
+    {EKS_COMPUTE_TYPE: FARGATE, "kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64"},
     source="awsdocs/amazon-eks-user-guide: latest/ug/nodes/fargate.adoc and fargate-pod-configuration.adoc",
 )

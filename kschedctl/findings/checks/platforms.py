@@ -18,7 +18,7 @@ from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, S
 from kschedctl.products.platforms import EKS_FARGATE, LIMITED_PRIORITIES
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
-from kschedctl.scheduler.cache.mutation.fargate import is_pinned_to_fargate
+from kschedctl.scheduler.cache.mutation.fargate import is_pinned_to_fargate, unmet_needs
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -41,9 +41,9 @@ PLATFORM_UNSUPPORTED = register(
     "platform-unsupported",
     Stage.SCHEDULE,
     Weight.BLOCKER,
-    "A pod uses a feature that its serverless platform does not support.",
+    "A pod uses a feature, resource or node label that its serverless platform lacks.",
     "the platform cannot run {}",
-    "Remove that setting, or run the workload on ordinary nodes",
+    "Change that setting, or run the workload on ordinary nodes",
 )
 LOAD_BALANCER_PORT = register(
     "load-balancer-port",
@@ -103,25 +103,30 @@ def selects_priority(quota: ResourceQuota, pod: AdmittedPod) -> bool:
 @runs_on(CreatedPods)
 def serverless_pods(created: CreatedPods) -> Iterator[Finding]:
     """Report the pods that get their own node, but use what such a node lacks."""
-    row, features_by_workload = EKS_FARGATE, dict[WorkloadKey, list[str]]()
+    row, cluster, reported = EKS_FARGATE, created.session.cluster, set[tuple[WorkloadKey, bool]]()
     if row.scheduler in created.session.scheduler_names:
         return
-    for pod in (record.pod for record in created.pods):
-        is_serverless = pod.spec.scheduler_name == row.scheduler or is_pinned_to_fargate(pod)
-        if (
-            is_serverless
-            and (workload := root_owner(pod, created.session.cluster.objects)) not in features_by_workload
-        ):
-            drivers = _storage_drivers(pod, created.session.cluster.objects)
-            manifest = next((obj for obj in created.manifests if workload_key(obj) == workload), pod.source)
-            features_by_workload[workload] = [
-                *sorted(set(_fields_in_use(pod, manifest)).intersection(row.unsupported_fields)),
-                *(f"volumes of {driver}" for driver in sorted(set(drivers).intersection(row.unsupported_drivers))),
-            ]
-    for workload, features in features_by_workload.items():
-        if features:
-            message = f"{workload} runs on {row.name}, which does not support {format_names(features)}"
-            yield PLATFORM_UNSUPPORTED.finding(message, [workload], blocks=[workload])
+    manifest_by_key = {workload_key(obj): obj for obj in created.manifests}
+    for record in created.pods:
+        if (pod := record.pod).spec.scheduler_name != row.scheduler and not is_pinned_to_fargate(pod):
+            continue
+        workload, drivers = root_owner(pod, cluster.objects), _storage_drivers(pod, cluster.objects)
+        manifest = manifest_by_key.get(workload, pod.source)
+        features = [
+            *unmet_needs(pod),
+            *sorted(set(_fields_in_use(pod, manifest)).intersection(row.unsupported_fields)),
+            *(f"volumes of {driver}" for driver in sorted(set(drivers).intersection(row.unsupported_drivers))),
+        ]
+        # A pod that was pending and stays so counts as such, unless the user ignores those.
+        stays_pending = bool(created.simulator and cluster.pods.node[record.id] < 0 and not awaits_admission(pod))
+        if features and (workload, stays_pending) not in reported:
+            reported.add((workload, stays_pending))
+            yield PLATFORM_UNSUPPORTED.finding(
+                f"{workload} runs on {row.name}, which does not support {format_names(features)}",
+                [workload],
+                weight=Weight.NOTE if stays_pending else None,
+                blocks=[workload],
+            )
 
 
 def _fields_in_use(pod: AdmittedPod, manifest: TopLevel | None) -> Iterator[str]:

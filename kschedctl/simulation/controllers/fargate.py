@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kschedctl.products.platforms import FARGATE_SCHEDULER
-from kschedctl.scheduler.cache.mutation.fargate import fargate_node
+from kschedctl.scheduler.cache.mutation.fargate import fargate_node, unmet_needs
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
 
@@ -26,6 +26,7 @@ class FargateScheduler(Controller):
             and not tracked_pod.record.pod.spec.scheduling_gates
             and session.runs_on_fargate(tracked_pod.record.pod)
             and tracked_pod.key not in api_state.uncreated_pods
+            and not (tracked_pod.was_pending and any(unmet_needs(tracked_pod.record.pod)))
         ]
         used_names = {node.name for node in api_state.nodes} if pending_pods else set()
         for tracked_pod, pod_record in pending_pods:

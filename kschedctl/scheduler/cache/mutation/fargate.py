@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Container, Iterator
 from itertools import count
 from typing import Final
 
@@ -14,7 +14,8 @@ from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.meta import ObjectMeta, ResourceList
 from kschedctl.objects.node import Node, NodeSpec, NodeStatus, Taint
 from kschedctl.objects.pod_requests import PODS, container_totals, parse_quantities
-from kschedctl.objects.quantity import ZERO, parse_quantity
+from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
+from kschedctl.objects.selectors import lenient_node_terms
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.products.platforms import EKS_COMPUTE_TYPE, EKS_FARGATE, FARGATE
 
@@ -27,31 +28,58 @@ def is_fargate_node(node: Node) -> bool:
 
 
 def fargate_node(pod: AdmittedPod, used_names: Container[str]) -> Node:
-    """Return the node for a pod. The pod does not fit it if it needs what Fargate lacks, such as a GPU."""
+    """Return the node for a pod. It also has the pod's `unmet_needs`, which a check reports as the platform's."""
     node_name = next(node_name for n in count(1) if (node_name := f"fargate-{pod.name}-{n}") not in used_names)
-    total_requests = container_totals(pod.spec, lambda container: parse_quantities(container.resources.requests))
-    node_resources: ResourceList = {
-        resource: str(
-            min(
-                max(total_requests.get(resource, ZERO), parse_quantity(min_quantity)),
-                parse_quantity(max_quantity) - parse_quantity(EKS_FARGATE.reserved.get(resource, "0")),
-            )
-        )
-        for resource, (min_quantity, max_quantity) in EKS_FARGATE.sizes.items()
-    }
-    labels = {
-        HOSTNAME: node_name,
-        EKS_COMPUTE_TYPE: FARGATE,
-        "kubernetes.io/os": "linux",
-        "kubernetes.io/arch": "amd64",
-    }
+    allocatable = _requests(pod)
+    for resource, (min_quantity, _) in EKS_FARGATE.sizes.items():
+        allocatable[resource] = max(allocatable.get(resource, ZERO), parse_quantity(min_quantity))
+    wanted_labels = {HOSTNAME: node_name, **EKS_FARGATE.labels, **_other_labels(pod)}
+    labels = {key: value for key, value in wanted_labels.items() if value is not None}
+    resources: ResourceList = {name: str(amount) for name, amount in allocatable.items()}
     return Node(
         api_version="v1",
         kind="Node",
         metadata=ObjectMeta(name=node_name, labels=labels),
         spec=NodeSpec(taints=(Taint(key=EKS_COMPUTE_TYPE, value=FARGATE, effect="NoSchedule"),)),
-        status=NodeStatus(allocatable={**dict.fromkeys(total_requests, "0"), **node_resources} | {PODS: "1"}),
+        status=NodeStatus(allocatable={**resources, PODS: "1"}),
     )
+
+
+def unmet_needs(pod: AdmittedPod) -> Iterator[str]:
+    """Yield the resources and node labels that a pod needs and no Fargate node has."""
+    for resource, quantity in _requests(pod).items():
+        if resource in EKS_FARGATE.sizes:
+            reserved = parse_quantity(EKS_FARGATE.reserved.get(resource, "0"))
+            if quantity > (largest := parse_quantity(EKS_FARGATE.sizes[resource][1]) - reserved):
+                yield f"{resource} requests above {largest} (it requests {quantity})"
+        elif quantity > ZERO:
+            yield resource
+    for key, value in _other_labels(pod).items():
+        yield f"nodes without {key}={EKS_FARGATE.labels.get(key)}" if value is None else f"nodes with {key}={value}"
+
+
+def _requests(pod: AdmittedPod) -> dict[str, Quantity]:
+    return dict(container_totals(pod.spec, lambda container: parse_quantities(container.resources.requests)))
+
+
+def _other_labels(pod: AdmittedPod) -> dict[str, str | None]:
+    """Return how a node's labels must differ from Fargate's to suit a pod. None stands for an absent label."""
+    labels = EKS_FARGATE.labels
+    selected: dict[str, str | None] = {
+        key: value
+        for key, value in (pod.spec.node_selector or {}).items()
+        if value != labels.get(key) and not (key == HOSTNAME and is_pinned_to_fargate(pod))
+    }
+    affinity = pod.spec.affinity.node_affinity if pod.spec.affinity else None
+    differences_by_term = [
+        {
+            each.key: None if each.accepts(None) else next(iter(each.values), "")
+            for each in term.expressions
+            if not each.accepts(labels.get(each.key, "" if each.key == HOSTNAME else None))
+        }
+        for term in (lenient_node_terms(affinity.required) if affinity and affinity.required else ())
+    ]
+    return selected | min(differences_by_term, key=len, default={})
 
 
 def pin_to_fargate_node(pod: AdmittedPod, node: Node) -> AdmittedPod:
@@ -59,7 +87,7 @@ def pin_to_fargate_node(pod: AdmittedPod, node: Node) -> AdmittedPod:
     spec = replace(
         pod.spec,
         scheduler_name=DEFAULT_SCHEDULER,
-        node_selector={**(pod.spec.node_selector or {}), HOSTNAME: node.name},
+        node_selector={**(pod.spec.node_selector or {}), HOSTNAME: node.metadata.labels[HOSTNAME]},
         tolerations=(*pod.spec.tolerations, _TOLERATION),
         topology_spread_constraints=(),
     )
