@@ -17,3 +17,12 @@ ZONE_SEPARATOR: Final = "__"
 CORDON_TAINT: Final = "node.kubernetes.io/unschedulable"
 NOT_READY_TAINT: Final = "node.kubernetes.io/not-ready"
 UNREACHABLE_TAINT: Final = "node.kubernetes.io/unreachable"
+TRANSIENT_TAINTS: Final = (
+    "node.kubernetes.io/",
+    "node.cloudprovider.kubernetes.io/",
+    "ToBeDeletedByClusterAutoscaler",
+    "DeletionCandidateOfClusterAutoscaler",
+    "karpenter.sh/disrupt",
+    "karpenter.sh/unregistered",
+)
+"""Key prefixes of taints that describe the state of one node, so that a new node of its pool lacks them."""

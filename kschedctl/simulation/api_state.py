@@ -122,6 +122,7 @@ class ApiState(Store):
         extra_copies: How many more pods each workload wants beyond that limit.
         evictions: The preempted pods, in order.
         removed_pods: Pods that were scaled down or deleted with their workload.
+        failed_pods: The pods that were on a node when it failed.
         lost_pods: Evicted pods that have no controller to replace them.
         notes: Remarks for the report.
         maybe_changed_workloads: Applied workloads that were not rolled out, although their template may have changed.
@@ -171,6 +172,7 @@ class ApiState(Store):
         self.extra_copies: dict[WorkloadKey, int] = {}
         self.evictions: list[PreemptedPod] = []
         self.removed_pods: list[tuple[Pod, WorkloadKey]] = []
+        self.failed_pods: list[Pod] = []
         self.lost_pods: list[Pod] = []
         self.notes: list[str] = []
         self.maybe_changed_workloads: list[WorkloadKey] = []

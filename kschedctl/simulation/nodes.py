@@ -19,7 +19,7 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.tolerations import tolerates
-from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, UNREACHABLE_TAINT, ZONE
+from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, TRANSIENT_TAINTS, UNREACHABLE_TAINT, ZONE
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.node_edits import with_taint
@@ -31,15 +31,6 @@ from kschedctl.workloads import expand, generated_names, workload_key
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.daemon_set import pin_to_node, pinned_node
 
-_TRANSIENT_TAINTS: Final = (
-    "node.kubernetes.io/",
-    "node.cloudprovider.kubernetes.io/",
-    "ToBeDeletedByClusterAutoscaler",
-    "DeletionCandidateOfClusterAutoscaler",
-    "karpenter.sh/disrupt",
-    "karpenter.sh/unregistered",
-)
-"""Key prefixes of taints that describe the state of one node, so that a new node of its pool lacks them."""
 _NODE_NAME_LABELS: Final = ("/node", "/nodename", "/nodeid", "/hostname")
 """Key suffixes of labels in which local storage drivers repeat the node's name to pin their volumes."""
 _REPLICA_CONTROLLERS: Final = ("ReplicaSet", "ReplicationController", "StatefulSet", "Job")
@@ -156,7 +147,7 @@ def _copy_node(node_template: Node, node_name: str, *, is_clone: bool) -> Node:
 
 def lasting_taints(node: Node) -> tuple[Taint, ...]:
     """Return the taints that a new node of the same pool has too."""
-    return tuple(taint for taint in node.spec.taints if not taint.key.startswith(_TRANSIENT_TAINTS))
+    return tuple(taint for taint in node.spec.taints if not taint.key.startswith(TRANSIENT_TAINTS))
 
 
 def _needs_hostname_label(node_template: Node, name: str, *, is_clone: bool) -> bool:
@@ -250,6 +241,7 @@ def daemon_pods(api_state: ApiState, nodes: Collection[str]) -> list[Pod]:
 def remove_nodes(world: ApiState, nodes: Sequence[Node], mode: FailMode = FailMode.GONE) -> None:
     """Delete nodes or make them unreachable, and evict their pods."""
     node_names = {node.name for node in nodes}
+    world.failed_pods += world.pods_on(node_names)
     if mode is FailMode.UNREACHABLE:
         for node in nodes:
             world.put(

@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import Disruptions
+from kschedctl.findings.subjects import Disruptions, SettledCluster
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
 from kschedctl.simulation.stages import Stage
+from kschedctl.whatif.changes.changes import FailDomain
 from kschedctl.whatif.changes.utilization import ZONE_KEYS, is_tainted_control_plane
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import HASH_LABEL
 
 if TYPE_CHECKING:
     from kschedctl.objects.node import Node
+    from kschedctl.objects.pod import Pod
     from kschedctl.workloads import WorkloadKey
 
 ALL_REPLICAS_LOST = register(
@@ -84,24 +88,59 @@ def replicas_lost_together(disruptions: Disruptions) -> Iterator[Finding]:
             continue
         first = next(iter(texts))
         key = next((key for key in keys if key in replica_nodes[first][0].metadata.labels), keys[0])
+        workload_of = disruptions.result.api_state.workload_of
+        pods = (pod for each in disruptions.displaced if (pod := each.pod.source) and workload_of(pod) in texts)
         yield ALL_REPLICAS_LOST.finding(
             f"losing {f'one {unit}' if count == 1 else f'{count} {unit}s'} stops all replicas of "
             f"{format_names(list(texts.values()), _MAX_WORKLOADS)} until they are replaced. To fail a gate on this, "
             f"expect spread: [{{workload: {first}, over: {key}, minDomains: {count + 1}}}]",
             texts,
-            next_step=f"Spread the replicas over at least {count + 1} {unit}s with a topology spread constraint on "
-            f"{key} (maxSkew: 1, DoNotSchedule, nodeTaintsPolicy: Honor{_match_label_keys(disruptions, texts)})",
+            next_step=_spread_step(f"{count + 1} {unit}s", key, pods),
         )
         replica_nodes = {workload: nodes for workload, nodes in replica_nodes.items() if workload not in texts}
 
 
-def _match_label_keys(disruptions: Disruptions, workloads: Container[WorkloadKey]) -> str:
-    """Limit a constraint to one revision. If its rollout counts the old pods, all new ones can land together."""
-    api_state = disruptions.result.api_state
-    pods = (pod for record in disruptions.displaced if (pod := record.pod.source))
-    labels = {key for pod in pods if api_state.workload_of(pod) in workloads for key in pod.metadata.labels}
-    keys = sorted(key for key in labels if key.endswith(HASH_LABEL))
-    return f", matchLabelKeys: [{', '.join(keys)}]" if keys else ""
+@runs_on(SettledCluster)
+def replicas_on_failed_nodes(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the workloads with several replicas that the failures among the changes leave without a ready one."""
+    api_state, pods_by_workload = settled.result.api_state, dict["WorkloadKey", list["Pod"]]()
+    if settled.is_preparation:
+        return
+    failed_pods = {pod.full_name: pod for pod in api_state.failed_pods if is_ready(pod)}
+    for pod in sorted(failed_pods.values(), key=lambda pod: (-(pod.spec.priority or 0), pod.full_name)):
+        if _is_long_running(pod) and not (is_daemon_set_pod(pod) or is_static_pod(pod)):
+            pods_by_workload.setdefault(api_state.workload_of(pod), []).append(pod)
+    lost = {}
+    for workload, pods in pods_by_workload.items():
+        replicas = api_state.loaded.descendant_pods(workload) if pods[1:] else ()
+        if replicas and all(pod.full_name in failed_pods for pod in replicas if pod.spec.node_name and is_ready(pod)):
+            lost[workload] = pods
+    if not lost:
+        return
+    nodes = {workload: sorted({pod.spec.node_name for pod in pods}) for workload, pods in lost.items()}
+    texts = [f"{workload} ({len(pods)} in {format_names(nodes[workload], 2)})" for workload, pods in lost.items()]
+    domain = next((change for change in settled.result.spec.changes if isinstance(change, FailDomain)), None)
+    key = domain.key if domain else HOSTNAME
+    extent = f"{max(map(len, nodes.values())) + 1} nodes" if key == HOSTNAME else "2 failure domains"
+    yield ALL_REPLICAS_LOST.finding(
+        f"this failure stops all replicas of {format_names(texts, _MAX_WORKLOADS)} until they are replaced",
+        lost,
+        next_step=_spread_step(extent, key, (pod for pods in lost.values() for pod in pods)),
+    )
+
+
+def _spread_step(extent: str, topology_key: str, pods: Iterable[Pod]) -> str:
+    """Advise a constraint for one revision. If its rollout counts the old pods, all new ones can land together."""
+    keys = sorted({key for pod in pods for key in pod.metadata.labels if key.endswith(HASH_LABEL)})
+    match_label_keys = f", matchLabelKeys: [{', '.join(keys)}]" if keys else ""
+    return (
+        f"Spread the replicas over at least {extent} with a topology spread constraint on {topology_key} "
+        f"(maxSkew: 1, DoNotSchedule, nodeTaintsPolicy: Honor{match_label_keys})"
+    )
+
+
+def _is_long_running(pod: Pod) -> bool:
+    return pod.spec.restart_policy not in ("Never", "OnFailure")
 
 
 def _replica_nodes(disruptions: Disruptions) -> dict[WorkloadKey, list[Node]]:
@@ -111,6 +150,6 @@ def _replica_nodes(disruptions: Disruptions) -> dict[WorkloadKey, list[Node]]:
     for record in sorted(disruptions.displaced, key=lambda each: (-(each.pod.spec.priority or 0), each.full_name)):
         pod, node = record.pod.source, cluster.nodes.objects[int(cluster.pods.node[record.id])]
         is_lost = any(taint.key == UNREACHABLE_TAINT for taint in node.spec.taints)
-        if pod is not None and pod.spec.restart_policy not in ("Never", "OnFailure") and not is_lost:
+        if pod is not None and _is_long_running(pod) and not is_lost:
             nodes_by_workload.setdefault(api_state.workload_of(pod), []).append(node)
     return {workload: nodes for workload, nodes in nodes_by_workload.items() if len(nodes) > 1}
