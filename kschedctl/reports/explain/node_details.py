@@ -11,7 +11,8 @@ from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.sentences import fix_rows
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.scheduler.framework.rejection_cause import is_redundant_cordon_taint
+from kschedctl.scheduler.framework.rejection_cause import CauseCode, is_redundant_cordon_taint
+from kschedctl.workloads.controllers import is_daemon_set_pod
 
 
 class PluginPoints(ReportObject, frozen=True, kw_only=True):
@@ -99,6 +100,8 @@ def _node_verdict_text(
         node_row = decision.cluster.nodes.row_of[node_name]
         was_examined = decision.examined is not None and bool(decision.examined[node_row])
         if not was_examined and decision.pre_filter_phase is not None and decision.pre_filter_phase.narrowed_by:
+            if is_daemon_set_pod(decision.pod.pod):
+                return f"{node_name} is not this pod's node: each DaemonSet pod is for one node"
             plugins_text = " and ".join(sorted(decision.pre_filter_phase.narrowed_by))
             return f"{node_name} is excluded by {plugins_text} before filtering"
         if not was_examined:
@@ -119,7 +122,8 @@ def _rejection_reasons(decision: Decision, node_row: int) -> Iterator[str]:
     if details:
         causes = [detail.cause for detail in details]
         for detail in details:
-            if not is_redundant_cordon_taint(detail.cause, causes):
+            is_pin = detail.cause.code == CauseCode.NODE_AFFINITY and is_daemon_set_pod(decision.pod.pod)
+            if not (is_pin or is_redundant_cordon_taint(detail.cause, causes)):
                 yield detail.text
         return
     for status in decision.row_failures(node_row):

@@ -15,6 +15,7 @@ from kschedctl.scheduler.cache.arrays import Ints, group_by_values
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.framework.rejection_cause import Cause
 from kschedctl.scheduler.framework.status import Detail, Status
+from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _Details = Mapping[str, Mapping[int, tuple[Detail, ...]]]
 """Details by plugin and row. Equal details are the same object."""
@@ -168,6 +169,8 @@ def _pre_filter_exclusion(decision: Decision, status: Status) -> Failure:
     ]
     narrowing_phrases = [_narrowing_phrase(decision, plugin) for plugin in sorted(pre_filter_phase.narrowed_by)]
     reason_text = f"{' and '.join(narrowing_phrases)} {join_names(allowed_nodes)}"
+    if is_daemon_set_pod(decision.pod.pod):  # the controller wrote that affinity, not the user
+        reason_text = f"Each DaemonSet pod is for one node, and this one is for {join_names(allowed_nodes)}"
     cause = _pre_filter_cause(decision, min(pre_filter_phase.narrowed_by, default=""))
     detail = failure_detail(Detail(status.plugin, status.message, reason_text, reason_text, cause=cause))
     return Failure(
