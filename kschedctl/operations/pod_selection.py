@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.errors import Place, UsageError
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, SinglePod
+from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
@@ -278,11 +279,17 @@ def request_for_existing(
     pod_or_workload = find_candidate(cluster.session, kind, name, namespace)
     if isinstance(pod_or_workload, PodRecord):
         return PodEvaluationRequest(cluster, pod_or_workload, cluster.place)
-    pod_candidates = build_candidates([(pod_or_workload, cluster.place)], cluster.objects)
+    pod_candidates = build_candidates([(pod_or_workload, cluster.place)], cluster.objects, is_additional=True)
     updated_cluster = cluster.with_objects(pod_candidates.apply_to_cluster(cluster.objects))
     pod_candidates = one_per_daemon_set(pod_candidates, updated_cluster.session)
     if not pod_candidates.candidates:
-        raise UsageError(f"{workload_key(pod_or_workload)} would not create a pod on any node")
+        hint = None
+        if isinstance(pod_or_workload, DaemonSet):
+            from kschedctl.findings.checks.daemon_sets import skipped_nodes
+
+            findings = skipped_nodes(pod_or_workload, cluster.session, is_asked=True)
+            hint = next((f"{finding.message}." for finding in findings), None)
+        raise UsageError(f"{workload_key(pod_or_workload)} would not create a pod on any node", hint=hint)
     workload = workload_summary(pod_or_workload, from_cluster=True)
     return PodEvaluationRequest(
         updated_cluster, pod_candidates.candidates[0].pod, cluster.place, workload, base_cluster=cluster

@@ -62,11 +62,13 @@ def _used_pod_names(workload: Workload, objects: Sequence[TopLevel]) -> set[str]
     }
 
 
-def template_pod(workload: Workload, objects: Sequence[TopLevel], location: Place | None = None) -> Expansion:
+def template_pod(
+    workload: Workload, objects: Sequence[TopLevel], location: Place | None = None, *, is_additional: bool = False
+) -> Expansion:
     """Return a workload's first pod, even at 0 replicas, and the objects that it needs.
 
     A DaemonSet gets one pod per eligible node. A matching ReplicaSet in `objects` is reused, and generated
-    names avoid those of existing pods.
+    names avoid those of existing pods. With `is_additional`, a StatefulSet gets the pod that a scale-up would add.
     """
     used_names = _used_pod_names(workload, objects)
     match workload:
@@ -76,7 +78,8 @@ def template_pod(workload: Workload, objects: Sequence[TopLevel], location: Plac
         case ReplicaSet() | ReplicationController():
             return expand_replicas(workload, desired_count=1, used_names=used_names)
         case StatefulSet():
-            return expand_stateful_set(workload, ordinals=[desired_ordinals(workload).start])
+            ordinals = desired_ordinals(workload)
+            return expand_stateful_set(workload, ordinals=[ordinals.stop if is_additional else ordinals.start])
         case DaemonSet():
             return Expansion(tuple(_daemon_set_pods(workload, objects, used_names)))
         case Job():
@@ -232,7 +235,10 @@ def _with_unknown_fields(candidates: Sequence[PodCandidate], manifest_set: Manif
 
 
 def build_candidates(
-    located_sources: Sequence[tuple[Pod | Workload, Place | None]], objects: Sequence[TopLevel]
+    located_sources: Sequence[tuple[Pod | Workload, Place | None]],
+    objects: Sequence[TopLevel],
+    *,
+    is_additional: bool = False,
 ) -> PodCandidates:
     """Return the candidates for pods and workloads, with the objects that controllers would create for them."""
     claim_templates = ObjectStore(
@@ -244,7 +250,7 @@ def build_candidates(
         expansion = (
             Expansion((api_object,))
             if isinstance(api_object, Pod)
-            else template_pod(api_object, objects, source_location)
+            else template_pod(api_object, objects, source_location, is_additional=is_additional)
         )
         generated_objects += expansion.others
         for pod in expansion.pods:
