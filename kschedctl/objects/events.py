@@ -16,6 +16,8 @@ ROUTINE_REASONS: Final = (
     *("PolicyApplied", "PolicyViolation"),
 )
 """Frequent reasons that never say why a pod is missing. Every other reason is read, including those of add-ons."""
+PREEMPTED: Final = "Preempted"
+"""The reason of the Event that a scheduler records on a victim. Its `related` object is the preemptor."""
 
 
 class InvolvedObject(KubeObject, frozen=True):
@@ -55,6 +57,9 @@ class CoreEvent(TopLevel, frozen=True):
     last_timestamp: str | None = None
     event_time: str | None = None
     series: EventSeries | None = None
+    related: InvolvedObject | None = None
+    kschedctl_controller: str = ""
+    """For a preempted pod, its name without the generated suffix. Redaction would otherwise hide its controller."""
 
     @property
     def component(self) -> str:

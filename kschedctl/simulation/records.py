@@ -133,12 +133,16 @@ class Records:
         """Return whether the latest of some times is known to be more than `seconds` ago."""
         return (self.age(*timestamps) or 0) > seconds
 
+    def is_recent(self, event: CoreEvent) -> bool:
+        """Return whether an Event is within the default lifetime."""
+        return not self.is_older(MAX_AGE, event.last_seen)
+
     @cached_property
     def _events_by_subject(self) -> dict[WorkloadKey, list[CoreEvent]]:
         events_by_subject: dict[WorkloadKey, list[CoreEvent]] = {}
         events = [obj for obj in self.objects if type(obj) is CoreEvent]
         for event in sorted(events, key=lambda event: -(epoch_seconds(event.last_seen) or 0)):
-            if not self.is_older(MAX_AGE, event.last_seen):
+            if self.is_recent(event):
                 involved = event.involved_object
                 subject = WorkloadKey(involved.kind, involved.namespace or event.namespace, involved.name)
                 events_by_subject.setdefault(subject, []).append(event)

@@ -5,6 +5,7 @@ These only add evidence, so a malformed one is ignored, and manifests are not se
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, TypeVar, cast
 
@@ -12,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
-from kschedctl.objects.events import ROUTINE_REASONS, CoreEvent
+from kschedctl.objects.events import PREEMPTED, ROUTINE_REASONS, CoreEvent, InvolvedObject
 from kschedctl.objects.extensions import CustomResourceDefinition
 from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, kind_of
 from kschedctl.objects.meta import ObjectMeta, TopLevel
@@ -27,6 +28,7 @@ MAX_MESSAGE_LENGTH: Final = 1024
 _MAX_WORD_LENGTH: Final = 128
 _CONDITION_TIMES: Final = ("last_transition_time", "last_update_time", "last_heartbeat_time")
 _ROUTINE: Final = frozenset(ROUTINE_REASONS)
+_PREEMPTOR_UID: Final = re.compile(r"Preempted by pod (\S+) on node")
 _NEW_EVENT: Final = ("events.k8s.io/v1", "Event")
 _CORE_FIELDS: Final = {
     "regarding": "involvedObject",
@@ -106,7 +108,7 @@ class Evidence:
         earlier = self._events.get(key)
         if earlier is None or (epoch_seconds(event.last_seen) or 0) >= (epoch_seconds(earlier.last_seen) or 0):
             self._events[key] = replace(
-                event,
+                _with_preemption_parties(event) if event.reason == PREEMPTED else replace(event, related=None),
                 api_version="v1",
                 kind=EVENTS.kind,
                 metadata=ObjectMeta(
@@ -119,6 +121,16 @@ class Evidence:
             )
 
 
+def _with_preemption_parties(event: CoreEvent) -> CoreEvent:
+    """Move what identifies the two workloads to fields that survive redaction."""
+    match = _PREEMPTOR_UID.match(event.message)
+    return replace(
+        event,
+        related=event.related or (InvolvedObject("v1", "Pod", uid=match[1]) if match else None),
+        kschedctl_controller=event.kschedctl_controller or event.involved_object.name.rpartition("-")[0],
+    )
+
+
 def _decode(source: Mapping[str, Any] | msgspec.Raw | memoryview, decoder: msgspec.json.Decoder[_T]) -> _T:
     try:
         return msgspec.convert(source, decoder.type) if isinstance(source, Mapping) else decoder.decode(source)
@@ -128,7 +140,10 @@ def _decode(source: Mapping[str, Any] | msgspec.Raw | memoryview, decoder: msgsp
 
 
 def without_irrelevant_events(objects: Sequence[TopLevel]) -> list[TopLevel]:
-    """Drop the Events of pods that are healthy or deleted, and of kinds that neither are read nor own what is read."""
+    """Drop the Events of pods that are healthy or deleted, and of kinds that neither are read nor own what is read.
+
+    Preemptions are kept, since their pods are always deleted.
+    """
     if not any(type(obj) is CoreEvent for obj in objects):
         return list(objects)
     owner_kinds = {owner.kind for obj in objects for owner in obj.metadata.owner_references}
@@ -140,7 +155,7 @@ def without_irrelevant_events(objects: Sequence[TopLevel]) -> list[TopLevel]:
     def is_relevant(event: CoreEvent) -> bool:
         involved = event.involved_object
         if involved.kind == "Pod":
-            return (involved.namespace or event.namespace, involved.name) in failing_pods
+            return event.reason == PREEMPTED or (involved.namespace or event.namespace, involved.name) in failing_pods
         return (involved.kind in read_kinds and involved.kind != "Service") or event.reason == "FailedCreate"
 
     return [obj for obj in objects if type(obj) is not CoreEvent or is_relevant(obj)]

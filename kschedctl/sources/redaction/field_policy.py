@@ -177,6 +177,7 @@ KEPT: Final = MappingProxyType(
 
 REFERENCES: Final[Mapping[type, Mapping[str, type[m.TopLevel]]]] = MappingProxyType(
     {
+        events.CoreEvent: {"kschedctl_controller": apps.ReplicaSet},
         p.PodStatus: {"nominated_node_name": n.Node},
         p.PodSchedulingGroup: {"pod_group_name": pod_groups.PodGroup},
         p.PodResourceClaim: {

@@ -92,18 +92,21 @@ def _redact_owner(owner: m.OwnerReference, redaction_scope: RedactionScope) -> m
     return replace(owner, name=name, uid=uid(owner.uid, redaction_scope))
 
 
-def _redact_event(event: events.CoreEvent, redaction_scope: RedactionScope) -> events.CoreEvent:
-    involved, component = event.involved_object, event.component
+def _redact_involved(involved: events.InvolvedObject, redaction_scope: RedactionScope) -> events.InvolvedObject:
     kind = kind_of(involved.api_version, involved.kind)
     namespace = "" if kind and not kind.namespaced else involved.namespace or redaction_scope.namespace
     return replace(
+        involved,
+        namespace=redaction_scope.names.namespace(namespace) if namespace else "",
+        name=object_name(kind, involved.name, RedactionScope(redaction_scope.names, namespace)),
+        uid=uid(involved.uid, redaction_scope),
+    )
+
+
+def _redact_event(event: events.CoreEvent, redaction_scope: RedactionScope) -> events.CoreEvent:
+    component = event.component
+    return replace(
         event,
-        involved_object=replace(
-            involved,
-            namespace=redaction_scope.names.namespace(namespace) if namespace else "",
-            name=object_name(kind, involved.name, RedactionScope(redaction_scope.names, namespace)),
-            uid=uid(involved.uid, redaction_scope),
-        ),
         message="",
         source=events.EventSource(
             component if component in _PUBLIC_COMPONENTS else scheduler_name(component, redaction_scope)
@@ -304,6 +307,7 @@ RULES: Final[dict[type, Rule]] = {
     m.Condition: lambda condition, _: replace(condition, message=""),
     m.TimedCondition: lambda condition, _: replace(condition, message=""),
     events.CoreEvent: _redact_event,
+    events.InvolvedObject: _redact_involved,
     extensions.Webhook: lambda webhook, redaction_scope: replace(
         webhook, name=webhook.name if is_catch_all(webhook.name) else redaction_scope.names.text(webhook.name)
     ),
