@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from io import BytesIO
 from typing import TYPE_CHECKING, Annotated, Any, TypedDict
 
@@ -119,17 +119,23 @@ class ChangeOptions(Struct, frozen=True):
             UsageError: A value is malformed.
             InputError: A file that a change names is invalid.
         """
+        groups = list(self.parse_groups(change_args, namespace))
+        return [each for changes, _ in groups for each in changes], [each for _, texts in groups for each in texts]
+
+    def parse_groups(
+        self, change_args: Sequence[tuple[str, str]], namespace: str | None
+    ) -> Iterator[tuple[Sequence[Change], Sequence[str]]]:
+        """Like `parse`, for the flags and then for each file."""
         from kschedctl.whatif.changes.change_text import describe_change_argument, parse_change
 
         context = self._context(namespace)
         changes = [change for change_type, text in change_args for change in parse_change(change_type, text, context)]
-        texts = [describe_change_argument(change_type, text, context) for change_type, text in change_args]
+        yield changes, [describe_change_argument(change_type, text, context) for change_type, text in change_args]
         for path in self.change_files or ():
             from kschedctl.whatif.scenarios.changes_file import load_changes  # slow to import
 
             loaded = load_changes(path, context)
-            changes, texts = [*changes, *loaded.changes], [*texts, *loaded.texts]
-        return changes, texts
+            yield loaded.changes, loaded.texts
 
     def change_set(
         self, change_args: Sequence[tuple[str, str]], paths: Sequence[str], namespace: str | None
@@ -183,12 +189,12 @@ class PreparedChanges(Struct, frozen=True):
         """
         if not (self.texts or self.options.change_files):
             return cluster
-        from kschedctl.operations.apply_changes import with_changes_applied
+        from kschedctl.operations.apply_changes import with_change_groups_applied
         from kschedctl.whatif.manifests import load_manifests
 
-        changes, texts = self.options.parse(self.texts, namespace)
+        groups = list(self.options.parse_groups(self.texts, namespace))
         paths = manifest_paths if self.options.change_files else ()  # only a file can hold a patch for a manifest
         release = load_manifests(paths, namespace=namespace, pod_templates=cluster.pod_templates, stdin=BytesIO(stdin))
-        return with_changes_applied(
-            cluster, changes, texts, may_target_manifests=bool(manifest_paths), manifests=release.objects
+        return with_change_groups_applied(
+            cluster, groups, may_target_manifests=bool(manifest_paths), manifests=release.objects
         )

@@ -14,11 +14,35 @@ from kschedctl.operations.inspectors import newly_unschedulable_nodes
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.whatif.changes.changes import Change, Delete, Prioritize
+from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Prioritize
 from kschedctl.whatif.changes.object_changes import JsonPatch, cluster_changes
 from kschedctl.whatif.changes.targets import object_exists
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.simulate import SimulationResult, start_simulator
+
+
+def with_change_groups_applied(
+    cluster: Cluster,
+    groups: Sequence[tuple[Sequence[Change], Sequence[str]]],
+    *,
+    may_target_manifests: bool,
+    manifests: Sequence[TopLevel],
+) -> Cluster:
+    """Like `with_changes_applied`, and let each group of changes and descriptions settle before the next.
+
+    A fix is found in the settled cluster, so the pods that earlier changes displace must not take what it adds.
+    """
+    before, changes, texts = cluster, list[Change](), list[str]()
+    for own_changes, own_texts in groups:
+        # A copy of a node that the last group removed can only be made together with that group.
+        copied = {each.like for each in own_changes if isinstance(each, AddNode) and each.first and each.like}
+        if not copied or copied <= set(cluster.session.cluster.nodes.names):
+            before, changes, texts = cluster, [], []
+        changes, texts = [*changes, *own_changes], [*texts, *own_texts]
+        cluster = with_changes_applied(
+            before, changes, texts, may_target_manifests=may_target_manifests, manifests=manifests
+        )
+    return cluster
 
 
 def with_changes_applied(
@@ -73,8 +97,8 @@ def with_changes_applied(
     changed_cluster: Cluster = replace(
         cluster,
         objects=settled_objects,
-        changes=applied_change_texts,
-        priorities=priority_changes,
+        changes=(*cluster.changes, *applied_change_texts),
+        priorities=(*cluster.priorities, *priority_changes),
         patches=(*cluster.patches, *(change for change in changes if manifests and isinstance(change, JsonPatch))),
         deletions=(*cluster.deletions, *(change for change in changes if isinstance(change, Delete))),
         change_caveats=caveats,
@@ -83,7 +107,8 @@ def with_changes_applied(
     new_session = cluster.session.with_objects(changed_cluster.objects, cluster.options)
     new_session.autoscaling = simulator.api_state.autoscaling
     changed_cluster = replace(
-        changed_cluster, closed=newly_unschedulable_nodes(cluster.session.cluster, new_session.cluster)
+        changed_cluster,
+        closed=cluster.closed | newly_unschedulable_nodes(cluster.session.cluster, new_session.cluster),
     )
     changed_cluster.__dict__["session"] = new_session
     return changed_cluster

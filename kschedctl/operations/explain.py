@@ -195,8 +195,8 @@ def explain_request(
     from kschedctl.operations.pod_fixes import advice_for_pod  # only a failure needs it
 
     announce_failure(evaluation_request.cluster, observer)
-    cause, preview = None if report.needs_preemption else report.cause, scale_up.preview if scale_up else None
-    for advice in advice_for_pod(evaluation_request, cause, report.reasons, preview, search_limits, fix_costs):
+    preview = scale_up.preview if scale_up else None
+    for advice in advice_for_pod(evaluation_request, report, preview, search_limits, fix_costs):
         report = replace(report, suggestions=advice.suggestions, fixes=advice.fixes)
     return report
 

@@ -37,7 +37,6 @@ from kschedctl.operations.simulate import (
 from kschedctl.parallel import IN_PROCESS, Workers
 from kschedctl.reports.gate.build import change_impact, gate_report, scenario_error_result, scenario_result
 from kschedctl.reports.gate.model import Gate, ScenarioResult
-from kschedctl.reports.simulate.causes import volume_conflicts
 from kschedctl.reports.suggest.fixes import FixChange, FixReport
 from kschedctl.reports.summaries import scheduler_summary
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -291,13 +290,10 @@ def _run_scenario(
     if cluster.options.fixes and not all(check_result.passed for check_result in check_results):
         from kschedctl.operations.scenario_fixes import scenario_advice, with_preemption_note
 
-        advice = scenario_advice(baseline, result, check_results, {each.code for each in caveats if each.blocks})
+        advice = scenario_advice(baseline, result, check_results, gate_result.blockers, excused_caveats)
         assert gate_result.simulation is not None
         simulation = advice.with_suggestions(gate_result.simulation, simulation_run.scale_up)
         remedies, fixes = advice.remedies, advice.fixes
-        if set(gate_result.blockers).difference(volume_conflicts(simulation)):
-            remedies = [replace(remedy, complete=False) for remedy in remedies[:1]]
-            fixes = [replace(fix, proof="partial") for fix in fixes[:1]]
         remedies = list(map(with_preemption_note, remedies)) if expectations.no_preemption else remedies
         gate_result = replace(gate_result, remedies=remedies, simulation=simulation)
     was_previewed = cluster_summary.scale_up is not None or not result.pending

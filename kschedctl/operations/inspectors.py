@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
+from kschedctl.objects.kinds import object_key
 from kschedctl.objects.storage import StorageClass
 from kschedctl.operations.cluster import Cluster
 from kschedctl.reports.cause.evidence import with_records
@@ -98,7 +99,9 @@ def _current_records(result: SimulationResult, pod: TrackedPod, cluster: Cluster
     api_state = result.api_state
     for claim in cluster.records.pvcs_of(pod.pod) if pod.pod.spec.volumes else ():
         objects = (claim, api_state.loaded.find(StorageClass, claim_class_name(claim)))
-        is_unchanged = all(api_state.find(type(each), each.name, each.namespace) == each for each in objects if each)
+        is_unchanged = all(
+            api_state.find(type(each), each.name, object_key(each)[0]) == each for each in objects if each
+        )
         if is_unchanged and (record := cluster.records.pvc_failure(claim)):
             yield record
 

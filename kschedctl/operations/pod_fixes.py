@@ -18,7 +18,7 @@ from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.question import FailedPart, PodToFix, Review, TrialInputs, WholeQuestion
 from kschedctl.advice.search import FixSearch
 from kschedctl.advice.search_limits import SearchLimits
-from kschedctl.advice.trials import Trials, trial_options
+from kschedctl.advice.trials import MIN_RUNS, Trials, trial_options
 from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
@@ -30,8 +30,8 @@ from kschedctl.operations.inspectors import add_causes, inspector
 from kschedctl.operations.owner_causes import owner_cause
 from kschedctl.operations.pod_selection import PodEvaluationRequest
 from kschedctl.operations.prepared import head_of
-from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.explain.model import ReasonGroup
+from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.model import Caveat
 from kschedctl.reports.suggest.build import suggestion_reports
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.model import SuggestionReport
@@ -122,7 +122,9 @@ class _Asked(Struct, frozen=True, dict=True):
         )
 
     def review(self, result: SimulationResult, _: TrialInputs) -> Review:
-        return Review([self.part] if self.part.problem(result) else [])
+        if self.part.problem(result):
+            return Review([self.part])
+        return Review(is_blocked=any(each.blocks for each in self.cluster.summary.caveats))
 
 
 def candidates_for(request: PodEvaluationRequest) -> CandidateFinder:
@@ -136,8 +138,7 @@ def candidates_for(request: PodEvaluationRequest) -> CandidateFinder:
 @best_effort
 def advice_for_pod(
     request: PodEvaluationRequest,
-    cause: RootCause | None,
-    reasons: Sequence[ReasonGroup],
+    report: Explanation,
     scale_up: ScaleUpOutcome | None,
     limits: SearchLimits,
     costs: Mapping[str, float],
@@ -146,12 +147,16 @@ def advice_for_pod(
 
     `scale_up` is a preview of what the autoscalers do.
     """
+    cause, blockers = (
+        None if report.needs_preemption else report.cause,
+        [each for each in report.cluster.caveats if each.blocks],
+    )
     session, candidates = request.cluster.session, replace(candidates_for(request), limits=limits, costs=costs)
     if waits_for_group(session, request.pod) and not (
         isinstance(request.pod, PodRecord) and request.pod.pod.node_name
     ):
         blocked = candidates.for_group(session, request.pod, request.gang_candidates)
-        return [_confirmed(request, candidates, blocked, scale_up)]
+        return [_confirmed(request, candidates, blocked, scale_up, blockers)]
     with evaluate_pod(session, request.pod, request.gang_candidates) as decision:
         is_rejected = isinstance(decision, AdmissionRejection)
         if isinstance(request.pod, PodRecord) and (is_rejected or not request.pod.pod.source):
@@ -159,10 +164,10 @@ def advice_for_pod(
         owner = (
             None
             if isinstance(decision, AdmissionRejection) or not cause
-            else owner_cause(session, decision.pod, reasons)
+            else owner_cause(session, decision.pod, report.reasons)
         )
         blocked = candidates.for_pod(session, request.pod, decision, cause, owner)
-        return [_confirmed(request, candidates, blocked, scale_up)]
+        return [_confirmed(request, candidates, blocked, scale_up, blockers)]
 
 
 def _confirmed(
@@ -170,6 +175,7 @@ def _confirmed(
     candidates: CandidateFinder,
     blocked: PodToFix,
     scale_up: ScaleUpOutcome | None,
+    blockers: Sequence[Caveat],
 ) -> PodAdvice:
     cluster, definitions = request.loaded_cluster, candidates.definitions
     asked = _Asked(cluster, [replace(request, equivalent_pods=())])
@@ -188,14 +194,17 @@ def _confirmed(
     confirmation = Confirmation(trials, asked.part, blocked)
     found = FixSearch(trials).for_workload(confirmation, scale_up)
     found = [confirmation.in_all_orders(fix) for fix in found if blocked.target.can_apply(fix.changes)]
-    fixes = []
+    # No trial shows that a blocker is gone, unless it is a refusal that the simulation reproduces.
+    before = trials.attempt([asked.part], ()) if blockers and trials.runs_left >= MIN_RUNS else None
+    is_refused = before is not None and any(pod.not_created for pod in before.results[0].tasks)
+    fixes, stays_blocked = [], any(each.stage != "create" or not is_refused for each in blockers)
     for suggestion in found:
         if fix := confirmation.as_fix(suggestion):
             if fix.is_for_one_pod and blocked.workload.kind == "Pod" and not blocked.is_in_group:
                 fix = replace(fix, is_complete=True)  # the screen has asked all there is to ask
             # The command says no if running pods must go first, through a rollout or a preemption.
             needs_rollout = not request.is_from_cluster and suggestion.changes[-1].kind == "rollout"
-            if needs_rollout or suggestion.verification.victims:
+            if stays_blocked or needs_rollout or suggestion.verification.victims:
                 fix = replace(fix, is_complete=False)
             fixes.append(reported_fix(fix, definitions).fix)
     return PodAdvice(suggestion_reports(found, blocked.target, definitions), fixes)

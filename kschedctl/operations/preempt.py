@@ -19,6 +19,7 @@ from typing import BinaryIO
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.search_limits import DEFAULT_LIMITS
 from kschedctl.errors import Place
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
@@ -94,11 +95,13 @@ def evaluate_preemption(
     `rooms` includes every node's capacity in the report. `with_fixes` searches for fixes if preemption does not help.
     """
     report = _with_new_nodes(evaluation_request, rooms=rooms)
-    if not (with_fixes and evaluation_request.cluster.options.fixes and report.outcome == "Unschedulable"):
+    if report.outcome != "Unschedulable" or report.resize:
         return report
     from kschedctl.operations.explain import explain_request  # only a failure needs it
 
-    return replace(report, fixes=explain_request(evaluation_request, with_node_capacities=False).fixes)
+    limits = DEFAULT_LIMITS if with_fixes else None
+    explanation = explain_request(evaluation_request, limits, with_node_capacities=False)
+    return replace(report, cause=explanation.cause, fixes=explanation.fixes)
 
 
 def _with_new_nodes(evaluation_request: PodEvaluationRequest, *, rooms: bool) -> Preemption:

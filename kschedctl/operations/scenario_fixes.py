@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Final, get_args
 
@@ -15,6 +15,7 @@ from kschedctl.operations.fixes import Advice
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.grouping import taking_turns
+from kschedctl.reports.model import Caveat
 from kschedctl.reports.suggest.fixes import FixChange, FixReport
 from kschedctl.reports.suggest.remedies import RemedyReport
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -35,14 +36,21 @@ _MAX_TRIALS: Final = 3
 
 
 def scenario_advice(
-    baseline: Baseline, first: SimulationResult, outcomes: Sequence[ExpectationResult], known: Collection[str]
+    baseline: Baseline,
+    first: SimulationResult,
+    outcomes: Sequence[ExpectationResult],
+    blockers: Sequence[Caveat],
+    excused: Sequence[Caveat],
 ) -> Advice:
-    """Search for what makes every expectation hold, without a blocker other than those with the `known` codes.
+    """Search for what makes every expectation hold, without a blocker other than those that are `excused`.
 
-    `first` and `outcomes` are the scenario's results.
+    `first`, `outcomes` and `blockers` are the scenario's results.
     """
     cluster, expectations, main = baseline.cluster, baseline.expectations, Question()
     prepared = PreparedSimulation(cluster, baseline.question, baseline.release)
+    # A blocker that these checks do not find comes from elsewhere, so no trial can show that it is gone.
+    rechecked = {each.code for each in cluster.caveats(prepared.settled(first))} if blockers else set()
+    stays_blocked, known = any(each.code not in rechecked for each in blockers), {each.code for each in excused}
 
     def review(result: SimulationResult, trial: TrialInputs) -> Review:
         results = outcomes
@@ -63,7 +71,8 @@ def scenario_advice(
         if failed or result is first:
             return Review(parts, is_blocked=bool(failed) and not parts)
         settled = replace(prepared, release=trial.release).settled(result)
-        return Review(is_blocked=any(each.blocks and each.code not in known for each in cluster.caveats(settled)))
+        has_blocker = any(each.blocks and each.code not in known for each in cluster.caveats(settled))
+        return Review(is_blocked=stays_blocked or has_blocker)
 
     trial_kinds = (expectations.survives_nodes, expectations.survives_zones, expectations.evicts_pods)
     review_cycles = len(cluster.session.loaded_pods) * sum(map(bool, trial_kinds))

@@ -72,11 +72,10 @@ def explain_missing_first(
 ) -> Iterator[Explanation]:
     """Explain each request. For a workload in the cluster, first explain the pods that it already lacks."""
     for request in requests:
-        is_refused = False
+        is_refused, notes = False, list[str]()
         if (workload := request.workload) is not None and request.base_cluster is not None:
-            stuck = StuckWorkloads(
-                request.base_cluster, None, WorkloadKey(workload.kind, workload.namespace, workload.name)
-            )
+            key = WorkloadKey(workload.kind, workload.namespace, workload.name)
+            stuck = StuckWorkloads(request.base_cluster, None, key)
             yield from map(explain, stuck.pending)
             yield from (report for report in stuck.reports if report.shortfall is not None)
             if any(report.kueue for report in stuck.reports):
@@ -87,7 +86,10 @@ def explain_missing_first(
                 each.records and each.shortfall and each.shortfall.blocked_by.stage == "create"
                 for each in stuck.reports
             )
+            ready, desired = stuck.pod_counts(key)
+            notes = [f"{ready}/{desired} pods are ready now"] if desired and workload.kind != "Job" else []
         report = explain(request)
+        report = replace(report, surprises=[*notes, *report.surprises])
         # The recorded refusal outranks the simulated one.
         if not (is_refused and any(each.blocks and each.stage == "create" for each in report.cluster.caveats)):
             yield report
@@ -191,7 +193,7 @@ class StuckWorkloads:
     def _report(self, shortfalls: Sequence[Shortfall]) -> ShortfallReport:
         count = sum(shortfall.count for shortfall in shortfalls)
         workload, text = shortfalls[0].workload, shortfalls[0].reason.text
-        report = shortfall_report(shortfalls[0], count, *self._pod_counts(workload))
+        report = shortfall_report(shortfalls[0], count, *self.pod_counts(workload))
         if report.blocked_by.stage != "create" or report.blocked_by.code in CONSEQUENCES:
             return report
         if "exceeded quota" not in text:
@@ -260,7 +262,7 @@ class StuckWorkloads:
     def _counts_by_workload(self) -> dict[WorkloadKey, tuple[int, int | None]]:
         return {}
 
-    def _pod_counts(self, key: WorkloadKey) -> tuple[int, int | None]:
+    def pod_counts(self, key: WorkloadKey) -> tuple[int, int | None]:
         """Return a workload's ready pods, and its desired ones if they are known."""
         if key not in self._counts_by_workload:
             store = self._records.store
@@ -363,5 +365,5 @@ class StuckWorkloads:
             workload = workload._replace(name=pod.name)
         record = next(iter(self._records.of_unbound_pod(pod)), None)
         return ShortWorkload.of_pod(
-            pod, outcome, workload, self._pod_counts(workload), record_report(record) if record else None
+            pod, outcome, workload, self.pod_counts(workload), record_report(record) if record else None
         )

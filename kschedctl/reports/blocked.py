@@ -47,14 +47,13 @@ def _blocked_workloads(
     findings: Iterable[Caveat], causes: Mapping[str, BlockedCause], fixes: Sequence[FixReport]
 ) -> list[Blocked]:
     """Return an entry for each workload that a blocker names. A fix shows best which setting is at fault."""
-    first_findings: dict[str, Caveat] = {}
+    by_name: dict[str, BlockedCause] = {}
     for finding in (each for each in findings if each.blocks):
-        for name in finding.workloads:
-            first_findings.setdefault(name, finding)
-    corrected = _corrected_settings(fixes)
-    entries = []
-    for name, finding in first_findings.items():
-        cause, workload = causes.get(name) or cause_of_finding(finding), named_workload(name)
+        for name in (each for each in finding.workloads if each not in by_name):
+            by_name[name] = causes.get(name) or cause_of_finding(finding)
+    corrected, entries = _corrected_settings(fixes), []
+    for name, cause in (by_name or causes).items():
+        workload = named_workload(name)
         settings = [*corrected.get(workload, ()), *(_in_workload(each, workload) for each in cause.settings)]
         entries.append(Blocked(workload=workload, cause=replace(cause, settings=_most_precise(settings))))
     return entries

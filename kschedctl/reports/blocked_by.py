@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Annotated
 
+from msgspec.structs import replace
+
+from kschedctl.reports.blocked import cause_of_finding
 from kschedctl.reports.model import (
+    BlockedCause,
     Caveat,
     ClusterSummary,
     NamedObject,
@@ -84,9 +88,20 @@ def pod_answer(outcome: str, cluster: ClusterSummary) -> SimulatedAnswer:
 
 def pod_failure(outcome: str, message: str, pod: PodSummary, block_reason: BlockedBy | None) -> Caveat:
     """Return why a single pod gets no node."""
-    owner = pod.workload or pod.owner or NamedObject(kind="Pod", namespace=pod.namespace, name=pod.name)
-    workloads = [str(WorkloadKey(owner.kind, pod.namespace, owner.name))]
     block_code = BlockCode.OTHER_SCHEDULER if outcome == "NoProfile" else BlockCode.UNSCHEDULABLE
     return (block_reason or BlockedBy(stage="schedule", code=block_code.value, message=message)).failure(
-        workloads, pod.source
+        [_workload_name(pod)], pod.source
     )
+
+
+def causes_of_pod(pod: PodSummary, findings: Sequence[Caveat], cause: BlockedCause | None) -> dict[str, BlockedCause]:
+    """Return the cause for a single pod's workload. A refusal comes first, since that pod reaches no scheduler."""
+    name = _workload_name(pod)
+    blockers = [replace(each, workloads=[name]) for each in findings if each.blocks]
+    refusal = next((each for each in blockers if each.stage == "create"), None)
+    return {name: cause if cause and not refusal else cause_of_finding(refusal or blockers[0])} if blockers else {}
+
+
+def _workload_name(pod: PodSummary) -> str:
+    owner = pod.workload or pod.owner or NamedObject(kind="Pod", namespace=pod.namespace, name=pod.name)
+    return str(WorkloadKey(owner.kind, pod.namespace, owner.name))

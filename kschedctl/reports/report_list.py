@@ -53,7 +53,12 @@ class ReportList:
             return replace(summary, fixes=self._own_fixes)
         # A fix for one item leaves the others as they are.
         own = (fix if fix.proof == "one-pod" else replace(fix, proof="partial") for fix in self._own_fixes)
+        # So does a shared one, if its simulation does not show that item's failure.
+        shared = (
+            fix if self._blocked.keys() <= set(fix.helps) else replace(fix, proof="partial")
+            for fix in self._find_shared_fixes()
+        )
         fixes: dict[str, FixReport] = {}
-        for fix in (*self._find_shared_fixes(), *own):
+        for fix in (*shared, *own):
             fixes.setdefault(repr([change.entry for change in fix.changes]), fix)
         return replace(summary, fixes=list(fixes.values()))

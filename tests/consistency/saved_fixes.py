@@ -99,7 +99,7 @@ def check(seed: int, counts: Counter) -> Iterator[str]:
         repeats += [with_edited_release(arguments, fix)] if any(each["file"] for each in fix["changes"]) else []
         for repeat in repeats:
             if not (again := cli.run(*repeat, "--no-fixes", "-o", "json")).passed:
-                yield f"seed {seed}: {again.command}: {fix['text']}: {again.report['findings'][0]['message']}"
+                yield f"seed {seed}: {again.command}: {fix['text']}: {again.report['blocked'][:1]}"
 
 
 def main() -> int:

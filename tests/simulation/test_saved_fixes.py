@@ -20,6 +20,7 @@ from .files import scenario
 from .test_remedies import FULL, PDB, apps, pool
 
 AUTOSCALING = Path(__file__).parents[2] / "fixtures/autoscaling"
+CATALOGUE = AUTOSCALING.parent / "plan/one-shape.yaml"
 NODES = [m.node("a1", "a"), m.node("b1", "b")]
 WEB = m.deployment("web", 3, m.pod_spec(1000))
 QUOTA = m.quota({"requests.cpu": "1"})
@@ -223,3 +224,40 @@ def test_complete_fixes_of_generated_questions_pass_when_read_back(in_tmp_path):
 def test_changes_file_is_something_to_compare(ask):
     _, report = with_changes(ask, "compare r.json -c c.json", [{"cordon": "a1"}], c=NODES, r=WEB)
     assert report["changes"] == ["cordon a1"]
+
+
+@pytest.mark.parametrize("command", ["explain r.json", "preempt r.json", f"plan r.json --catalogue {CATALOGUE}"])
+def test_single_pod_commands_and_plan_save_a_fix(ask, command):
+    release = TYPO if "plan" not in command else m.deployment("web", 3, m.pod_spec(3000))
+    ask(f"{command} -c c.json --save-fix fix.yaml", c=NODES, r=release)
+    assert ask("simulate -c c.json -f r.json --no-fixes")[0] == 1
+    assert ask("simulate -c c.json -f r.json --changes fix.yaml")[0] == 0
+
+
+def test_capacity_saves_the_nodes_that_reach_its_target(ask):
+    release = m.deployment("web", 1, m.pod_spec(3000))
+    fix = first_fix(ask, "capacity r.json --target 5 --shape like=a1 -c c.json", c=NODES, r=release)
+    assert sum(change["entry"]["add-node"]["count"] for change in fix["changes"]) == 3
+
+
+def test_list_has_one_fix_for_all_items(ask):
+    other = m.deployment("api", 1, m.pod_spec(100, nodeSelector={"pol": "general"}))
+    fix = first_fix(ask, "explain r.json -c c.json", c=NODES, r=[TYPO, other])
+    assert [each["name"] for each in fix["helps"]] == ["api", "web"]
+
+
+def test_gate_has_one_fix_for_all_scenarios(ask):
+    files = {"s": scenario(expectations={"survives": {"nodes": 1}}), "t": scenario(expectations={"drainable": "*"})}
+    files["t"]["metadata"] = {"name": "other"}
+    first_fix(ask, "gate s.json t.json -c c.json", c=[*FULL, *apps({"web": "1m"}, "a"), PDB], **files)
+
+
+def test_pods_that_a_flag_displaces_do_not_take_the_nodes_of_a_fix(ask):
+    cluster = [*pool("abc"), *apps({"web": "1500m", "api": "1500m"}), m.pod("large", m.pod_spec(3500))]
+    first_fix(ask, "explain pod/large -n shop -c c.json --remove-node a", c=cluster)
+
+
+def test_file_can_copy_a_node_that_a_flag_of_explain_removes(ask):
+    entries = [{"add-node": {"like": "a1", "count": 1, "first": True}}]
+    command = "explain r.json -c c.json --remove-node a1"
+    assert with_changes(ask, command, entries, c=NODES[:1], r=m.pod("web", m.pod_spec(100)))[0] == 0

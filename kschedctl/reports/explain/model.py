@@ -9,7 +9,7 @@ from msgspec import field
 from msgspec.structs import replace
 
 from kschedctl.reports.blocked import DiagnosedReport
-from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
+from kschedctl.reports.blocked_by import BlockedBy, causes_of_pod, pod_answer, pod_failure
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.node_details import NodeStory
 from kschedctl.reports.explain.plugin_context import BackgroundReport
@@ -489,9 +489,7 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
 
     def causes(self) -> Mapping[str, BlockedCause]:
         """See `DiagnosedReport.causes`."""
-        if self.cause is None or self.shortfall is not None:
-            return {}
-        cause = self.cause.as_blocked_cause()
-        if self.predecessors is not None:
+        cause = self.cause.as_blocked_cause() if self.cause else None
+        if cause is not None and self.predecessors is not None:
             cause = replace(cause, settings=[*cause.settings, Setting(path="/spec/strategy")])
-        return dict.fromkeys(self.findings[0].workloads, cause)
+        return {} if self.shortfall else causes_of_pod(self.pod, self.findings, cause)

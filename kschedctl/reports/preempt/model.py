@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Annotated, Literal
 
 from msgspec import field
 from msgspec.structs import replace
 
 from kschedctl.reports.blocked import DiagnosedReport
-from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
+from kschedctl.reports.blocked_by import BlockedBy, causes_of_pod, pod_answer, pod_failure
+from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import (
     API_VERSION,
+    BlockedCause,
     BlockedList,
     Caveat,
     ClusterSummary,
@@ -206,6 +208,7 @@ class Preemption(DiagnosedReport, frozen=True, kw_only=True):
         BlockedBy | None, doc("For outcomes Gated and NotCreated: what keeps the pod from the scheduler.")
     ] = None
     kueue: Annotated[KueueDecision | None, doc("Kueue's decision, if the pod's workload is in a queue.")] = None
+    cause: Annotated[RootCause | None, doc("For outcome Unschedulable: the setting that is responsible.")] = None
 
     def brief(self) -> Preemption:
         """Return a copy without per-node capacity."""
@@ -218,3 +221,7 @@ class Preemption(DiagnosedReport, frozen=True, kw_only=True):
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
         return [pod_failure(self.outcome, self.event or self.message, self.pod, self.blocked_by)]
+
+    def causes(self) -> Mapping[str, BlockedCause]:
+        """See `DiagnosedReport.causes`."""
+        return causes_of_pod(self.pod, self.findings, self.cause.as_blocked_cause() if self.cause else None)

@@ -1,0 +1,172 @@
+"""A difference from a state that worked, or a value that is nearly right, is the cause and gives the first fix."""
+
+import json
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from kschedctl.causes.near_misses import closest_name
+from tests.consistency import cli, same_causes
+from tests.consistency import manifests as m
+from tests.findings import recorded_states as s
+
+SPEC = "/spec/template/spec"
+NODES = [m.node("a1", "a"), m.node("b1", "b"), m.node("c1", "a", tainted=True)]
+SYSTEM_CLASS = m.priority_class("system-node-critical", 2_000_001_000)
+ON_BATCH = {"nodeSelector": {"pool": "batch"}, "tolerations": [m.POOL_TAINT]}
+
+
+@pytest.fixture
+def ask(in_tmp_path):
+    def run(command, cluster, release=()):
+        Path("c.json").write_text(json.dumps(m.as_list([*NODES, *cluster])))
+        Path("r.json").write_text(json.dumps(m.as_list(release)))
+        return cli.run(*command.split(), "-c", "c.json", "-o", "json").report
+
+    return run
+
+
+def running(spec, node="a1"):
+    deployment, replica_set = s.deployment("web", 1, spec)
+    return [deployment, replica_set, s.pod("web-abc-1", replica_set, on=node)]
+
+
+def rolling_out(old_spec, new_spec, node="a1"):
+    """Return a Deployment whose new pod is pending."""
+    deployment, new = s.deployment("web", 1, new_spec)
+    old = s.deployment("web", 1, old_spec)[1]
+    old["metadata"] |= {"name": "web-old", "uid": "old", "creationTimestamp": s.ago(600)}
+    return [deployment, old, new, s.pod("web-old-1", old, on=node), s.pod("web-abc-1", new, on="")]
+
+
+def first_setting(report):
+    return report["blocked"][0]["cause"]["settings"][0]
+
+
+def first_paths(report):
+    return [operation["path"] for change in report["fixes"][0]["changes"] for operation in change["patch"]]
+
+
+def with_cpu(cpu):
+    spec = m.pod_spec(1)
+    spec["containers"][0]["resources"]["requests"]["cpu"] = cpu
+    return spec
+
+
+SLIPS = {
+    "unit": (with_cpu("600m"), with_cpu("600"), "a1", "/containers/0/resources/requests/cpu"),
+    "value": (
+        m.pod_spec(1, nodeSelector={"pool": "general"}),
+        m.pod_spec(1, nodeSelector={"pool": "retired"}),
+        "a1",
+        "/nodeSelector/pool",
+    ),
+    "lost": (m.pod_spec(1, **ON_BATCH), m.pod_spec(1, nodeSelector={"pool": "batch"}), "c1", "/tolerations"),
+}
+
+
+@pytest.mark.parametrize("command", ["gate -f r.json", "simulate -f r.json", "explain", "preempt"])
+@pytest.mark.parametrize(("old", "new", "node", "path"), SLIPS.values(), ids=SLIPS)
+def test_slip_is_named_and_reverted_before_and_after_the_release(ask, command, old, new, node, path):
+    cluster = running(old, node) if "-f" in command else rolling_out(old, new, node)
+    report = ask(command, cluster, [m.deployment("web", 1, new)])
+    assert first_setting(report)["path"] == SPEC + path
+    assert first_setting(report)["before"]
+    assert (report["fixes"][0]["proof"], first_paths(report)) == ("passes", [SPEC + path])
+
+
+def test_only_the_difference_that_blocks_is_reverted(ask):
+    new = with_cpu("600") | {"nodeSelector": {"pool": "general"}, "priority": 0}
+    report = ask("gate -f r.json", running(with_cpu("600m")), [m.deployment("web", 1, new)])
+    assert first_paths(report) == [f"{SPEC}/containers/0/resources/requests/cpu"]
+
+
+def test_change_that_looks_meant_is_named_and_gets_nodes_first(ask):
+    report = ask("gate -f r.json", running(m.pod_spec(3000)), [m.deployment("web", 3, m.pod_spec(3000))])
+    assert (first_setting(report)["path"], first_setting(report)["before"]) == ("/spec/replicas", "1")
+    assert [change["object"]["kind"] for change in report["fixes"][0]["changes"]] == ["NewNode"]
+
+
+def test_output_says_what_changed(in_tmp_path):
+    Path("c.json").write_text(json.dumps(m.as_list([*NODES, *rolling_out(with_cpu("600m"), with_cpu("600"))])))
+    text = " ".join(cli.run("explain", "-c", "c.json").stdout.split())
+    assert "Changed: resources.requests.cpu is 600, and was 600m in the running revision" in text
+
+
+def test_running_pods_show_a_label_that_their_node_has_lost(ask):
+    spec = m.pod_spec(1, nodeSelector={"disk": "ssd"})
+    report = ask("simulate -f r.json", running(spec), [m.deployment("web", 2, spec)])
+    assert (first_setting(report)["object"]["name"], first_setting(report)["path"]) == ("a1", "/metadata/labels/disk")
+    assert [change["object"]["name"] for change in report["fixes"][0]["changes"]] == ["a1"]
+
+
+@pytest.mark.parametrize(
+    ("fields", "path"),
+    [
+        ({"priorityClassName": "hihg-priority"}, "/priorityClassName"),
+        ({"nodeSelector": {"pool": "General"}}, "/nodeSelector/pool"),
+        (m.zone_spread("web", topologyKey="kubernetes.io/zone"), "/topologySpreadConstraints/0/topologyKey"),
+        (ON_BATCH | {"tolerations": [m.POOL_TAINT | {"value": "bacth"}]}, "/tolerations/0/value"),
+        (with_cpu("600"), "/containers/0/resources/requests/cpu"),
+    ],
+)
+def test_near_miss_is_corrected_in_a_new_workload(ask, fields, path):
+    release = [m.deployment("web", 1, m.pod_spec(1) | fields)]
+    report = ask("gate -f r.json", [SYSTEM_CLASS, m.priority_class("high-priority", 9)], release)
+    assert first_setting(report)["path"] == SPEC + path
+    assert (report["fixes"][0]["proof"], first_paths(report)) == ("passes", [SPEC + path])
+
+
+def test_system_priority_class_is_no_near_miss(ask):
+    release = [m.deployment("web", 1, m.pod_spec(1, priorityClassName="system-node-critcal"))]
+    assert ask("gate -f r.json", [SYSTEM_CLASS], release)["fixes"] == []
+
+
+@pytest.mark.parametrize(("name", "known"), [("data-1", "data-2"), ("m5.large", "m5.xlarge"), ("team-a", "team-b")])
+def test_names_of_different_things_are_no_near_misses(name, known):
+    assert closest_name(name, [known]) is None
+
+
+@pytest.mark.parametrize(
+    ("message", "code", "kind", "path"),
+    [
+        ('violates PodSecurity "restricted:latest": x', "pod-security", "Namespace", "/metadata/labels/pod-security"),
+        ("exceeded quota: compute, requested: pods=1", "quota-exceeded", "ResourceQuota", "/spec/hard"),
+        ("no PriorityClass with name x was found", "priority-class-missing", "Deployment", f"{SPEC}/priorityClass"),
+        ("error looking up service account shop/x", "service-account-missing", "Deployment", f"{SPEC}/serviceAcc"),
+    ],
+)
+def test_recorded_refusal_has_the_code_and_setting_of_a_simulated_one(ask, message, code, kind, path):
+    report = ask("explain", s.deployment("web", failure=message))
+    assert (report["blocked"][0]["cause"]["code"], first_setting(report)["object"]["kind"]) == (code, kind)
+    assert first_setting(report)["path"].startswith(path)
+
+
+@pytest.mark.parametrize(("rule", "deleted"), [({"minAvailable": 1}, "second"), ({"minAvailable": 3}, "web")])
+def test_the_weaker_of_two_overlapping_pdbs_is_deleted(ask, rule, deleted):
+    deployment, replica_set = s.deployment("web", 4, m.pod_spec(1))
+    pods = [s.pod(f"web-abc-{index}", replica_set, on=node) for index, node in enumerate(["a1", "b1", "b1", "b1"])]
+    report = ask(
+        "drain a1", [deployment, replica_set, *pods, m.pdb("web", minAvailable=2), m.pdb("web", "second", **rule)]
+    )
+    (change,) = report["fixes"][0]["changes"]
+    assert (change["object"]["name"], report["fixes"][0]["proof"]) == (deleted, "passes")
+
+
+def test_patch_can_remove_the_selected_node_of_a_pvc(ask):
+    claim = s.pvc("data", storageClassName="zonal")
+    claim["metadata"]["annotations"] = {"volume.kubernetes.io/selected-node": "gone"}
+    report = ask("explain", [m.storage_class(), claim, s.pod("web", on="", spec=s.with_pvc("data"))])
+    assert (report["fixes"][0]["proof"], first_setting(report)["object"]["name"]) == ("passes", "data")
+
+
+def test_question_about_a_workload_says_how_many_pods_are_ready(ask):
+    report = ask("explain deployment/web -n shop", running(m.pod_spec(1)))
+    assert (report["verdict"], report["surprises"][0]) == ("yes", "1/1 pods are ready now")
+
+
+def test_commands_agree_on_the_causes_in_generated_clusters(in_tmp_path):
+    counts = Counter()
+    assert [problem for seed in range(4) for problem in same_causes.check(seed, counts)] == []
+    assert counts[4]
