@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace as replace_change
 from difflib import get_close_matches
-from itertools import groupby
 from math import ceil
 from typing import Final
 
@@ -22,7 +21,6 @@ from kschedctl.advice.trials import Trials
 from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.objects.apps import DaemonSet, Deployment
-from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
@@ -30,7 +28,6 @@ from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import host_ports
-from kschedctl.objects.units import format_quantity
 from kschedctl.objects.well_known import CORDON_TAINT, ZONE
 from kschedctl.scheduler.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
 from kschedctl.simulation.controllers.deployment import resolve_fenceposts
@@ -94,43 +91,6 @@ def binding_mode_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
                 consequence="its PVCs stay pending until a pod uses them",
             ),
         )
-
-
-def quota_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Raise the quotas that reject pods to what those pods need."""
-    steps: dict[str, ChangeStep] = {}
-    for part, result in failures.failing:
-        blocked_workloads = {pod.workload for pod in result.unscheduled if pod.blocked_by_quota and part.counts(pod)}
-        pods = [
-            (pod.record.pod, 1 + pod.extra_copies)
-            for pod in result.unscheduled
-            if pod.not_created and pod.workload in blocked_workloads and pod.record is not None
-        ]
-        for quota, limits in groupby(result.session.quotas.exceeded_limits(pods), lambda exceeded: exceeded[0]):
-            needed = {limit.name: str(limit.used + limit.requested) for _, limit in limits}
-            steps.setdefault(quota.full_name, _quota_step(failures, quota, needed))
-    if steps:
-        yield tuple(steps.values())
-
-
-def _quota_step(failures: Failures, quota: ResourceQuota, needed: Mapping[str, str]) -> ChangeStep:
-    """Describe all limits that differ from the user's quota, since earlier steps may have raised some."""
-    release, cluster = failures.definitions.release, failures.definitions.cluster
-    inputs = (*release.objects, *cluster.all(ResourceQuota), quota)
-    old = next(obj for obj in inputs if isinstance(obj, ResourceQuota) and obj.full_name == quota.full_name).spec.hard
-    hard = {name: value for name, value in {**quota.spec.hard, **needed}.items() if value != old.get(name)}
-    target = Reference("ResourceQuota", quota.namespace, quota.name)
-    operations = tuple(add_op(value, "spec", "hard", name) for name, value in hard.items())
-    limits_text = " and ".join(
-        f"{name}: {format_quantity(name, value)} (now {format_quantity(name, old.get(name, 0))})"
-        for name, value in hard.items()
-    )
-    return ChangeStep(
-        "quota",
-        f"Raise ResourceQuota {quota.full_name} to at least {limits_text}",
-        (JsonPatch(target.path, operations),),
-        subject=f"ResourceQuota {quota.full_name}",
-    )
 
 
 def autoscaler_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:

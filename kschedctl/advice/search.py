@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.advice.admission_steps import limit_range_steps, quota_steps, request_steps
 from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.advice.change_step import ChangeStep, Fix, Steps
 from kschedctl.advice.confirmation import Confirmation
@@ -27,7 +28,6 @@ from kschedctl.advice.question_steps import (
     headroom_steps,
     node_steps,
     pool_selector_steps,
-    quota_steps,
     stale_pod_steps,
     surge_steps,
     uncordon_steps,
@@ -51,7 +51,9 @@ _GENERATORS: Final[tuple[_Generator, ...]] = (
     slip_steps,
     pdb_steps,
     overlap_steps,
+    request_steps,
     quota_steps,
+    limit_range_steps,
     stale_pod_steps,
     uncordon_steps,
     pool_selector_steps,
@@ -247,4 +249,4 @@ def _is_pod_of(blocked: PodToFix, pod: TrackedPod) -> bool:
 
 def _approach(step: ChangeStep) -> str:
     """Return what makes a step an alternative to another, and not the same one again."""
-    return step.text if step.kind == "pdb" else step.kind
+    return step.text if step.kind == "pdb" else "typo" if step.kind == "revert" else step.kind

@@ -69,7 +69,7 @@ def _step(suspect: Suspect, key: WorkloadKey, definitions: Definitions) -> Chang
 
 def _note(step: ChangeStep) -> str:
     is_on_nodes = step.evidence[0].owner.kind == "Node"
-    return "also set it where the nodes get their labels" if is_on_nodes else FIX_KINDS[step.kind].consequence
+    return "also set it where the nodes are configured" if is_on_nodes else FIX_KINDS[step.kind].consequence
 
 
 def _restart(suspect: Suspect, question: WholeQuestion) -> Steps:

@@ -43,7 +43,8 @@ def change_step(fix: Suggestion, target: PatchTarget, definitions: Definitions) 
     """Return a candidate as one step. It has no changes if its pod has no template that could be patched."""
     changes, manual = list[Change](), list[Change]()
     nodes: dict[Reference, Node] = {}  # as the steps so far leave them
-    patches = {each: iter(target.patches(fix.changes, each) or ()) for each in target.targets}
+    by_target = {each: target.patches(fix.changes, each) for each in target.targets}
+    patches = {} if None in by_target.values() else {key: iter(each or ()) for key, each in by_target.items()}
     for step in fix.changes if patches or not pod_patches(fix.changes) else ():
         own = list(step.changes) or [
             each for edit in step.edits for each in _changes(edit, patches, nodes, definitions)

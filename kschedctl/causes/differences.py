@@ -84,7 +84,17 @@ def _differences(old: Any, new: Any, path: Tokens) -> Iterator[_Difference]:
     elif isinstance(new, dict) and old is None and len(new) > 1 and isinstance(path[-1], str):
         yield from _differences({}, new, path)  # only one of the new rules may be at fault
     elif not (_is_named(old) and new is None) and not _is_same_amount(old, new):
+        yield from _added_entries(new, path) if old is None else ()
         yield _Difference(path, old, new)
+
+
+def _added_entries(added: Any, path: Tokens) -> Iterator[_Difference]:
+    """Yield the entries of the first list in an added value that has several, the last one first."""
+    children = list(added.items() if isinstance(added, dict) else enumerate(added) if isinstance(added, list) else ())
+    if len(children) == 1:
+        yield from _added_entries(children[0][1], (*path, children[0][0]))
+    elif isinstance(added, list):
+        yield from (_Difference((*path, index), None, each) for index, each in reversed(children))
 
 
 def _list_differences(old: list[Any], new: list[Any], path: Tokens) -> Iterator[_Difference]:
@@ -162,7 +172,8 @@ def _undo_text(group: Sequence[_Difference]) -> str:
         dict.fromkeys(field_label(each.path[:-1] if each.path[-1] == "-" else each.path) for each in group)
     )
     if old is None:
-        return f"Remove {value_text(new)} from {label}" if isinstance(path[-1], int) else f"Remove {label}"
+        entry = new["name"] if _is_named([new]) else value_text(new)
+        return f"Remove {entry} from {label}" if isinstance(path[-1], int) else f"Remove {label}"
     if new is not None:
         return f"Set {label} back to {value_text(old)}"
     if renamed := next((each for each in group if each.old is None), None):

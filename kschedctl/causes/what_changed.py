@@ -21,15 +21,17 @@ from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import add_op, apply_patch, pointer, to_document, value_at
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.tolerations import is_tolerated, tolerates
 from kschedctl.objects.well_known import INSTANCE_TYPE
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.whatif.changes.changes import LabelNodes
+from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.pod_template import template_path
@@ -40,6 +42,7 @@ from kschedctl.workloads.workload import pod_template
 
 _SET_BY_OTHERS: Final = ("nodeName", "hostname", "subdomain", "priority", "preemptionPolicy", "overhead", "volumes")
 """What controllers and admission put in the spec of a pod, whatever its template says."""
+_WITNESSES: Final = "the past, as the running pods show"
 _MAX_OTHER_OBJECTS: Final = 20
 
 
@@ -83,6 +86,7 @@ class WhatChanged:
         ]
         return [
             *(each for each in differences if not each.looks_meant and _replaces_values(each)),
+            *self._changed_taints(spec),
             *near_misses(key, spec, (*template_path(key.kind), "spec"), self._vocabulary),
             *self._lost_labels(spec),
             *differences,
@@ -140,10 +144,35 @@ class WhatChanged:
         replica_set = self._cluster.find(ReplicaSet, owner.name, key.namespace)
         return value_at(to_document(replica_set), "/spec/template/spec") if replica_set else None
 
+    @cached_property
+    def _nodes(self) -> Mapping[str, Node]:
+        """The nodes as they were loaded. What the user's own changes do to them is no slip."""
+        return {each.name: each for each in self._session.autoscaling.loaded.objects if isinstance(each, Node)}
+
+    def _changed_taints(self, spec: PodSpec) -> Iterator[Suspect]:
+        """Yield the taints whose value a pod tolerated, as pods that were scheduled with the same toleration show."""
+        for toleration in (each for each in spec.tolerations if each.value):
+            index_by_node = {
+                name: index
+                for name, node in self._nodes.items()
+                for index, taint in enumerate(node.spec.taints)
+                if taint.key == toleration.key and taint.effect == "NoSchedule"
+                if not is_tolerated(spec.tolerations, taint)
+                and tolerates(toleration, replace(taint, value=toleration.value))
+            }
+            taints = {name: self._nodes[name].spec.taints[index] for name, index in index_by_node.items()}
+            values: dict[Taint, set[str]] = {}
+            for pod in self._cluster.pods_on(list(taints)) if taints else ():
+                own = (each.value for each in pod.spec.tolerations if each.key == toleration.key and each.value)
+                values.setdefault(taints[pod.spec.node_name], set()).update(own)
+            for taint, tolerated in values.items():
+                if tolerated == {toleration.value}:  # a pod that names the current value shows that it is meant
+                    places = {name: index for name, index in index_by_node.items() if taints[name] == taint}
+                    yield _restore_taint(taint, toleration.value, places)
+
     def _lost_labels(self, spec: PodSpec) -> Iterator[Suspect]:
         """Yield the labels that a pod needs, for the nodes whose running pods were scheduled because of them."""
-        # A label that the user's own changes remove is not lost.
-        nodes = {each.name: each for each in self._session.autoscaling.loaded.objects if isinstance(each, Node)}
+        nodes = self._nodes
         for label in _required_labels(spec):
             unlabeled = {name: node for name, node in nodes.items() if label[0] not in node.metadata.labels}
             pods = self._cluster.pods_on(list(unlabeled)) if unlabeled else ()
@@ -174,7 +203,7 @@ def _fields(obj: TopLevel) -> Any:
 
 def _effect(suspect: Suspect) -> object:
     edits = sorted((each["path"], repr(each.get("value"))) for each in suspect.operations)
-    return suspect.evidence[0].owner, *edits, *suspect.changes
+    return suspect.evidence[0].owner, *edits, repr(suspect.changes)
 
 
 def _replaces_values(suspect: Suspect) -> bool:
@@ -211,10 +240,31 @@ def _shape(node: Node) -> object:
 
 
 def _restore_label(key: str, value: str, hosts: Sequence[str], others: Sequence[str]) -> Suspect:
-    nodes = f"node {hosts[0]}" if len(hosts) == 1 else f"{len(hosts)} nodes ({format_names(hosts, 2)})"
-    text = f"Restore label {key}={value} on {nodes}, where pods that select it still run"
+    text = f"Restore label {key}={value} on {_nodes_text(hosts)}, where pods that select it still run"
     text += f", and set it on {plural(len(others), 'similar node')} ({format_names(others, 2)})" if others else ""
     path, names = pointer("metadata", "labels", key), (*hosts, *others)
-    source = "the past, as the running pods show"
-    evidence = (SuspectField(WorkloadKey("Node", "", name), path, f"label {key}", "", value, source) for name in names)
+    evidence = (
+        SuspectField(WorkloadKey("Node", "", name), path, f"label {key}", "", value, _WITNESSES) for name in names
+    )
     return Suspect(text, tuple(evidence), changes=tuple(LabelNodes(name, key, value) for name in names))
+
+
+def _restore_taint(taint: Taint, value: str, index_by_node: Mapping[str, int]) -> Suspect:
+    names, paths = (
+        sorted(index_by_node),
+        {name: ("spec", "taints", index, "value") for name, index in index_by_node.items()},
+    )
+    evidence = (
+        SuspectField(
+            WorkloadKey("Node", "", name), pointer(*paths[name]), f"taint {taint.key}", taint.value, value, _WITNESSES
+        )
+        for name in names
+    )
+    changes = (JsonPatch(f"Node/{name}", (add_op(value, *paths[name]),)) for name in names)
+    return Suspect(
+        f"Set taint {taint.key} back to {value} on {_nodes_text(names)}", tuple(evidence), changes=tuple(changes)
+    )
+
+
+def _nodes_text(names: Sequence[str]) -> str:
+    return f"node {names[0]}" if len(names) == 1 else f"{len(names)} nodes ({format_names(names, 2)})"

@@ -428,11 +428,16 @@ def test_no_node_is_added_in_an_evacuated_zone(fixes):
     assert texts(fixes("drain a1 a2", cluster)) == ["Add 2 nodes to pool general in b"]
 
 
+def owned_by_operator(obj):
+    owner = {"apiVersion": "example.com/v1", "kind": "Database", "name": "db", "uid": "db", "controller": True}
+    return obj | {"metadata": obj["metadata"] | {"ownerReferences": [owner]}}
+
+
 @pytest.mark.parametrize(
     ("pdbs", "step"),
     [
         ([m.pdb("db", minAvailable=1)], "switch over"),
-        ([m.pdb("db", name, maxUnavailable=1) for name in "xy"], "only one selects each pod"),
+        ([owned_by_operator(m.pdb("db", name, maxUnavailable=1)) for name in "xy"], "only one selects each pod"),
         ([m.pdb("db")], "set minAvailable or maxUnavailable"),
     ],
 )

@@ -170,3 +170,53 @@ def test_commands_agree_on_the_causes_in_generated_clusters(in_tmp_path):
     counts = Counter()
     assert [problem for seed in range(4) for problem in same_causes.check(seed, counts)] == []
     assert counts[4]
+
+
+@pytest.mark.parametrize(("other_value", "kind"), [("blue", "Node"), ("batch", "Deployment")])
+def test_running_pods_show_the_earlier_value_of_a_taint(ask, other_value, kind):
+    def tolerating(value):
+        return m.pod_spec(1, nodeSelector={"pool": "batch"}, tolerations=[m.POOL_TAINT | {"value": value}])
+
+    cluster = [*running(tolerating("blue"), "c1"), s.pod("other", on="c1", spec=tolerating(other_value))]
+    report = ask("gate -f r.json", cluster, [m.deployment("web", 2, tolerating("blue"))])
+    assert [change["object"]["kind"] for change in report["fixes"][0]["changes"]] == [kind]
+
+
+def test_only_the_added_rule_that_blocks_is_removed(ask):
+    rules = [{"key": "pool", "operator": "In", "values": [value]} for value in ("general", "retired")]
+    required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [{"matchExpressions": rules}]}}
+    release = [m.deployment("web", 1, m.pod_spec(1, affinity={"nodeAffinity": required}))]
+    assert first_setting(ask("gate -f r.json", running(m.pod_spec(1)), release))["path"].endswith("matchExpressions/1")
+
+
+def test_request_that_only_the_pod_has_does_not_end_the_search(ask):
+    def with_limit(name):
+        spec = m.pod_spec(1)
+        spec["containers"][0]["resources"]["limits"] = {name: "1"}
+        return spec
+
+    node = m.node("g1")
+    node["status"]["allocatable"] = node["status"]["allocatable"] | {"example.com/gpu": "2"}
+    cluster = rolling_out(with_limit("example.com/gpu"), with_limit("example.com/gpus"), "g1")
+    cluster[-1] = json.loads(json.dumps(cluster[-1]))
+    cluster[-1]["spec"]["containers"][0]["resources"]["requests"]["example.com/gpus"] = "1"
+    assert ask("explain", [node, *cluster])["fixes"][0]["proof"] == "passes"
+
+
+@pytest.mark.parametrize(("demanded", "has_fix"), [("requests.cpu", True), ("limits.memory", False)])
+def test_new_container_gets_the_requests_that_a_quota_demands(ask, demanded, has_fix):
+    spec = m.pod_spec(100)
+    spec["containers"].append({"name": "proxy", "image": "proxy"})
+    report = ask("gate -f r.json", [m.quota({demanded: "9Gi"})], [m.deployment("web", 1, spec)])
+    assert [fix["proof"] for fix in report["fixes"]] == ["passes"] * has_fix
+    assert not has_fix or first_paths(report) == [f"{SPEC}/containers/1/resources"]
+
+
+def test_maximum_of_a_limit_range_is_raised(ask):
+    limits = [{"type": "Container", "max": {"cpu": "500m"}}]
+    spec = m.pod_spec(900)
+    spec["containers"][0]["resources"]["limits"] = {"cpu": "1"}
+    limit_range = m.manifest("v1", "LimitRange", "bounds", m.NAMESPACE, spec={"limits": limits})
+    report = ask("gate -f r.json", [limit_range], [m.deployment("web", 2, spec)])
+    assert first_setting(report)["path"] == "/spec/limits/0/max/cpu"
+    assert (report["fixes"][0]["proof"], report["fixes"][0]["changes"][0]["patch"][0]["value"]) == ("passes", "1")

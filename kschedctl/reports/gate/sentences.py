@@ -108,8 +108,9 @@ def advice_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
     if not (step_texts or scenario.blockers or any(label == "next step" for label, _ in fix_rows)):
         # The simulation gives no advice for a pod that was already pending, which can still fail a gate.
         step_texts = dict.fromkeys([finding.next_step for finding in findings if finding.next_step][:1])
+    unfixed = [each for each in scenario.blockers if each.stage != "create" or not is_complete(scenario.remedies)]
     return [
-        *(("next step", text) for text in dict.fromkeys(each.next_step for each in scenario.blockers) if text),
+        *(("next step", text) for text in dict.fromkeys(each.next_step for each in unfixed) if text),
         *([("to accept", allow_flags(scenario.blockers))] if scenario.blockers else []),
         *_rollout_rows(scenario.simulation, workloads if findings else ()),
         *scale_up_facts(scenario.simulation.cluster),

@@ -42,6 +42,7 @@ from kschedctl.reports.simulate.model import (
 from kschedctl.reports.simulate.pod_groups import group_blocks, group_causes
 from kschedctl.reports.simulate.timeline import timeline_blocks
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
+from kschedctl.reports.suggest.remedies import is_complete
 from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
@@ -76,7 +77,10 @@ def document(report: Simulation, context: DocumentContext) -> ReportDocument:
         blocks=list(_blocks(report)),
         fits_screen=True,
     )
-    return with_findings(with_autoscaler(report_document, report.cluster), report.cluster.caveats)
+    caveats = report.cluster.caveats
+    if is_complete(report.remedies):  # with that fix, no pod is refused
+        caveats = [replace(each, next_step="") if each.blocks and each.stage == "create" else each for each in caveats]
+    return with_findings(with_autoscaler(report_document, report.cluster), caveats)
 
 
 def _without_explained_pods(report: Simulation) -> Simulation:

@@ -1,0 +1,127 @@
+"""The steps for pods that a ResourceQuota or a LimitRange refuses."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from itertools import groupby
+from typing import Final
+
+from kschedctl.advice.change_step import ChangeStep, Steps
+from kschedctl.advice.fix_step import Reference
+from kschedctl.advice.question import Failures
+from kschedctl.advice.trials import Trials
+from kschedctl.advice.workload_changes import patch_changes
+from kschedctl.causes.suspect import SuspectField, Tokens
+from kschedctl.objects.core import LimitRange, ResourceQuota
+from kschedctl.objects.json_patch import add_op, add_with_parents, apply_patch, pointer
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.units import format_quantity
+from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey
+from kschedctl.workloads.pod_template import template_path
+from kschedctl.workloads.workload import pod_template
+
+_STARTING_REQUESTS: Final = {"cpu": "100m", "memory": "128Mi"}
+
+
+def quota_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
+    """Raise the quotas that reject pods to what those pods need."""
+    steps: dict[str, ChangeStep] = {}
+    for part, result in failures.failing:
+        blocked_workloads = {pod.workload for pod in result.unscheduled if pod.blocked_by_quota and part.counts(pod)}
+        pods = [
+            (pod.record.pod, 1 + pod.extra_copies)
+            for pod in result.unscheduled
+            if pod.not_created and pod.workload in blocked_workloads and pod.record is not None
+        ]
+        for quota, limits in groupby(result.session.quotas.exceeded_limits(pods), lambda exceeded: exceeded[0]):
+            needed = {limit.name: str(limit.used + limit.requested) for _, limit in limits}
+            steps.setdefault(quota.full_name, _quota_step(failures, quota, needed))
+    if steps:
+        yield tuple(steps.values())
+
+
+def _quota_step(failures: Failures, quota: ResourceQuota, needed: Mapping[str, str]) -> ChangeStep:
+    """Describe all limits that differ from the user's quota, since earlier steps may have raised some."""
+    release, cluster = failures.definitions.release, failures.definitions.cluster
+    inputs = (*release.objects, *cluster.all(ResourceQuota), quota)
+    old = next(obj for obj in inputs if isinstance(obj, ResourceQuota) and obj.full_name == quota.full_name).spec.hard
+    hard = {name: value for name, value in {**quota.spec.hard, **needed}.items() if value != old.get(name)}
+    target = Reference("ResourceQuota", quota.namespace, quota.name)
+    operations = tuple(add_op(value, "spec", "hard", name) for name, value in hard.items())
+    limits_text = " and ".join(
+        f"{name}: {format_quantity(name, value)} (now {format_quantity(name, old.get(name, 0))})"
+        for name, value in hard.items()
+    )
+    return ChangeStep(
+        "quota",
+        f"Raise ResourceQuota {quota.full_name} to at least {limits_text}",
+        (JsonPatch(target.path, operations),),
+        subject=f"ResourceQuota {quota.full_name}",
+    )
+
+
+def request_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
+    """Set the requests that a quota demands. A limit can stop the container, so no value is guessed for one."""
+    for key, pod, workload in _refused_workloads(failures):
+        unset = [each.removeprefix("requests.") for each in pod.blocked.unset_fields] if pod.blocked else []
+        if not unset or not set(unset) <= set(_STARTING_REQUESTS):
+            continue
+        document, operations, evidence, names = trials.question.what_changed.document(key), [], [], []
+        spec = pod_template(workload).spec
+        for field, containers in (("initContainers", spec.init_containers), ("containers", spec.containers)):
+            for index, container in enumerate(containers):
+                path: Tokens = (*template_path(key.kind), "spec", field, index, "resources", "requests")
+                for name in (
+                    each for each in unset if each not in container.resources.requests | container.resources.limits
+                ):
+                    operations.append(add_with_parents(document, _STARTING_REQUESTS[name], *path, name))
+                    document = apply_patch(document, operations[-1:])
+                    evidence.append(SuspectField(key, pointer(*path)))
+                    names.append(container.name)
+        if operations:
+            amounts = " and ".join(f"{name}: {_STARTING_REQUESTS[name]}" for name in unset)
+            yield (
+                ChangeStep(
+                    "request",
+                    f"Request {amounts} for container {format_names(list(dict.fromkeys(names)), 2)}",
+                    tuple(patch_changes(Reference(*key), operations, failures.definitions)),
+                    consequence="these are starting values, so check actual usage",
+                    workloads=frozenset([key]),
+                    places=(str(key),),
+                    evidence=tuple(evidence),
+                ),
+            )
+
+
+def limit_range_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
+    """Raise the maximum of a LimitRange to the largest container that it refuses."""
+    refused = list(_refused_workloads(failures))
+    for limit_range in failures.results[0].api_state.all(LimitRange) if refused else ():
+        specs = [pod_template(workload).spec for key, _, workload in refused if key.namespace == limit_range.namespace]
+        resources = [each.resources for spec in specs for each in (*spec.init_containers, *spec.containers)]
+        operations, texts = [], []
+        for index, rule in enumerate(limit_range.spec.limits):
+            for name, maximum in rule.max.items() if rule.type == "Container" else ():
+                amounts = (side[name] for each in resources for side in (each.requests, each.limits) if name in side)
+                if (largest := max(maximum, maximum, *amounts, key=parse_quantity)) != maximum:
+                    operations.append(add_op(largest, "spec", "limits", index, "max", name))
+                    texts.append(f"{name}: {largest} (now {maximum})")
+        if operations:
+            target = Reference("LimitRange", limit_range.namespace, limit_range.name)
+            text = f"Raise max in LimitRange {limit_range.full_name} to {' and '.join(texts)}"
+            changes = (JsonPatch(target.path, tuple(operations)),)
+            yield (ChangeStep("quota", text, changes, subject=target.path, consequence="ask the LimitRange's owner"),)
+
+
+def _refused_workloads(failures: Failures) -> Iterator[tuple[WorkloadKey, TrackedPod, Workload]]:
+    """Yield the workloads with a template of their own whose pods are not created, each with one of those."""
+    pods = {pod.workload: pod for pod in failures.pods if pod.reason and pod.reason.stage is Stage.CREATE}
+    for key, pod in pods.items():
+        workload = failures.results[0].api_state.ownership.workload(key)
+        if isinstance(workload, WORKLOAD_TYPES) and embedded_template_path(workload) is None:
+            yield key, pod, workload
