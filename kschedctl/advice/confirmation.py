@@ -1,8 +1,9 @@
-"""Confirm the candidates for one pod by asking the question with them, and read what becomes of its workload."""
+"""Confirm the candidates for one pod by asking the question with them, and report the result for its workload."""
 
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections.abc import Sequence
 from functools import cache, cached_property
 from typing import Final
 
@@ -19,10 +20,10 @@ from kschedctl.advice.workload_changes import change_step
 from kschedctl.objects.apps import Deployment, Job
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.pod_requests import host_ports
-from kschedctl.simulation.tracked_pod import pod_count
+from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.changes.object_changes import manifest_index
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WORKLOAD_TYPES, replica_count
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count
 from kschedctl.workloads.deployment import resolve_fenceposts
 
 _EVICTING_KINDS: Final = ("move", "evict", "scale-down")
@@ -196,31 +197,41 @@ class Confirmation:
         result, key = failures.results[0] if failures else None, self.blocked.workload
         if result is None or not (own_pods := [pod for pod in result.tasks if pod.workload == key]):
             return self._unconfirmed(fix, evicts=any(each.kind in _EVICTING_KINDS for each in fix.changes))
-        screened, names = fix.verification, {pod.name for pod in own_pods}
-        victims = [each for each in result.evictions if each.preemptor in names]
+        screened = fix.verification
         moved = {pod.pod for pod in screened.evicted_pods if pod.target_node}
         unplaced = [pod for pod in result.tasks if not pod.placed and (pod.workload == key or pod.name in moved)]
-        rollouts = [rollout for rollout in result.rollouts if rollout.workload == key]
-        # A fix must not rely on preemption, unless that is its purpose.
-        unwanted = [
-            each
-            for each in victims
-            if not screened.victims or (each.violates_pdb and each.victim not in screened.victims)
-        ]
-        nodes = screened.nodes or tuple(dict.fromkeys(pod.node for pod in own_pods if pod.node))
-        replacements = [each.successor.placed for each in victims if each.successor and screened.victims]
-        restarts = pod_patches(fix.changes) and any(not rollout.kept_reason for rollout in rollouts)
+        verification = _with_own_pods(screened, own_pods, result)
+        old_count, is_restarted = _rollout_outcome(result, key)
         verification = replace(
-            screened,
-            node=screened.node or next(iter(nodes), ""),
-            nodes=nodes,
-            victims=tuple(each.victim for each in victims if screened.victims) or screened.victims,
-            unscheduled_replicas=max(pod_count(unplaced), len(unwanted), *(r.old for r in rollouts if r.stuck)),
-            stranded_victims=replacements.count(False),
-            rescheduled_victims=replacements.count(True),
+            verification,
+            unscheduled_replicas=max(pod_count(unplaced), verification.unscheduled_replicas or 0, old_count),
             waits_for=unplaced[0].waits_for if unplaced else "",
-            restarts=self._running_count if restarts else 0,
+            restarts=self._running_count if is_restarted and pod_patches(fix.changes) else 0,
         )
-        return replace(
-            fix, verification=verification, risk=Risk.DISRUPTIVE if replacements.count(False) > 1 else fix.risk
-        )
+        risk = Risk.DISRUPTIVE if verification.stranded_victims > 1 else fix.risk
+        return replace(fix, verification=verification, risk=risk)
+
+
+def _rollout_outcome(result: SimulationResult, key: WorkloadKey) -> tuple[int, bool]:
+    """Return how many old pods a workload's stuck rollout keeps, and whether a rollout replaces any."""
+    rollouts = [rollout for rollout in result.rollouts if rollout.workload == key]
+    old_count = max((rollout.old for rollout in rollouts if rollout.stuck), default=0)
+    return old_count, any(not rollout.kept_reason for rollout in rollouts)
+
+
+def _with_own_pods(screened: Verification, pods: Sequence[TrackedPod], result: SimulationResult) -> Verification:
+    """Add where some pods run and what they preempt. A preemption that the fix is not for counts as a failure."""
+    names = {pod.name for pod in pods}
+    victims = [each for each in result.evictions if each.preemptor in names]
+    nodes = screened.nodes or tuple(dict.fromkeys(pod.node for pod in pods if pod.node))
+    placed = replace(screened, node=screened.node or next(iter(nodes), ""), nodes=nodes)
+    if not screened.victims:
+        return replace(placed, unscheduled_replicas=len(victims), stranded_victims=0, rescheduled_victims=0)
+    replacements = [each.successor.placed for each in victims if each.successor]
+    return replace(
+        placed,
+        victims=tuple(each.victim for each in victims) or screened.victims,
+        unscheduled_replicas=sum(each.violates_pdb and each.victim not in screened.victims for each in victims),
+        stranded_victims=replacements.count(False),
+        rescheduled_victims=replacements.count(True),
+    )

@@ -84,11 +84,7 @@ def group_suggestions(
         )
         if not max_trials:
             return GroupAdvice([])
-        failed_member_name = next(
-            (member.pod for member in group_result.members if member.tried and member.node is None), None
-        )
-        gated_member = next((member for member in members if member.spec.scheduling_gates), None)
-        failing_member = next((member for member in members if member.full_name == failed_member_name), gated_member)
+        failing_member = _failing_member(group_result, members)
         verifier = GroupVerifier(session, failing_member or required_pod, members, required_pod, pending_records)
         new_generator = partial(
             CandidateGenerator,
@@ -192,3 +188,10 @@ def _reword_for_members(step: FixStep, member_count: int) -> FixStep:
     return replace(
         step, text=f"{step.text} for each of its {member_count} pods", dedup_key=step.dedup_key or step.text
     )
+
+
+def _failing_member(result: GroupSummary, members: Sequence[Pod]) -> Pod | None:
+    """Return the first member that was tried and got no node, or else one with a scheduling gate."""
+    name = next((member.pod for member in result.members if member.tried and member.node is None), None)
+    gated_member = next((member for member in members if member.spec.scheduling_gates), None)
+    return next((member for member in members if member.full_name == name), gated_member)

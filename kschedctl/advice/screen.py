@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from typing import Any
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -142,10 +143,7 @@ class Screen:
             if sum(_fix_rank(fix) <= rank for fix in complete.values()) >= limits.max_fixes:
                 break
             is_affordable = verifier.trial_count < limits.max_trials or verifier.is_cached(steps)
-            is_covered = _dedup_key(steps) in complete or any(
-                _includes_steps(steps, fix.changes) for fix in complete.values()
-            )
-            if not is_affordable or is_covered or (rank[0] and not limits.allow_disruptive):
+            if not is_affordable or _is_covered(steps, complete) or (rank[0] and not limits.allow_disruptive):
                 continue
             if (fix := self._screened(steps)) and confirm:
                 fix = confirm(fix)
@@ -245,3 +243,8 @@ def _step_implies(step: FixStep, other_step: FixStep) -> bool:
 
 def _fix_rank(fix: Suggestion) -> tuple[bool, float]:
     return fix.risk is Risk.DISRUPTIVE, fix.cost
+
+
+def _is_covered(steps: FixSteps, complete: Mapping[Any, Suggestion]) -> bool:
+    """Return whether a complete fix, by its key, makes a candidate unnecessary."""
+    return _dedup_key(steps) in complete or any(_includes_steps(steps, fix.changes) for fix in complete.values())

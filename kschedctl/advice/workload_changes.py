@@ -41,10 +41,33 @@ ONE_POD_NOTE: Final = "verified for one pod only"
 
 def change_step(fix: Suggestion, target: PatchTarget, definitions: Definitions) -> ChangeStep:
     """Return a candidate as one step. It has no changes if its pod has no template that could be patched."""
+    changes, manual = _all_changes(fix, target, definitions)
+    manual_targets = {
+        *map(change_target, [*manual, *_unsafe_alone(changes, definitions)]),
+        *(target.targets if target.owner else ()),
+    } - {None}
+    name = str(WorkloadKey(target.target.kind, target.target.namespace, target.target.name))
+    is_own_change = any((each := change_target(change)) and each.path == target.target.path for change in changes)
+    source = change_in(fix, target)
+    return ChangeStep(
+        fix.changes[0].kind,
+        fix.text,
+        tuple(changes),
+        subject=f"{name} {fix.changes[0].kind}",
+        risk=fix.risk,
+        consequence="; ".join([*consequences(fix, target, changes), *([f"change it in {source}"] if source else [])]),
+        places=(name,) if is_own_change and target.target.name not in fix.text.split("/")[-1:] else (),
+        evidence=tuple(each for step in fix.changes if step.changes for each in step.evidence),
+        manual=tuple(change for change in changes if change in manual or change_target(change) in manual_targets),
+    )
+
+
+def _all_changes(fix: Suggestion, target: PatchTarget, definitions: Definitions) -> tuple[list[Change], list[Change]]:
+    """Return the changes of a candidate, and those that the user must make without a command."""
     changes, manual = list[Change](), list[Change]()
     nodes: dict[Reference, Node] = {}  # as the steps so far leave them
-    by_target = {each: target.patches(fix.changes, each) for each in target.targets}
-    patches = {} if None in by_target.values() else {key: iter(each or ()) for key, each in by_target.items()}
+    targets = target.targets if target.can_apply(fix.changes) else ()
+    patches = {each: iter(target.patches(fix.changes, each) or ()) for each in targets}
     for step in fix.changes if patches or not pod_patches(fix.changes) else ():
         own = list(step.changes) or [
             each for edit in step.edits for each in _changes(edit, patches, nodes, definitions)
@@ -53,34 +76,15 @@ def change_step(fix: Suggestion, target: PatchTarget, definitions: Definitions) 
             own += _renewals(target, definitions)
         changes += own
         manual += own if step.is_manual or has_trait(step.kind, Trait.MANUAL) else []
-    changes = _merged(changes)
-    patched_live = (each for each in changes if isinstance(each, JsonPatch) and _is_live(each, definitions))
-    if not all(map(definitions.commands, patched_live)):
-        # Without the main change, deleting or recreating other objects would do harm or nothing.
-        manual += (
-            each
-            for each in changes
-            if (isinstance(each, Delete) or is_recreated_by(each)) and _is_live(each, definitions)
-        )
-    manual_targets = set(map(change_target, manual)) | {each for each in target.targets if target.owner}
-    effects = consequences(fix, target, changes)
-    name = str(WorkloadKey(target.target.kind, target.target.namespace, target.target.name))
-    is_own_change = any((each := change_target(change)) and each.path == target.target.path for change in changes)
-    return ChangeStep(
-        fix.changes[0].kind,
-        fix.text,
-        tuple(changes),
-        subject=f"{name} {fix.changes[0].kind}",
-        risk=fix.risk,
-        consequence="; ".join(
-            [*effects, *filter(None, [(source := change_in(fix, target)) and f"change it in {source}"])]
-        ),
-        places=(name,) if is_own_change and target.target.name not in fix.text.split("/")[-1:] else (),
-        evidence=tuple(each for step in fix.changes if step.changes for each in step.evidence),
-        manual=tuple(
-            change for change in changes if change in manual or change_target(change) in manual_targets - {None}
-        ),
-    )
+    return _merged(changes), manual
+
+
+def _unsafe_alone(changes: Sequence[Change], definitions: Definitions) -> list[Change]:
+    """If a patch has no command, return the deletions and recreations, which would do harm or nothing without it."""
+    live = [each for each in changes if _is_live(each, definitions)]
+    if all(definitions.commands(each) for each in live if isinstance(each, JsonPatch)):
+        return []
+    return [each for each in live if isinstance(each, Delete) or is_recreated_by(each)]
 
 
 def _changes(
@@ -154,13 +158,17 @@ def patch_changes(target: Reference, operations: Sequence[Operation], definition
         return [*changes, *(JsonPatch(twin.path, tuple(operations)) for twin in twins)]
     if not any("/spec/template/" in operation["path"] for operation in operations):
         return changes
-    if isinstance(obj, CronJob):  # its Jobs have their own copies of the template
-        job_operations = [{**each, "path": each["path"].removeprefix("/spec/jobTemplate")} for each in operations]
-        owners = dict.fromkeys(pod.metadata.controller for pod in definitions.pending_pods(target) if is_live)
-        jobs = (Reference(owner.kind, target.namespace, owner.name) for owner in owners if owner)
-        return [*changes, *(each for job in jobs for each in patch_changes(job, job_operations, definitions))]
+    if isinstance(obj, CronJob):
+        return [*changes, *(_job_changes(target, operations, definitions) if is_live else ())]
     keeps_pods = target.kind in _KEEP_PENDING_PODS or (isinstance(obj, DaemonSet) and uses_on_delete_strategy(obj))
     return [*changes, *_deletions(definitions.pending_pods(target) if keeps_pods else ())]
+
+
+def _job_changes(cron_job: Reference, operations: Sequence[Operation], definitions: Definitions) -> Iterator[Change]:
+    """Repeat a CronJob's patch for its Jobs with pending pods, which have their own copies of the template."""
+    job_operations = [{**each, "path": each["path"].removeprefix("/spec/jobTemplate")} for each in operations]
+    for owner in filter(None, dict.fromkeys(pod.metadata.controller for pod in definitions.pending_pods(cron_job))):
+        yield from patch_changes(Reference(owner.kind, cron_job.namespace, owner.name), job_operations, definitions)
 
 
 def _node_changes(
@@ -231,7 +239,7 @@ def deletion_clause(changes: Sequence[Change]) -> str:
 
 
 def _displacements(fix: Suggestion) -> Iterator[str]:
-    """Say what becomes of the pods that a fix evicts or preempts."""
+    """Say what happens to the pods that a fix evicts or preempts."""
     result = fix.verification
     edits = (edit for step in fix.changes if step.kind in ("move", "evict") for edit in step.edits)
     evicted = {f"{edit.target.namespace}/{edit.target.name}" for edit in edits if isinstance(edit, PodEviction)}

@@ -7,6 +7,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.confirmation import Confirmation
 from kschedctl.advice.fix_kinds import FIX_KINDS, Risk, Trait, has_trait
@@ -114,22 +115,26 @@ def _for_same_setting(
     ]
     if len(sharing) < 2:
         return None
-    sources = {deployment_source(obj) for other in sharing if (obj := definitions.live_object(Reference(*other)))}
-    is_live = any(definitions.file_of(Reference(*other)) is None for other in sharing)
+    return replace(
+        step,
+        changes=tuple(each for other in sharing for each in patch_changes(Reference(*other), operations, definitions)),
+        subject="",
+        consequence=_shared_consequence(step, sharing, definitions),
+        workloads=frozenset(sharing),
+        places=tuple(map(str, sharing)),
+        evidence=tuple(replace(each, owner=other) for other in sharing for each in step.evidence),
+    )
+
+
+def _shared_consequence(step: ChangeStep, keys: Sequence[WorkloadKey], definitions: Definitions) -> str:
+    sources = {deployment_source(obj) for key in keys if (obj := definitions.live_object(Reference(*key)))}
+    is_live = any(definitions.file_of(Reference(*key)) is None for key in keys)
     effects = [
         FIX_KINDS[step.kind].consequence,
         "the rollouts restart their pods" if is_live else "",
         f"change it in {format_names(sorted(filter(None, sources)), 2)}" if any(sources) else "",
     ]
-    return replace(
-        step,
-        changes=tuple(each for other in sharing for each in patch_changes(Reference(*other), operations, definitions)),
-        subject="",
-        consequence="; ".join(filter(None, effects)),
-        workloads=frozenset(sharing),
-        places=tuple(map(str, sharing)),
-        evidence=tuple(replace(each, owner=other) for other in sharing for each in step.evidence),
-    )
+    return "; ".join(filter(None, effects))
 
 
 def _documents(keys: Sequence[WorkloadKey], failures: Failures) -> Iterator[tuple[WorkloadKey, Any]]:

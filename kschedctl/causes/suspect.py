@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 Tokens = tuple[str | int, ...]
 """The keys and indexes that lead to a field."""
 
+WITNESSES: Final = "the running pods"
+"""The source of a value that a node must have had, since pods that need it run there."""
 _MAX_VALUE_LENGTH: Final = 120
 
 
@@ -49,7 +51,7 @@ class Suspect(Struct, frozen=True):
         evidence: The fields that it edits.
         operations: The edit as a JSON Patch for the owner of the first.
         changes: The edit, if it is not a patch.
-        looks_meant: Whether somebody probably wanted the current value, so that other fixes come first.
+        looks_meant: Whether the current value is probably intended, so that other fixes come first.
     """
 
     text: str

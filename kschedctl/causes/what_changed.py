@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.differences import undone_differences
 from kschedctl.causes.near_misses import Vocabulary, near_misses
-from kschedctl.causes.suspect import Suspect, SuspectField
+from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField
 from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import add_op, apply_patch, pointer, to_document, value_at
@@ -42,7 +42,6 @@ from kschedctl.workloads.workload import pod_template
 
 _SET_BY_OTHERS: Final = ("nodeName", "hostname", "subdomain", "priority", "preemptionPolicy", "overhead", "volumes")
 """What controllers and admission put in the spec of a pod, whatever its template says."""
-_WITNESSES: Final = "the past, as the running pods show"
 _MAX_OTHER_OBJECTS: Final = 20
 
 
@@ -244,7 +243,7 @@ def _restore_label(key: str, value: str, hosts: Sequence[str], others: Sequence[
     text += f", and set it on {plural(len(others), 'similar node')} ({format_names(others, 2)})" if others else ""
     path, names = pointer("metadata", "labels", key), (*hosts, *others)
     evidence = (
-        SuspectField(WorkloadKey("Node", "", name), path, f"label {key}", "", value, _WITNESSES) for name in names
+        SuspectField(WorkloadKey("Node", "", name), path, f"label {key}", "", value, WITNESSES) for name in names
     )
     return Suspect(text, tuple(evidence), changes=tuple(LabelNodes(name, key, value) for name in names))
 
@@ -256,7 +255,7 @@ def _restore_taint(taint: Taint, value: str, index_by_node: Mapping[str, int]) -
     )
     evidence = (
         SuspectField(
-            WorkloadKey("Node", "", name), pointer(*paths[name]), f"taint {taint.key}", taint.value, value, _WITNESSES
+            WorkloadKey("Node", "", name), pointer(*paths[name]), f"taint {taint.key}", taint.value, value, WITNESSES
         )
         for name in names
     )

@@ -9,7 +9,9 @@ from typing import Final
 from msgspec.structs import force_setattr, replace
 
 from kschedctl.causes.refusals import find_refusal
+from kschedctl.causes.suspect import WITNESSES
 from kschedctl.objects.json_patch import pointer
+from kschedctl.reports.document import CHANGED_LABEL
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat, NamedObject, Report, Setting
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE
@@ -122,6 +124,7 @@ def change_rows(blocked: Sequence[Blocked]) -> list[tuple[str, str]]:
     for setting in (each for entry in blocked for each in entry.cause.settings if each.source):
         now = f"is {setting.value}" if setting.value else "is not set"
         before = f"was {setting.before}" if setting.before else "was not set"
-        text = f"{setting.label} {now}, and {before} in {setting.source}"
+        origin = "when the running pods were scheduled" if setting.source == WITNESSES else f"in {setting.source}"
+        text = f"{setting.label} {now}, and {before} {origin}"
         texts.setdefault((setting.label.rpartition(".")[2], setting.value, setting.before), text)
-    return [("changed", text) for text in list(texts.values())[:_MAX_CHANGE_ROWS]]
+    return [(CHANGED_LABEL, text) for text in list(texts.values())[:_MAX_CHANGE_ROWS]]

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from kschedctl.scheduler.framework.registry import Registry
 
 CAUSE_LABEL: Final = "cause"
+CHANGED_LABEL: Final = "changed"
 NEXT_STEP_LABEL: Final = "next step"
 CAVEAT_LABEL: Final = "caveat"
 """Label of a caveat. The terminal prints each caveat once across several reports."""
@@ -289,7 +290,7 @@ class ReportDocument(Struct, frozen=True):
 
 def with_cause_first(document: ReportDocument, rows: Iterable[tuple[str, str]] = ()) -> ReportDocument:
     """Gather the causes and next steps of `rows` and of all fact lists in the first block, each of them once."""
-    texts_by_label: dict[str, dict[Sequence[str], None]] = {CAUSE_LABEL: {}, NEXT_STEP_LABEL: {}}
+    texts_by_label: dict[str, dict[Sequence[str], None]] = {CAUSE_LABEL: {}, CHANGED_LABEL: {}, NEXT_STEP_LABEL: {}}
     blocks: list[Block] = []
     for block in (FactList.from_pairs(rows), *document.blocks):
         if not isinstance(block, FactList) or block.title:

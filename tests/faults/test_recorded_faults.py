@@ -1,4 +1,4 @@
-"""Faults that were injected into a real control plane: the cause names the faulty setting, and the first fix changes it.
+"""Faults injected into a real control plane: the cause names the faulty setting, and the first fix changes it.
 
 A record has the `change`, the `faults` (objects, field and victim), the `real` outcome, and the `snapshots`.
 """

@@ -113,12 +113,11 @@ def _setup_step(
     """Add all `labels`, and clear more of the `tainted` nodes at each level. Level 1 clears none if labels may do."""
     labels_may_do = bool(labels.keys() - {node.name for node, _ in tainted})
     cleared = {node.name: taints for node, taints in tainted[: level - labels_may_do]}
-    edits = []
-    for node in (node for node in nodes if node.name in labels or node.name in cleared):
-        indexes = [index for index, taint in enumerate(node.spec.taints) if taint in cleared.get(node.name, ())]
-        additions = add_labels(node, labels[node.name]) if node.name in labels else ()
-        removals = (remove_op("spec", "taints", index) for index in reversed(indexes))
-        edits.append(ObjectPatch(Reference("Node", "", node.name), (*additions, *removals)))
+    edits = [
+        _setup_patch(node, labels, cleared.get(node.name, ()))
+        for node in nodes
+        if node.name in labels or node.name in cleared
+    ]
     phrases, notes = [], []
     if labels:  # only the user knows each node's domain, so there is no command
         keys = " and ".join(sorted({key for each in labels.values() for key in each}))
@@ -142,6 +141,13 @@ def _setup_step(
         risk=Risk.TRADE_OFF,
         with_node_count=partial(_setup_step, nodes, labels, tainted),
     )
+
+
+def _setup_patch(node: Node, labels: _Labels, cleared: Sequence[Taint]) -> ObjectPatch:
+    indexes = [index for index, taint in enumerate(node.spec.taints) if taint in cleared]
+    additions = add_labels(node, labels[node.name]) if node.name in labels else ()
+    removals = (remove_op("spec", "taints", index) for index in reversed(indexes))
+    return ObjectPatch(Reference("Node", "", node.name), (*additions, *removals))
 
 
 def _empty_text(names: Sequence[str]) -> str:

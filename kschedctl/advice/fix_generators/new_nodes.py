@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -50,10 +50,7 @@ def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> I
         return
     nodes, spec = context.cluster.nodes.objects, context.spec
     node_rows = _suitable_rows(context, np.arange(len(nodes)))
-    closed_zones = {_zone(node) for node in nodes if node.name in closed_nodes}
-    open_zones = {_zone(nodes[row]) for row in node_rows if nodes[row].name not in closed_nodes}
-    evacuated_zones = closed_zones - open_zones if open_zones and len(closed_zones) == 1 < len(closed_nodes) else set()
-    evacuated_zones |= failed_zones(nodes)
+    evacuated_zones = _evacuated_zones(nodes, node_rows, closed_nodes) | failed_zones(nodes)
     type_rows = _distinct_node_types(context, [row for row in node_rows if _zone(nodes[row]) not in evacuated_zones])
     topology, volume_conflict = _volume_topology(context), _rejected_mask(context, *_STORAGE_PLUGINS)
     spreads_over_zones = _spreads_over_zones(context)
@@ -69,6 +66,12 @@ def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> I
                 templates.setdefault(_zone(node), (node, node))
         if _zone(template) not in evacuated_zones:
             yield _add_nodes_step(context, list(templates.values()), is_zonal, 1)
+
+
+def _evacuated_zones(nodes: Sequence[Node], suitable: Iterable[int], closed: Collection[str]) -> set[str | None]:
+    closed_zones = {_zone(node) for node in nodes if node.name in closed}
+    open_zones = {_zone(nodes[row]) for row in suitable if nodes[row].name not in closed}
+    return closed_zones - open_zones if open_zones and len(closed_zones) == 1 < len(closed) else set()
 
 
 def _zone(node: Node) -> str | None:
@@ -128,8 +131,7 @@ def _add_nodes_step(
         dedup_key="shape",
         with_node_count=partial(_add_nodes_step, context, templates, is_zonal),
     )
-    nodes = (context.cluster.nodes.objects[row] for row in np.flatnonzero(context.cluster.present.mask))
-    healthy_zones = {_zone(node) for node in nodes if all(t.key != UNREACHABLE_TAINT for t in node.spec.taints)}
+    healthy_zones = _healthy_zones(context)
     if doubtful_zones := [
         zone for template, _ in templates[:new_node_count] if (zone := _zone(template)) and zone not in healthy_zones
     ]:
@@ -139,6 +141,11 @@ def _add_nodes_step(
     if locations and _volume_topology(context):
         return replace(step, note="adds cost; the pod's volumes require that location")
     return step
+
+
+def _healthy_zones(context: FixContext) -> set[str | None]:
+    nodes = (context.cluster.nodes.objects[row] for row in np.flatnonzero(context.cluster.present.mask))
+    return {_zone(node) for node in nodes if all(taint.key != UNREACHABLE_TAINT for taint in node.spec.taints)}
 
 
 def _needs_devices(context: FixContext) -> bool:

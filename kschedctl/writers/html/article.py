@@ -12,6 +12,7 @@ from kschedctl.reports.charts import Chart, PoolChart
 from kschedctl.reports.document import (
     CAUSE_LABEL,
     CAVEAT_LABEL,
+    CHANGED_LABEL,
     NEXT_STEP_LABEL,
     Fact,
     FactList,
@@ -67,12 +68,12 @@ def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids:
 def _fact_panels(facts: Sequence[Fact]) -> Iterator[Markup]:
     """Render the first causes with the next step, and then the rest, so that many causes cannot hide the fix."""
     causes = [fact for fact in facts if fact.label == CAUSE_LABEL]
-    steps = [fact for fact in facts if fact.label == NEXT_STEP_LABEL]
+    steps = [fact for fact in facts if fact.label in (CHANGED_LABEL, NEXT_STEP_LABEL)]
     later_causes = causes[_MAX_LEADING_CAUSES:] if steps else []
     later_facts = [
         *(replace(fact, label="more causes") for fact in later_causes),
         *(fact for fact in facts if fact.label == CAVEAT_LABEL),
-        *(fact for fact in facts if fact.label not in (CAUSE_LABEL, NEXT_STEP_LABEL, CAVEAT_LABEL)),
+        *(fact for fact in facts if fact.label not in (CAUSE_LABEL, CHANGED_LABEL, NEXT_STEP_LABEL, CAVEAT_LABEL)),
     ]
     for panel in ([*causes[: len(causes) - len(later_causes)], *steps], later_facts):
         if panel:
