@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Final
 
@@ -39,6 +39,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change, Delete, Scale
+from kschedctl.whatif.evaluation.candidates import template_pod
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.orders import Question
@@ -121,10 +122,23 @@ class _Asked(Struct, frozen=True, dict=True):
             pending_of=self.workloads,
         )
 
-    def review(self, result: SimulationResult, _: TrialInputs) -> Review:
+    def review(self, result: SimulationResult, inputs: TrialInputs) -> Review:
         if self.part.problem(result):
             return Review([self.part])
-        return Review(is_blocked=any(each.blocks for each in self.cluster.summary.caveats))
+        has_blocker = any(each.blocks for each in self.cluster.summary.caveats)
+        return Review(is_blocked=has_blocker or not all(self._fit_beside_old_pods(inputs)))
+
+    def _fit_beside_old_pods(self, inputs: TrialInputs) -> Iterator[bool]:
+        """Try one new pod of each updated Deployment as the command does: before a rollout removes any old one."""
+        manifests, store = inputs.spec.manifests, self.cluster.records.store
+        others = [each for each in manifests if not isinstance(each, (Pod, *WORKLOAD_TYPES))]
+        for each in manifests:
+            if isinstance(each, Deployment) and store.descendant_pods(workload_key(each)):
+                pod = template_pod(each, self.cluster.objects).pods[0]
+                pod = replace(pod, metadata=replace(pod.metadata, owner_references=()))
+                spec = replace(inputs.spec, manifests=[*others, pod], pending_of=frozenset())
+                tasks = simulate(inputs.session, trial_options(self.cluster.options), spec).tasks
+                yield all(task.placed for task in tasks if task.name == pod.full_name)
 
 
 def candidates_for(request: PodEvaluationRequest) -> CandidateFinder:

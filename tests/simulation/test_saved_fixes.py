@@ -218,7 +218,7 @@ def test_existing_file_stays_unless_there_is_a_fix_to_save(ask, options, code):
 def test_complete_fixes_of_generated_questions_pass_when_read_back(in_tmp_path):
     counts = Counter()
     assert [problem for seed in range(12) for problem in saved_fixes.check(seed, counts)] == []
-    assert {command for command, proof in counts if proof == "passes"} == {"simulate", "drain", "gate"}
+    assert {command for command, proof in counts if proof == "passes"} == {"simulate", "drain", "gate", "explain"}
 
 
 def test_changes_file_is_something_to_compare(ask):
@@ -244,6 +244,13 @@ def test_list_has_one_fix_for_all_items(ask):
     other = m.deployment("api", 1, m.pod_spec(100, nodeSelector={"pol": "general"}))
     fix = first_fix(ask, "explain r.json -c c.json", c=NODES, r=[TYPO, other])
     assert [each["name"] for each in fix["helps"]] == ["api", "web"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [2030, 2033, 2052, 3041])
+def test_fix_for_single_pods_is_complete_only_if_their_command_passes(in_tmp_path, seed):
+    """These have displaced pods, a blocker, a failure that no simulation shows, and a rollout."""
+    assert list(saved_fixes.check(seed, Counter())) == []
 
 
 def test_gate_has_one_fix_for_all_scenarios(ask):
