@@ -68,8 +68,11 @@ def _step(suspect: Suspect, key: WorkloadKey, definitions: Definitions) -> Chang
 
 
 def _note(step: ChangeStep) -> str:
-    is_on_nodes = step.evidence[0].owner.kind == "Node"
-    return "also set it where the nodes are configured" if is_on_nodes else FIX_KINDS[step.kind].consequence
+    field = step.evidence[0]
+    if field.owner.kind == "Node":
+        return "also set it where the nodes are configured"
+    is_guessed_amount = step.kind == "typo" and "/resources/" in field.path and field.now[:1].isdecimal()
+    return "the unit is a guess, so check actual usage" if is_guessed_amount else FIX_KINDS[step.kind].consequence
 
 
 def _restart(suspect: Suspect, question: WholeQuestion) -> Steps:

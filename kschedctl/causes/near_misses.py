@@ -34,8 +34,8 @@ _LABEL_MAPS: Final = ("nodeSelector", "matchLabels")
 _OTHER_SELECTORS: Final = ("labelSelector", "namespaceSelector", "selector")
 _LARGE_AMOUNT: Final = re.compile(r"(\d{3,9})(|G|Gi)")
 _SMALLER_UNITS: Final = {"": "m", "G": "M", "Gi": "Mi"}
-_UNIT_SLIP_FACTOR: Final = 4
-"""An amount that exceeds the largest node by less may be meant for a node that does not exist yet."""
+_UNIT_SLIP_FACTORS: Final = {"": 4, "G": 8, "Gi": 8}
+"""An amount that exceeds the largest node by less may be meant. Too little memory kills a pod, so it takes more."""
 
 _Values = Mapping[str, set[str]]
 
@@ -222,7 +222,7 @@ def _in_smaller_unit(amounts: Mapping[str, str], largest: Quantity) -> dict[str,
     corrected = {}
     for side, amount in amounts.items():
         match = _LARGE_AMOUNT.fullmatch(amount)
-        if match and 0 < _UNIT_SLIP_FACTOR * largest.nano < parse_quantity(amount).nano:
+        if match and 0 < _UNIT_SLIP_FACTORS[match[2]] * largest.nano < parse_quantity(amount).nano:
             corrected[side] = match[1] + _SMALLER_UNITS[match[2]]
     return corrected if next(iter(amounts)) in corrected else {}
 

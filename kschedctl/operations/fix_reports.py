@@ -38,6 +38,7 @@ class ReportedFix(Struct, frozen=True):
 
     remedy: RemedyReport
     fix: FixReport
+    changes: Sequence[Change] = ()
 
 
 def reported_fix(found: Fix, definitions: Definitions) -> ReportedFix:
@@ -66,7 +67,7 @@ def reported_fix(found: Fix, definitions: Definitions) -> ReportedFix:
             each for index, each in enumerate(changes) if "autoscale" not in each.entry or each not in changes[:index]
         ],
     )
-    return ReportedFix(report, fix)
+    return ReportedFix(report, fix, [change for step in found.steps for change in step.changes])
 
 
 def _corrections(step: ChangeStep, fix: Fix, definitions: Definitions) -> Iterator[Correction]:

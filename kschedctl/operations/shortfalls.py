@@ -116,7 +116,23 @@ def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWo
     )
     # The simulation does not show why a pod fails to start.
     is_simulated = len(refused) == len(shortfalls) and all(report.shortfall for report in reports)
-    return [each.fix if is_simulated else replace(each.fix, proof="partial") for each in fixes]
+    return [
+        each.fix if is_simulated and _holds_for_each_pod(each, stuck) else replace(each.fix, proof="partial")
+        for each in fixes
+    ]
+
+
+def _holds_for_each_pod(found: ReportedFix, stuck: StuckWorkloads | None) -> bool:
+    """Ask about the pending pods again as the command does: each alone, which can differ from all together."""
+    if stuck is None or found.fix.proof == "partial":
+        return True
+    from kschedctl.advice.best_effort import candidate_errors
+    from kschedctl.operations.apply_changes import with_changes_applied
+
+    with candidate_errors():
+        requests = requests_for_pending_pods(with_changes_applied(stuck.cluster, found.changes), stuck.namespace)
+        return all(explain_request(each, None, with_node_capacities=False).verdict != "no" for each in requests)
+    return False
 
 
 class StuckWorkloads:

@@ -220,3 +220,12 @@ def test_maximum_of_a_limit_range_is_raised(ask):
     report = ask("gate -f r.json", [limit_range], [m.deployment("web", 2, spec)])
     assert first_setting(report)["path"] == "/spec/limits/0/max/cpu"
     assert (report["fixes"][0]["proof"], report["fixes"][0]["changes"][0]["patch"][0]["value"]) == ("passes", "1")
+
+
+@pytest.mark.parametrize(("memory", "is_slip"), [("100Gi", False), ("512Gi", True)])
+def test_memory_is_a_slip_only_far_beyond_every_node(ask, memory, is_slip):
+    spec = m.pod_spec(1)
+    spec["containers"][0]["resources"]["requests"]["memory"] = memory
+    fixes = ask("gate -f r.json", [], [m.deployment("web", 1, spec)])["fixes"]
+    values = [operation.get("value") for fix in fixes for each in fix["changes"] for operation in each["patch"]]
+    assert (memory.replace("Gi", "Mi") in values) is is_slip
