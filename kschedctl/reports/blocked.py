@@ -14,7 +14,6 @@ from kschedctl.objects.json_patch import pointer
 from kschedctl.reports.document import CHANGED_LABEL
 from kschedctl.reports.model import Blocked, BlockedCause, Caveat, NamedObject, Report, Setting
 from kschedctl.reports.suggest.fixes import FixReport
-from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.pod_template import template_path
 
@@ -64,7 +63,7 @@ def _blocked_workloads(
 def named_workload(name: str) -> NamedObject:
     """Convert `[NAMESPACE/]KIND/NAME`."""
     namespace, kind, name = ["", "", *name.split("/", 2)][-3:]
-    return NamedObject(kind=kind, namespace=namespace or DEFAULT_NAMESPACE, name=name)
+    return NamedObject(kind=kind, namespace=namespace or "default", name=name)
 
 
 def cause_of_finding(finding: Caveat) -> BlockedCause:
@@ -74,7 +73,7 @@ def cause_of_finding(finding: Caveat) -> BlockedCause:
     if finding.stage != "create" or (refusal := find_refusal(finding.message)) is None:
         return BlockedCause(code=finding.code, text=finding.message, settings=settings)
     namespace = named_workload(finding.workloads[0]).namespace if finding.workloads else None
-    if (culprit := refusal.culprit(finding.message, namespace or DEFAULT_NAMESPACE)) is not None:
+    if (culprit := refusal.culprit(finding.message, namespace or "default")) is not None:
         named = NamedObject(kind=culprit.kind, namespace=culprit.namespace or None, name=culprit.name)
         settings.insert(0, Setting(object=named, path=refusal.path))
     elif not refusal.kind:

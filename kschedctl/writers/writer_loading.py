@@ -102,10 +102,13 @@ def _html_writer(documents_path: str, function_path: str) -> Writer[Any]:
     documents, render_chunks = _import_function(documents_path), _import_function(function_path)
 
     def write(reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()) -> Iterator[str]:
+        from kschedctl.reports.report_list import ReportList
+
         seen_reports: deque[Any] = deque()
+        report_list = reports if isinstance(reports, ReportList) else ReportList(reports)
 
         def recording_reports() -> Iterator[Any]:
-            for report in reports:
+            for report in report_list:
                 seen_reports.append(report)
                 yield report
 
@@ -113,7 +116,7 @@ def _html_writer(documents_path: str, function_path: str) -> Writer[Any]:
             yield from above
             yield from _to_documents(documents, recording_reports(), look)
 
-        return cast("Iterator[str]", render_chunks(all_documents(), look, seen_reports))
+        return cast("Iterator[str]", render_chunks(all_documents(), look, seen_reports, lambda: report_list.summary))
 
     return write
 

@@ -31,7 +31,8 @@
   save.hidden = !document.querySelector("script.report");
   save.addEventListener("click", () => {
     const found = reports();
-    const list = { apiVersion: found[0].apiVersion, kind: "List", items: found };
+    const summary = JSON.parse(document.querySelector("script.list-summary")?.textContent ?? "{}");
+    const list = { apiVersion: found[0].apiVersion, kind: "List", items: found, ...summary };
     const text = JSON.stringify(found.length === 1 ? found[0] : list, null, 2);
     const link = document.createElement("a");
     link.href = URL.createObjectURL(new Blob([text + "\n"], { type: "application/json" }));

@@ -5,10 +5,12 @@ from __future__ import annotations
 import base64
 import hashlib
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache
 from importlib.resources import files
 from typing import Final
+
+import msgspec
 
 from kschedctl.reports.charts import NodeGrid
 from kschedctl.reports.document import ReportDocument
@@ -17,7 +19,7 @@ from kschedctl.reports.output_media import OutputMedium
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.html.article import article, quiet_article
 from kschedctl.writers.html.elements import Markup, element, void_element
-from kschedctl.writers.html.embedded_json import report_script
+from kschedctl.writers.html.embedded_json import json_script, report_script
 from kschedctl.writers.short_node_names import with_short_node_names
 
 _STYLES: Final = ("page.css", "figures.css")
@@ -25,7 +27,10 @@ _SCRIPTS: Final = ("page.js", "figures.js")
 
 
 def html_pieces(
-    documents: Iterable[ReportDocument], display: DisplayOptions, reports: deque[ReportObject] | None = None
+    documents: Iterable[ReportDocument],
+    display: DisplayOptions,
+    reports: deque[ReportObject] | None = None,
+    list_summary: Callable[[], ReportObject] | None = None,
 ) -> Iterator[str]:
     """Yield the pieces of one page that holds all documents.
 
@@ -33,7 +38,9 @@ def html_pieces(
         documents: The documents.
         display: The output options.
         reports: Reports to embed as JSON. The caller appends to it while `documents` is consumed.
+        list_summary: Returns the keys that a List of those reports has beside its items.
     """
+    report_count = 0
     reports_to_embed = deque[ReportObject]() if reports is None else reports
     is_first_document = with_node_ids = True
     for document in documents:
@@ -48,8 +55,10 @@ def html_pieces(
             yield f"{article(shortened_document, charts, with_node_ids=with_node_ids)}\n"
             with_node_ids = with_node_ids and not any(isinstance(chart, NodeGrid) for chart in charts)
         while reports_to_embed:
-            report = reports_to_embed.popleft()
+            report, report_count = reports_to_embed.popleft(), report_count + 1
             yield f"{report_script(report.brief() if display.quiet else report)}\n"
+    if list_summary is not None and report_count > 1:
+        yield f"{json_script('list-summary', msgspec.json.encode(list_summary()))}\n"
     if not is_first_document:
         yield f"</main>\n<script>{_read_assets(*_SCRIPTS)}</script>\n</body>\n</html>\n"
 
