@@ -157,7 +157,8 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
             is_changed=bool(cluster.changes or spec.changes or spec.manifests or spec.pruned),
         )
         report = replace(report, scale_down=scale_down_reports(scale_down_results))
-    report, scale_up = replace(report, fixes=order_fixes(repeated, drain_result, prepared_simulation.release)), None
+    fixes = order_fixes(repeated, drain_result, prepared_simulation.release, report.verdict)
+    report, scale_up = replace(report, fixes=fixes), None
     if drain_result.pending and drain_result.session.has_autoscaler:
         from kschedctl.operations.scale_up import with_autoscaler_preview
 

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.findings.subjects import RepeatedQuestion
+from kschedctl.reports.model import VerdictName
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import FailMode
@@ -86,11 +87,14 @@ def _fixes_for_all_orders(
     return [(fix, " and ".join(step.text[0].lower() + step.text[1:] for step in steps))]
 
 
-def order_fixes(repeated: RepeatedQuestion, first: SimulationResult, release: ManifestSet) -> list[FixReport]:
-    """Report the fix with which a question passes in all orders, if one was found."""
+def order_fixes(
+    repeated: RepeatedQuestion, first: SimulationResult, release: ManifestSet, verdict: VerdictName
+) -> list[FixReport]:
+    """Report the fix with which a question passes in all orders, if one was found. It does not lift a blocker."""
     if repeated.changes is None:
         return []
     from kschedctl.advice.change_commands import Definitions
     from kschedctl.operations.fix_reports import reported_fix
 
-    return [reported_fix(repeated.changes, Definitions(release, first.api_state.loaded)).fix]
+    fix = reported_fix(repeated.changes, Definitions(release, first.api_state.loaded)).fix
+    return [replace(fix, proof="partial") if verdict == "no" and first.succeeds else fix]

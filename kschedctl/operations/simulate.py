@@ -156,7 +156,8 @@ def simulate_with_report(
         timeline=question.timeline,
         unevaluated_pods=list(settled_cluster.unevaluated),
     )
-    report, scale_up = replace(report, fixes=order_fixes(repeated, simulation_result, manifest_set)), None
+    fixes = order_fixes(repeated, simulation_result, manifest_set, report.verdict)
+    report, scale_up = replace(report, fixes=fixes), None
     if simulation_result.pending and simulation_result.session.has_autoscaler:
         from kschedctl.operations.scale_up import with_autoscaler_preview
 

@@ -247,8 +247,8 @@ def test_list_has_one_fix_for_all_items(ask):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [2030, 2033, 2052, 3041, 5019, 5053, 5076])
-def test_fix_for_single_pods_is_complete_only_if_their_command_passes(in_tmp_path, seed):
+@pytest.mark.parametrize("seed", [2030, 2033, 2052, 3041, 5019, 5053, 5076, 6077])
+def test_fix_is_complete_only_if_its_own_command_passes(in_tmp_path, seed):
     """These have displaced pods, a blocker, a rollout, and pods that fail alone but not together."""
     assert list(saved_fixes.check(seed, Counter())) == []
 
