@@ -20,6 +20,7 @@ Tokens = tuple[str | int, ...]
 
 WITNESSES: Final = "the running pods"
 """The source of a value that a node must have had, since pods that need it run there."""
+_AMBIGUOUS_NAMES: Final = ("key", "value", "values", "operator", "effect")
 _MAX_VALUE_LENGTH: Final = 120
 
 
@@ -64,6 +65,8 @@ class Suspect(Struct, frozen=True):
 def field_label(path: Tokens) -> str:
     """Name a field by the end of its path, such as `resources.requests.cpu`."""
     names = list(takewhile(lambda token: isinstance(token, str) and token != "spec", reversed(path)))
+    if len(names) == 1 and names[0] in _AMBIGUOUS_NAMES and len(path) > 1 and isinstance(path[-2], int):
+        return f"{field_label(path[:-2])}[{path[-2]}].{names[0]}"
     return ".".join(map(str, reversed(names))) or field_label(path[:-1])
 
 

@@ -229,3 +229,9 @@ def test_memory_is_a_slip_only_far_beyond_every_node(ask, memory, is_slip):
     fixes = ask("gate -f r.json", [], [m.deployment("web", 1, spec)])["fixes"]
     values = [operation.get("value") for fix in fixes for each in fix["changes"] for operation in each["patch"]]
     assert (memory.replace("Gi", "Mi") in values) is is_slip
+
+
+def test_field_of_a_list_entry_is_named_with_its_list(ask):
+    new = m.pod_spec(1, **ON_BATCH | {"tolerations": [m.POOL_TAINT | {"key": "dedicted"}]})
+    report = ask("gate -f r.json", running(m.pod_spec(1, **ON_BATCH), "c1"), [m.deployment("web", 1, new)])
+    assert first_setting(report)["label"] == "tolerations[0].key"
