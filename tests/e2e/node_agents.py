@@ -1,6 +1,6 @@
 """Stand-ins for the kubelet and a zonal CSI provisioner. No container runs."""
 
-from tests.consistency.manifests import ZONE, zonal_volume
+from tests.consistency.manifests import CSI_DRIVER, ZONE, zonal_volume
 
 UNREADY_IMAGE = "example.com/never-ready:1"
 """A pod with this image runs but fails its readiness probe."""
@@ -24,7 +24,7 @@ def is_terminating(item):
     return "deletionTimestamp" in item["metadata"]
 
 
-def sync(plane) -> bool:
+def sync(plane, csi_driver=CSI_DRIVER) -> bool:
     """Start and stop the pods of Ready nodes and provision volumes. Return whether there was any work."""
     nodes = {node["metadata"]["name"]: node for node in plane.items("/api/v1/nodes") if is_ready(node)}
     worked = False
@@ -36,6 +36,7 @@ def sync(plane) -> bool:
         node = claim["metadata"].get("annotations", {}).get("volume.kubernetes.io/selected-node")
         if node in nodes and claim["status"]["phase"] == "Pending":
             volume = zonal_volume(claim, nodes[node]["metadata"]["labels"][ZONE])
+            volume["spec"]["csi"]["driver"] = csi_driver
             plane.request("POST", "/api/v1/persistentvolumes", volume, allow=_RACES)
             worked = True
     return worked
