@@ -9,6 +9,7 @@ from tests.faults.case import Case, Fault
 
 MODULES = [
     "basic",
+    "further",
 ]
 """The choices of `--kinds`. The first is the default."""
 
