@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from enum import Enum, auto
+from functools import partial
+from typing import Any
 
 from msgspec import Struct
 
@@ -97,12 +99,20 @@ _VOLUMES_EFFECT = "results for pods with volumes may be wrong"
 _DEVICES_EFFECT = "results for pods that request devices may be wrong"
 
 
+def _kind(
+    type_: type[TopLevel], resource: str, *short_names: str, namespaced: bool, kind: str = "", **traits: Any
+) -> Kind:
+    """Describe a resource, given as `plural.group`. Its kind defaults to the name of its type."""
+    plural, _, group = resource.partition(".")
+    return Kind(type_, group, kind or type_.__name__, plural, namespaced, short_names=short_names, **traits)
+
+
+_namespaced = partial(_kind, namespaced=True)
+_cluster_scoped = partial(_kind, namespaced=False)
+
+
 def _kueue_kind(
-    type_: type[TopLevel],
-    plural: str,
-    *short_names: str,
-    namespaced: bool = False,
-    redacted_as: RedactedName = RedactedName.OBJECT,
+    type_: type[TopLevel], plural: str, *short_names: str, namespaced: bool = False, **traits: Any
 ) -> Kind:
     return Kind(
         type_,
@@ -114,404 +124,260 @@ def _kueue_kind(
         auxiliary=True,
         short_names=short_names,
         if_missing="Kueue's admission is not simulated",
-        redacted_as=redacted_as,
         stored_since=(0, 4, 0),
+        **traits,
     )
 
 
 KINDS: tuple[Kind, ...] = (
-    Kind(
-        Node,
-        "",
-        "Node",
-        "nodes",
-        False,
-        short_names=("no",),
-        if_missing="any result may be wrong",
-        redacted_as=RedactedName.NODE,
-    ),
-    Kind(Pod, "", "Pod", "pods", True, short_names=("po",), if_missing="any result may be wrong"),
-    Kind(
+    _cluster_scoped(Node, "nodes", "no", if_missing="any result may be wrong", redacted_as=RedactedName.NODE),
+    _namespaced(Pod, "pods", "po", if_missing="any result may be wrong"),
+    _cluster_scoped(
         core.Namespace,
-        "",
-        "Namespace",
         "namespaces",
-        False,
-        short_names=("ns",),
+        "ns",
         if_missing="affinity terms with a namespaceSelector select nothing",
         redacted_as=RedactedName.NAMESPACE,
     ),
-    Kind(core.Service, "", "Service", "services", True, short_names=("svc",), if_missing=_SPREADING_EFFECT),
-    Kind(
+    _namespaced(core.Service, "services", "svc", if_missing=_SPREADING_EFFECT),
+    _namespaced(
         core.LimitRange,
-        "",
-        "LimitRange",
         "limitranges",
-        True,
-        short_names=("limits",),
+        "limits",
         if_missing="new pods do not get the default requests of their namespace",
     ),
-    Kind(
-        core.ResourceQuota,
-        "",
-        "ResourceQuota",
-        "resourcequotas",
-        True,
-        short_names=("quota",),
-        if_missing="quotas are not enforced",
-        stored_since=_E71F75C,
+    _namespaced(
+        core.ResourceQuota, "resourcequotas", "quota", if_missing="quotas are not enforced", stored_since=_E71F75C
     ),
-    Kind(
+    _cluster_scoped(
         core.PriorityClass,
-        "scheduling.k8s.io",
-        "PriorityClass",
-        "priorityclasses",
-        False,
-        short_names=("pc",),
+        "priorityclasses.scheduling.k8s.io",
+        "pc",
         if_missing="new pods that set priorityClassName are rejected",
         redacted_as=RedactedName.KEPT,
     ),
-    Kind(
+    _cluster_scoped(
         core.RuntimeClass,
-        "node.k8s.io",
-        "RuntimeClass",
-        "runtimeclasses",
-        False,
+        "runtimeclasses.node.k8s.io",
         if_missing="new pods that set runtimeClassName are rejected",
         redacted_as=RedactedName.KEPT,
     ),
-    Kind(
+    _namespaced(
         core.PodDisruptionBudget,
-        "policy",
-        "PodDisruptionBudget",
-        "poddisruptionbudgets",
-        True,
-        short_names=("pdb",),
+        "poddisruptionbudgets.policy",
+        "pdb",
         if_missing="assuming no PDB limits preemption or drains",
     ),
-    Kind(
-        apps.ReplicationController,
-        "",
-        "ReplicationController",
-        "replicationcontrollers",
-        True,
-        is_workload=True,
-        short_names=("rc",),
-        if_missing=_SPREADING_EFFECT,
+    _namespaced(
+        apps.ReplicationController, "replicationcontrollers", "rc", is_workload=True, if_missing=_SPREADING_EFFECT
     ),
-    Kind(
-        apps.ReplicaSet,
-        "apps",
-        "ReplicaSet",
-        "replicasets",
-        True,
-        is_workload=True,
-        short_names=("rs",),
-        if_missing=_SPREADING_EFFECT,
+    _namespaced(apps.ReplicaSet, "replicasets.apps", "rs", is_workload=True, if_missing=_SPREADING_EFFECT),
+    _namespaced(apps.Deployment, "deployments.apps", "deploy", is_workload=True),
+    _namespaced(apps.StatefulSet, "statefulsets.apps", "sts", is_workload=True, if_missing=_SPREADING_EFFECT),
+    _namespaced(
+        apps.DaemonSet, "daemonsets.apps", "ds", is_workload=True, if_missing="new nodes get no DaemonSet pods"
     ),
-    Kind(apps.Deployment, "apps", "Deployment", "deployments", True, is_workload=True, short_names=("deploy",)),
-    Kind(
-        apps.StatefulSet,
-        "apps",
-        "StatefulSet",
-        "statefulsets",
-        True,
-        is_workload=True,
-        short_names=("sts",),
-        if_missing=_SPREADING_EFFECT,
-    ),
-    Kind(
-        apps.DaemonSet,
-        "apps",
-        "DaemonSet",
-        "daemonsets",
-        True,
-        is_workload=True,
-        short_names=("ds",),
-        if_missing="new nodes get no DaemonSet pods",
-    ),
-    Kind(apps.Job, "batch", "Job", "jobs", True, is_workload=True),
-    Kind(apps.CronJob, "batch", "CronJob", "cronjobs", True, is_workload=True, short_names=("cj",)),
-    Kind(
+    _namespaced(apps.Job, "jobs.batch", is_workload=True),
+    _namespaced(apps.CronJob, "cronjobs.batch", "cj", is_workload=True),
+    _namespaced(
         storage.PersistentVolumeClaim,
-        "",
-        "PersistentVolumeClaim",
         "persistentvolumeclaims",
-        True,
-        short_names=("pvc",),
+        "pvc",
         if_missing="pods that use PVCs appear unschedulable",
     ),
-    Kind(
+    _cluster_scoped(
         storage.PersistentVolume,
-        "",
-        "PersistentVolume",
         "persistentvolumes",
-        False,
-        short_names=("pv",),
+        "pv",
         if_missing=_VOLUMES_EFFECT,
         redacted_as=RedactedName.VOLUME,
     ),
-    Kind(
+    _cluster_scoped(
         storage.StorageClass,
-        "storage.k8s.io",
-        "StorageClass",
-        "storageclasses",
-        False,
-        short_names=("sc",),
+        "storageclasses.storage.k8s.io",
+        "sc",
         if_missing=_VOLUMES_EFFECT,
         redacted_as=RedactedName.KEPT,
     ),
-    Kind(
+    _cluster_scoped(
         storage.CsiNode,
-        "storage.k8s.io",
-        "CSINode",
-        "csinodes",
-        False,
+        "csinodes.storage.k8s.io",
+        kind="CSINode",
         if_missing="volume attachment limits are not checked",
         redacted_as=RedactedName.NODE,
     ),
-    Kind(
+    _cluster_scoped(
         storage.CsiDriver,
-        "storage.k8s.io",
-        "CSIDriver",
-        "csidrivers",
-        False,
+        "csidrivers.storage.k8s.io",
+        kind="CSIDriver",
         if_missing="storage capacity is not checked",
         redacted_as=RedactedName.KEPT,
     ),
-    Kind(
+    _namespaced(
         storage.CsiStorageCapacity,
-        "storage.k8s.io",
-        "CSIStorageCapacity",
-        "csistoragecapacities",
-        True,
+        "csistoragecapacities.storage.k8s.io",
+        kind="CSIStorageCapacity",
         if_missing="new volumes may appear not to fit",
     ),
-    Kind(
+    _cluster_scoped(
         storage.VolumeAttachment,
-        "storage.k8s.io",
-        "VolumeAttachment",
-        "volumeattachments",
-        False,
+        "volumeattachments.storage.k8s.io",
         if_missing="volumes still attached without a pod are not counted",
     ),
-    Kind(
+    _cluster_scoped(
         storage.VolumeAttributesClass,
-        "storage.k8s.io",
-        "VolumeAttributesClass",
-        "volumeattributesclasses",
-        False,
-        ("v1", "v1beta1"),
-        short_names=("vac",),
+        "volumeattributesclasses.storage.k8s.io",
+        "vac",
+        versions=("v1", "v1beta1"),
         if_missing=_VOLUMES_EFFECT,
         redacted_as=RedactedName.KEPT,
     ),
-    Kind(
+    _cluster_scoped(
         dra.DeviceClass,
-        "resource.k8s.io",
-        "DeviceClass",
-        "deviceclasses",
-        False,
-        DRA_VERSIONS,
+        "deviceclasses.resource.k8s.io",
+        versions=DRA_VERSIONS,
         if_missing=_DEVICES_EFFECT,
         redacted_as=RedactedName.KEPT,
     ),
-    Kind(
-        dra.ResourceClaim,
-        "resource.k8s.io",
-        "ResourceClaim",
-        "resourceclaims",
-        True,
-        DRA_VERSIONS,
-        if_missing=_DEVICES_EFFECT,
+    _namespaced(
+        dra.ResourceClaim, "resourceclaims.resource.k8s.io", versions=DRA_VERSIONS, if_missing=_DEVICES_EFFECT
     ),
-    Kind(
+    _namespaced(
         dra.ResourceClaimTemplate,
-        "resource.k8s.io",
-        "ResourceClaimTemplate",
-        "resourceclaimtemplates",
-        True,
-        DRA_VERSIONS,
+        "resourceclaimtemplates.resource.k8s.io",
+        versions=DRA_VERSIONS,
         if_missing="new pods that use a ResourceClaimTemplate are rejected",
     ),
-    Kind(
+    _cluster_scoped(
         dra.ResourceSlice,
-        "resource.k8s.io",
-        "ResourceSlice",
-        "resourceslices",
-        False,
-        DRA_VERSIONS,
+        "resourceslices.resource.k8s.io",
+        versions=DRA_VERSIONS,
         if_missing=_DEVICES_EFFECT,
         redacted_as=RedactedName.SLICE,
     ),
-    Kind(
+    _cluster_scoped(
         dra.DeviceTaintRule,
-        "resource.k8s.io",
-        "DeviceTaintRule",
-        "devicetaintrules",
-        False,
-        ("v1", "v1beta2", "v1alpha3"),
+        "devicetaintrules.resource.k8s.io",
+        versions=("v1", "v1beta2", "v1alpha3"),
         if_missing="device taints from rules are ignored",
     ),
-    Kind(
+    _namespaced(
         pod_groups.PodGroup,
-        "scheduling.k8s.io",
-        "PodGroup",
-        "podgroups",
-        True,
-        ("v1beta1", "v1alpha3", "v1alpha2"),
+        "podgroups.scheduling.k8s.io",
+        versions=("v1beta1", "v1alpha3", "v1alpha2"),
         if_missing="pods in a group stay pending",
         stored_since=_E71F75C,
     ),
-    Kind(
+    _namespaced(
         pod_groups.CompositePodGroup,
-        "scheduling.k8s.io",
-        "CompositePodGroup",
-        "compositepodgroups",
-        True,
-        ("v1beta1", "v1alpha3"),
+        "compositepodgroups.scheduling.k8s.io",
+        versions=("v1beta1", "v1alpha3"),
         if_missing="pods in child groups stay pending",
         stored_since=_E71F75C,
     ),
-    Kind(
+    _namespaced(
         pod_groups.Workload,
-        "scheduling.k8s.io",
-        "Workload",
-        "workloads",
-        True,
-        ("v1beta1", "v1alpha3", "v1alpha2", "v1alpha1"),
+        "workloads.scheduling.k8s.io",
+        versions=("v1beta1", "v1alpha3", "v1alpha2", "v1alpha1"),
         if_missing="on 1.35, gang pods stay pending",
         stored_since=_E71F75C,
     ),
-    Kind(
+    _cluster_scoped(
         extensions.ValidatingWebhookConfiguration,
-        "admissionregistration.k8s.io",
-        "ValidatingWebhookConfiguration",
-        "validatingwebhookconfigurations",
-        False,
+        "validatingwebhookconfigurations.admissionregistration.k8s.io",
         auxiliary=True,
         if_missing="assuming that no webhook intercepts evictions",
         stored_since=(0, 4, 0),
     ),
-    Kind(
+    _cluster_scoped(
         extensions.MutatingWebhookConfiguration,
-        "admissionregistration.k8s.io",
-        "MutatingWebhookConfiguration",
-        "mutatingwebhookconfigurations",
-        False,
+        "mutatingwebhookconfigurations.admissionregistration.k8s.io",
         auxiliary=True,
         if_missing="assuming that no webhook intercepts evictions",
         stored_since=(0, 4, 0),
     ),
-    Kind(
+    _namespaced(
         workload_autoscalers.HorizontalPodAutoscaler,
-        "autoscaling",
-        "HorizontalPodAutoscaler",
-        "horizontalpodautoscalers",
-        True,
-        ("v2", "v1"),
+        "horizontalpodautoscalers.autoscaling",
+        "hpa",
+        versions=("v2", "v1"),
         auxiliary=True,
-        short_names=("hpa",),
         if_missing="their replica bounds are not applied",
         stored_since=(0, 2, 0),
     ),
-    Kind(
+    _namespaced(
         workload_autoscalers.ScaledObject,
-        "keda.sh",
-        "ScaledObject",
-        "scaledobjects",
-        True,
-        ("v1alpha1",),
+        "scaledobjects.keda.sh",
+        "so",
+        versions=("v1alpha1",),
         auxiliary=True,
-        short_names=("so",),
         if_missing="their replica bounds are not applied",
         stored_since=(0, 2, 0),
     ),
-    Kind(
+    _namespaced(
         workload_autoscalers.VerticalPodAutoscaler,
-        "autoscaling.k8s.io",
-        "VerticalPodAutoscaler",
-        "verticalpodautoscalers",
-        True,
-        DRA_VERSIONS,
+        "verticalpodautoscalers.autoscaling.k8s.io",
+        "vpa",
+        versions=DRA_VERSIONS,
         auxiliary=True,
-        short_names=("vpa",),
         if_missing="requests are learned from running pods instead",
         stored_since=(0, 2, 0),
     ),
-    Kind(
+    _cluster_scoped(
         platforms.OpenShiftScheduler,
-        "config.openshift.io",
-        "Scheduler",
-        "schedulers",
-        False,
+        "schedulers.config.openshift.io",
+        kind="Scheduler",
         auxiliary=True,
         if_missing="assuming the default scheduler configuration",
         redacted_as=RedactedName.KEPT,
         stored_since=(0, 2, 0),
     ),
-    Kind(
+    _cluster_scoped(
         platforms.AksScheduler,
-        "aks.azure.com",
-        "SchedulerConfiguration",
-        "schedulerconfigurations",
-        False,
-        ("v1alpha1",),
+        "schedulerconfigurations.aks.azure.com",
+        kind="SchedulerConfiguration",
+        versions=("v1alpha1",),
         auxiliary=True,
         if_missing="assuming the default scheduler configuration",
         redacted_as=RedactedName.KEPT,
         stored_since=(0, 2, 0),
     ),
-    Kind(
+    _cluster_scoped(
         karpenter.NodePool,
-        "karpenter.sh",
-        "NodePool",
-        "nodepools",
-        False,
+        "nodepools.karpenter.sh",
         auxiliary=True,
         if_missing="the nodes that Karpenter would launch are unknown",
         redacted_as=RedactedName.LABEL_VALUE,
         stored_since=(0, 2, 0),
     ),
-    Kind(
+    _cluster_scoped(
         karpenter.NodeClaim,
-        "karpenter.sh",
-        "NodeClaim",
-        "nodeclaims",
-        False,
+        "nodeclaims.karpenter.sh",
         auxiliary=True,
         if_missing="the nodes that Karpenter is already launching are unknown",
         stored_since=(0, 2, 0),
     ),
-    Kind(
+    _cluster_scoped(
         karpenter.NodeOverlay,
-        "karpenter.sh",
-        "NodeOverlay",
-        "nodeoverlays",
-        False,
-        ("v1alpha1",),
+        "nodeoverlays.karpenter.sh",
+        versions=("v1alpha1",),
         auxiliary=True,
         if_missing="assuming that none changes Karpenter's instance types",
         stored_since=(0, 2, 0),
     ),
-    Kind(
+    _cluster_scoped(
         karpenter.Ec2NodeClass,
-        "karpenter.k8s.aws",
-        "EC2NodeClass",
-        "ec2nodeclasses",
-        False,
+        "ec2nodeclasses.karpenter.k8s.aws",
+        kind="EC2NodeClass",
         auxiliary=True,
         if_missing="assuming default kubelet settings and the zones of existing nodes",
         redacted_as=RedactedName.LABEL_VALUE,
         stored_since=(0, 2, 0),
     ),
-    Kind(
+    _namespaced(
         karpenter.CapacityBuffer,
-        "autoscaling.x-k8s.io",
-        "CapacityBuffer",
-        "capacitybuffers",
-        True,
-        ("v1beta1", "v1alpha1"),
+        "capacitybuffers.autoscaling.x-k8s.io",
+        versions=("v1beta1", "v1alpha1"),
         auxiliary=True,
         if_missing="assuming that autoscalers keep no spare capacity",
         stored_since=(0, 2, 0),
@@ -533,35 +399,28 @@ _FIRST_BY_KIND: dict[str, Kind] = {k.kind: k for k in reversed(KINDS)}
 KIND_BY_GVK: dict[tuple[str, str], Kind] = {(version, k.kind): k for k in KINDS for version in k.api_versions}
 """`(apiVersion, kind)` -> Kind."""
 
-AUTOSCALER_CONFIG_MAPS = Kind(
+AUTOSCALER_CONFIG_MAPS = _namespaced(
     AutoscalerConfigMap,
-    "",
-    "ConfigMap",
     "configmaps",
-    True,
+    kind="ConfigMap",
     auxiliary=True,
     if_missing="Cluster Autoscaler's node groups, if any, are unknown",
     stored_since=(0, 2, 0),
 )
 """Not in `KINDS`, because only two ConfigMaps are read, by name."""
 
-CUSTOM_RESOURCE_DEFINITIONS = Kind(
+CUSTOM_RESOURCE_DEFINITIONS = _cluster_scoped(
     extensions.CustomResourceDefinition,
-    "apiextensions.k8s.io",
-    "CustomResourceDefinition",
-    "customresourcedefinitions",
-    False,
+    "customresourcedefinitions.apiextensions.k8s.io",
     auxiliary=True,
     stored_since=(0, 4, 0),
 )
 """Not in `KINDS`, because a live read uses API discovery, which is far smaller and needs no permission."""
 
-EVENTS = Kind(
+EVENTS = _namespaced(
     CoreEvent,
-    "",
-    "Event",
     "events",
-    True,
+    kind="Event",
     auxiliary=True,
     if_missing="failures that only Events record are not reported",
     stored_since=(0, 4, 0),
