@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from enum import Enum, auto
 from functools import cache, reduce
 from operator import or_
@@ -43,6 +43,14 @@ class FieldType(Struct, frozen=True):
     def struct(self) -> type[Struct] | None:
         """The member type if it is a struct, otherwise None."""
         return self.member if isinstance(self.member, type) and issubclass(self.member, Struct) else None
+
+    def map_members(self, field_value: Any, transform: Callable[[Any], Any]) -> Any:
+        """Return a value of this field with `transform` applied to it, or to each element of its container."""
+        if self.container is ContainerKind.LIST:
+            return tuple(map(transform, field_value))
+        if self.container is ContainerKind.MAP:
+            return {key: transform(member) for key, member in field_value.items()}
+        return transform(field_value)
 
 
 def field_types(type_: type[Struct]) -> Iterator[FieldType]:

@@ -27,7 +27,7 @@ from kschedctl.objects.storage import PersistentVolumeSpec, StorageClass, Volume
 from kschedctl.objects.workload_autoscalers import KedaTrigger, KedaTriggerMetadata, ScaledObjectSpec
 from kschedctl.sources.auxiliary_objects import embedded_configuration
 from kschedctl.sources.evidence import bounded
-from kschedctl.sources.field_types import ContainerKind, FieldType, field_types
+from kschedctl.sources.field_types import FieldType, field_types
 from kschedctl.sources.kept_annotations import AnnotationFilter
 
 _POD_CONDITIONS = frozenset({"DisruptionTarget", "PodResizePending", "PodScheduled", RESIZE_EVALUATED})
@@ -54,18 +54,11 @@ def _reduce_struct(api_struct: _Struct, keep_annotations: AnnotationFilter) -> _
     """Apply `_RULES` to a struct and to those nested in it, innermost first."""
     type_ = type(api_struct)
     if type_ is not Pod:  # pods are too numerous to walk; their rule covers their parts
-        reduced_fields: dict[str, Any] = {}
-        for field in _reducible_fields(type_):
-            if not (field_value := getattr(api_struct, field.name)):
-                continue
-            if field.container is ContainerKind.LIST:
-                reduced_fields[field.name] = tuple(_reduce_struct(member, keep_annotations) for member in field_value)
-            elif field.container is ContainerKind.MAP:
-                reduced_fields[field.name] = {
-                    key: _reduce_struct(member, keep_annotations) for key, member in field_value.items()
-                }
-            else:
-                reduced_fields[field.name] = _reduce_struct(field_value, keep_annotations)
+        reduced_fields = {
+            field.name: field.map_members(field_value, lambda member: _reduce_struct(member, keep_annotations))
+            for field in _reducible_fields(type_)
+            if (field_value := getattr(api_struct, field.name))
+        }
         if reduced_fields:
             api_struct = replace(api_struct, **reduced_fields)
     rule = _RULES.get(type_)

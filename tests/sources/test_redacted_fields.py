@@ -19,6 +19,7 @@ from kschedctl.sources.redaction.cel_literals import (
     replace_literals,
 )
 from kschedctl.sources.redaction.field_policy import (
+    FIELD_RULES,
     KEPT,
     REFERENCES,
     REPLACED_FIELDS,
@@ -139,12 +140,12 @@ def test_every_field_has_an_explicit_redaction_policy(type_):
 
 
 def test_redaction_tables_list_only_existing_fields():
-    for table in (KEPT, REFERENCES, REPLACED_FIELDS):
+    for table in (KEPT, REFERENCES, FIELD_RULES, REPLACED_FIELDS):
         for type_, fields in table.items():
             texts = string_fields(type_) | set(TOP_LEVEL)
             numbers = {name for name in fields if name.startswith(("max_", "min_"))}  # or percentages
             assert set(fields) - numbers <= texts, type_
-    for first, second in combinations((KEPT, REFERENCES, REPLACED_FIELDS), 2):
+    for first, second in combinations((KEPT, REFERENCES, FIELD_RULES, REPLACED_FIELDS), 2):
         assert not any(set(first.get(type_, ())) & set(fields) for type_, fields in second.items())
 
 

@@ -38,7 +38,7 @@ _OPERAND_TERMINATORS: Final = frozenset(("&&", "||", ")", ",", "?", ":", ""))
 
 def only_compares_strings(expression: str) -> bool:
     """Return whether an expression only compares strings, so consistent renaming cannot change its result."""
-    tokens = _significant_tokens(expression)
+    tokens = [(token.lastgroup, token.group()) for token in _significant_tokens(expression)]
     for i, (token_kind, token_text) in enumerate(tokens):
         next_token = tokens[i + 1][1] if i + 1 < len(tokens) else ""
         if token_kind == "string" and _PLAIN_STRING.fullmatch(token_text) is None:
@@ -68,19 +68,13 @@ def replace_literals(expression: str, replace_literal: Callable[[str], str]) -> 
     )
 
 
-def _significant_tokens(expression: str) -> list[tuple[str, str]]:
-    return [
-        (token_match.lastgroup or "", token_match.group())
-        for token_match in _TOKEN.finditer(expression)
-        if token_match.lastgroup not in ("space", "comment")
-    ]
+def _significant_tokens(expression: str) -> list[re.Match[str]]:
+    return [token for token in _TOKEN.finditer(expression) if token.lastgroup not in ("space", "comment")]
 
 
 def _find_literals(expression: str) -> Iterator[tuple[int, str]]:
     """Find the compared literals and their positions, excluding domains, attribute names, quantities and versions."""
-    token_matches = [
-        token_match for token_match in _TOKEN.finditer(expression) if token_match.lastgroup not in ("space", "comment")
-    ]
+    token_matches = _significant_tokens(expression)
     token_texts = [token_match.group() for token_match in token_matches]
 
     def token_at(i: int) -> str:

@@ -5,10 +5,10 @@ A new field is redacted by default, and a test fails until it has been classifie
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from functools import cache
+from collections.abc import Callable, Mapping
+from functools import cache, partial
 from types import MappingProxyType
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 from msgspec import inspect
@@ -33,6 +33,27 @@ from kschedctl.objects import (
 from kschedctl.objects import meta as m
 from kschedctl.objects import node as n
 from kschedctl.objects import pod as p
+from kschedctl.objects.karpenter_labels import ZONE_ID
+from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.well_known import ZONE
+from kschedctl.products.platforms import OPENSHIFT
+from kschedctl.products.pod_controllers import is_catch_all
+from kschedctl.sources.redaction.names import NameCategory
+from kschedctl.sources.redaction.values import (
+    RedactionScope,
+    annotation_value,
+    label_value,
+    labels,
+    node_name,
+    object_name,
+    scheduler_name,
+    uid,
+)
+
+_PUBLIC_MANAGERS: Final = ("", "kubernetes.io/job-controller", "kueue.x-k8s.io/multikueue")
+_DEFAULT_POOL: Final = "rbd"
+_IQN: Final = "iqn.2001-01.example:"
+"""The prefix that keeps a redacted iSCSI qualified name valid."""
 
 TOP_LEVEL: Final = ("api_version", "kind")
 """Fields kept on every object."""
@@ -207,68 +228,125 @@ REFERENCES: Final[Mapping[type, Mapping[str, type[m.TopLevel]]]] = MappingProxyT
 )
 """Fields that name an object, and its type. They get the same replacement as the object's name."""
 
+FieldRule = Callable[[Any, RedactionScope], Any]
+"""Returns the replacement for a field that is not None, or for each member of a tuple."""
+
+
+def _cleared(_text: str, _scope: RedactionScope) -> str:
+    return ""
+
+
+def _local_name(name: str, scope: RedactionScope) -> str:
+    return scope.names.local(scope.namespace, name)
+
+
+def _image(image: str, scope: RedactionScope) -> str:
+    return scope.names.image(image)
+
+
+def _volume_handle(handle: str, scope: RedactionScope) -> str:
+    return scope.names.volume_handle(handle)
+
+
+def _pool(pool: str, scope: RedactionScope) -> str:
+    return scope.names.cluster_scoped(NameCategory.POOL, pool)
+
+
+def _expression(expression: str, scope: RedactionScope) -> str:
+    return scope.names.selector(expression)
+
+
+def _device_text(text: str, scope: RedactionScope) -> str:
+    return scope.names.device_text(text)
+
+
+def _flavor_name(name: str, scope: RedactionScope) -> str:
+    return object_name(KIND_BY_TYPE[kueue.ResourceFlavor], name, scope)
+
+
+FIELD_RULES: Final[Mapping[type, Mapping[str, FieldRule]]] = MappingProxyType(
+    {
+        m.LabelSelector: {"match_labels": labels},
+        m.Condition: {"message": _cleared},
+        m.TimedCondition: {"message": _cleared},
+        extensions.Webhook: {"name": lambda name, scope: name if is_catch_all(name) else scope.names.text(name)},
+        n.ContainerImage: {"names": _image},
+        p.PodSpec: {
+            "node_name": node_name,
+            "node_selector": labels,
+            "scheduler_name": scheduler_name,
+            "hostname": _cleared,
+            "subdomain": _cleared,
+        },
+        p.WorkloadReference: {"name": _local_name, "pod_group": _local_name, "pod_group_replica_key": _cleared},
+        containers.Container: {"image": _image},
+        containers.ContainerPort: {"host_ip": lambda address, scope: scope.names.address(address)},
+        constraints.PodAffinityTerm: {"namespaces": lambda name, scope: scope.names.namespace(name)},
+        pod_volumes.ImageVolumeSource: {"reference": _image},
+        pod_volumes.GcePersistentDisk: {"pd_name": _volume_handle},
+        pod_volumes.AwsElasticBlockStore: {"volume_id": _volume_handle},
+        pod_volumes.AzureDisk: {"disk_uri": _volume_handle},
+        pod_volumes.Cinder: {"volume_id": _volume_handle},
+        pod_volumes.PortworxVolume: {"volume_id": _volume_handle},
+        pod_volumes.Iscsi: {"iqn": lambda name, scope: f"{_IQN}{scope.names.text(name)}" if name else ""},
+        pod_volumes.Rbd: {"pool": lambda pool, scope: pool if pool == _DEFAULT_POOL else scope.names.text(pool)},
+        core.ServiceSpec: {"selector": labels},
+        core.RuntimeClassScheduling: {"node_selector": labels},
+        apps.ReplicationControllerSpec: {"selector": labels},
+        apps.JobSpec: {"managed_by": lambda name, scope: name if name in _PUBLIC_MANAGERS else scope.names.text(name)},
+        apps.StatefulSetSpec: {"service_name": _cleared},
+        apps.StatefulSetStatus: {"update_revision": partial(label_value, "controller-revision-hash")},
+        storage.CsiPersistentVolumeSource: {"volume_handle": _volume_handle},
+        storage.CsiNodeDriver: {"node_id": _cleared},
+        dra.CelSelector: {"expression": _expression},
+        dra.DerivedAttribute: {"expression": _expression},
+        dra.DeviceAttribute: {"string_value": _device_text, "string_values": _device_text},
+        dra.ResourcePool: {"name": _pool},
+        dra.DeviceTaintSelector: {"pool": _pool},
+        dra.DeviceAllocationResult: {"pool": _pool},
+        dra.AllocatedDeviceStatus: {"pool": _pool},
+        dra.ResourceClaimConsumer: {"name": _local_name, "uid": uid},
+        pod_groups.WorkloadTemplateReference: {
+            "workload_name": _local_name,
+            "template_name": _cleared,
+            "pod_group_template_name": _cleared,
+        },
+        pod_groups.WorkloadPodGroup: {"name": _local_name},
+        workload_autoscalers.AutoscalerTarget: {"name": _local_name},
+        platforms.OpenShiftSchedulerSpec: {
+            "default_node_selector": partial(annotation_value, OPENSHIFT.selector_annotation)
+        },
+        karpenter.Ec2Subnet: {"zone": partial(label_value, ZONE), "zone_id": partial(label_value, ZONE_ID)},
+        kueue.ResourceFlavorSpec: {"node_labels": labels},
+        kueue.AdmissionCheckRule: {"on_flavors": _flavor_name},
+        kueue.PodSetAssignment: {
+            "flavors": lambda flavors, scope: {key: _flavor_name(name, scope) for key, name in flavors.items()}
+        },
+    }
+)
+"""Fields whose replacement depends on no other field, and the rule for each."""
+
 REPLACED_FIELDS: Final = MappingProxyType(
     {
         m.ObjectMeta: ("name", "namespace", "uid", "labels", "annotations"),
         m.OwnerReference: ("name", "uid"),
-        m.LabelSelector: ("match_labels",),
         m.LabelSelectorRequirement: ("values",),
         m.NodeSelectorRequirement: ("values",),
-        m.Condition: ("message",),
-        m.TimedCondition: ("message",),
         events.CoreEvent: ("message", "reporting_component"),
         events.EventSource: ("component",),
         events.InvolvedObject: ("namespace", "name", "uid"),
-        extensions.Webhook: ("name",),
         extensions.WebhookService: ("namespace", "name"),
         n.Taint: ("value",),
-        n.ContainerImage: ("names",),
-        p.PodSpec: ("node_name", "scheduler_name", "node_selector", "hostname", "subdomain"),
-        containers.Container: ("image",),
-        containers.ContainerPort: ("host_ip",),
-        pod_volumes.ImageVolumeSource: ("reference",),
         constraints.Toleration: ("value",),
-        constraints.PodAffinityTerm: ("namespaces",),
-        p.WorkloadReference: ("name", "pod_group", "pod_group_replica_key"),
         pod_volumes.EphemeralVolumeSource: ("volume_claim_template",),
-        pod_volumes.GcePersistentDisk: ("pd_name",),
-        pod_volumes.AwsElasticBlockStore: ("volume_id",),
-        pod_volumes.AzureDisk: ("disk_uri",),
-        pod_volumes.Cinder: ("volume_id",),
-        pod_volumes.PortworxVolume: ("volume_id",),
-        pod_volumes.Iscsi: ("iqn",),
-        pod_volumes.Rbd: ("pool",),
-        core.ServiceSpec: ("selector", "type", "load_balancer_class"),
-        apps.JobSpec: ("managed_by",),
-        core.RuntimeClassScheduling: ("node_selector",),
+        core.ServiceSpec: ("type", "load_balancer_class"),
         core.PodDisruptionBudgetStatus: ("disrupted_pods",),
-        apps.ReplicationControllerSpec: ("selector",),
-        apps.StatefulSetSpec: ("service_name",),
         storage.ObjectReference: ("namespace", "name", "uid"),
-        storage.CsiPersistentVolumeSource: ("volume_handle",),
         storage.TopologySelectorLabelRequirement: ("values",),
-        storage.CsiNodeDriver: ("node_id",),
-        dra.CelSelector: ("expression",),
-        dra.DerivedAttribute: ("expression",),
-        dra.DeviceAttribute: ("string_value", "string_values"),
-        dra.ResourcePool: ("name",),
         dra.DeviceTaint: ("value",),
-        dra.DeviceTaintSelector: ("pool",),
-        dra.DeviceAllocationResult: ("pool",),
-        dra.AllocatedDeviceStatus: ("pool",),
-        dra.ResourceClaimConsumer: ("name", "uid"),
-        pod_groups.WorkloadTemplateReference: ("workload_name", "template_name", "pod_group_template_name"),
-        pod_groups.WorkloadPodGroup: ("name",),
-        apps.StatefulSetStatus: ("update_revision",),
-        workload_autoscalers.AutoscalerTarget: ("name",),
-        platforms.OpenShiftSchedulerSpec: ("default_node_selector",),
         cluster_autoscaler.AutoscalerCommand: ("flags",),
         platforms.AksSchedulerSpec: ("raw_config",),
         karpenter.NodeClaimRequirement: ("values",),
-        karpenter.Ec2Subnet: ("zone", "zone_id"),
-        kueue.ResourceFlavorSpec: ("node_labels",),
-        kueue.AdmissionCheckRule: ("on_flavors",),
-        kueue.PodSetAssignment: ("flavors",),
     }
 )
 """Fields that `rules.RULES` replaces, by type."""
@@ -277,7 +355,8 @@ REPLACED_FIELDS: Final = MappingProxyType(
 @cache
 def unclassified_fields(type_: type[msgspec.Struct]) -> frozenset[str]:
     """Return the string fields that no table lists, which get a generic replacement."""
-    return string_fields(type_) - kept_fields(type_) - {*REFERENCES.get(type_, ()), *REPLACED_FIELDS.get(type_, ())}
+    replaced_fields = (table.get(type_, ()) for table in (REFERENCES, FIELD_RULES, REPLACED_FIELDS))
+    return string_fields(type_).difference(kept_fields(type_), *replaced_fields)
 
 
 @cache

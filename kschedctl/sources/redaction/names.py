@@ -6,7 +6,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable
 from enum import StrEnum
-from typing import Final, Protocol
+from typing import Final
 
 from msgspec import Struct, field
 
@@ -53,46 +53,6 @@ class NameCategory(StrEnum):
     SLICE = "slice"
     POOL = "pool"
     OTHER = "object"
-
-
-class NameMapper(Protocol):
-    """Supplies the replacement for each name. An empty name stays empty."""
-
-    def cluster_scoped(self, category: NameCategory, name: str) -> str:
-        """Return the replacement for a cluster-scoped name."""
-
-    def namespace(self, name: str) -> str:
-        """Return the replacement for a namespace."""
-
-    def local(self, namespace: str, name: str) -> str:
-        """Return the replacement for the name of a namespaced object of any kind."""
-
-    def derived(self, namespace: str, name: str, parts: DerivedName) -> None:
-        """Record that `name` is derived from another local name: `prefix + inner + suffix`."""
-
-    def record_numeric_label(self, key: str) -> None:
-        """Record that a label's values are compared as numbers."""
-
-    def value(self, key: str, value: str) -> str:
-        """Return the replacement for a label value."""
-
-    def image(self, image: str) -> str:
-        """Return the replacement for an image name."""
-
-    def text(self, text: str) -> str:
-        """Replace an arbitrary string, preserving equality and order."""
-
-    def volume_handle(self, handle: str) -> str:
-        """Replace a volume handle part by part, because its structure affects scheduling."""
-
-    def address(self, address: str) -> str:
-        """Return the replacement for a node address."""
-
-    def selector(self, expression: str) -> str:
-        """Replace the compared literals in a device selector."""
-
-    def device_text(self, text: str) -> str:
-        """Return the replacement for a string that device selectors may compare with."""
 
 
 class NameCollector(Struct):
@@ -353,6 +313,10 @@ class NameReplacer:
             self.originals |= {replacement: name for name, replacement in replacement_by_name.items()}
             replacements |= {(namespace, name): replacement for name, replacement in replacement_by_name.items()}
         return replacements
+
+
+NameMapper = NameCollector | NameReplacer
+"""Either pass. Both have the same methods, and an empty name stays empty."""
 
 
 def _list_key(namespace: str) -> str:

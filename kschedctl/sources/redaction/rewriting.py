@@ -7,11 +7,11 @@ from functools import cache
 from typing import Any, TypeVar, cast
 
 import msgspec
-from msgspec import inspect
 from msgspec.structs import replace
 
 from kschedctl.objects.kinds import KIND_BY_TYPE
-from kschedctl.sources.redaction.field_policy import REFERENCES, unclassified_fields
+from kschedctl.sources.field_types import FieldType, field_types
+from kschedctl.sources.redaction.field_policy import FIELD_RULES, REFERENCES, unclassified_fields
 from kschedctl.sources.redaction.values import RedactionScope, object_name
 
 _S = TypeVar("_S", bound=msgspec.Struct)
@@ -30,18 +30,16 @@ def rewrite(api_struct: _S, redaction_scope: RedactionScope, rules_by_type: dict
     for field_name, referenced_type in REFERENCES.get(type(api_struct), {}).items():
         if reference := getattr(api_struct, field_name):
             rewritten_fields[field_name] = object_name(KIND_BY_TYPE[referenced_type], reference, redaction_scope)
-    for field_name in _struct_fields(type(api_struct)):
-        field_value = getattr(api_struct, field_name)
-        if isinstance(field_value, tuple):
-            rewritten_fields[field_name] = tuple(
-                rewrite(member, redaction_scope, rules_by_type) for member in field_value
-            )
-        elif isinstance(field_value, dict):
-            rewritten_fields[field_name] = {
-                key: rewrite(member, redaction_scope, rules_by_type) for key, member in field_value.items()
-            }
+    for field_name, field_rule in FIELD_RULES.get(type(api_struct), {}).items():
+        if isinstance(field_value := getattr(api_struct, field_name), tuple):
+            rewritten_fields[field_name] = tuple(field_rule(member, redaction_scope) for member in field_value)
         elif field_value is not None:
-            rewritten_fields[field_name] = rewrite(field_value, redaction_scope, rules_by_type)
+            rewritten_fields[field_name] = field_rule(field_value, redaction_scope)
+    for field in _struct_fields(type(api_struct)):
+        if (field_value := getattr(api_struct, field.name)) is not None:
+            rewritten_fields[field.name] = field.map_members(
+                field_value, lambda member: rewrite(member, redaction_scope, rules_by_type)
+            )
     if rewritten_fields:
         api_struct = replace(api_struct, **rewritten_fields)
     rule = rules_by_type.get(type(api_struct))
@@ -66,22 +64,6 @@ def _redact_strings(field_value: Any, redaction_scope: RedactionScope) -> Any:
 
 
 @cache
-def _struct_fields(type_: type[msgspec.Struct]) -> tuple[str, ...]:
-    """Return the names of the fields that hold structs or tuples of structs."""
-    struct_info = inspect.type_info(type_)
-    fields = struct_info.fields if isinstance(struct_info, inspect.StructType) else ()
-    return tuple(field.name for field in fields if _holds_struct(field.type))
-
-
-def _holds_struct(type_: inspect.Type) -> bool:
-    match type_:
-        case inspect.StructType():
-            return True
-        case inspect.VarTupleType():
-            return _holds_struct(type_.item_type)
-        case inspect.DictType():
-            return _holds_struct(type_.value_type)
-        case inspect.UnionType():
-            return any(map(_holds_struct, type_.types))
-        case _:
-            return False
+def _struct_fields(type_: type[msgspec.Struct]) -> tuple[FieldType, ...]:
+    """Return the fields that hold structs, directly or in a container."""
+    return tuple(field for field in field_types(type_) if field.struct is not None)
