@@ -49,8 +49,7 @@ class TargetOptions(Struct, frozen=True):
     """Target options."""
 
     target: Annotated[
-        int | None,
-        typer.Option("--target", metavar="N", help="Number of additional replicas that must fit.", show_default=False),
+        int | None, typer.Option("--target", metavar="N", help="Number of additional replicas that must fit.")
     ] = None
     shape: Annotated[
         list[str] | None,
@@ -58,7 +57,6 @@ class TargetOptions(Struct, frozen=True):
             "--shape",
             metavar="FILE|like=NODE",
             help="Count the nodes of this type needed to reach --target. If repeated, types are added in turn.",
-            show_default=False,
         ),
     ] = None
 
@@ -73,19 +71,11 @@ class TargetOptions(Struct, frozen=True):
         from kschedctl.whatif.changes.change_text import parse_change
         from kschedctl.whatif.changes.changes import AddNode
 
-        shape_args = self.shape or ()
-        changes = [
-            parsed_change
-            for argument_text in shape_args
-            for parsed_change in parse_change("add-node", argument_text, ChangeContext(), option_name="shape")
-        ]
-        node_additions = [change for change in changes if isinstance(change, AddNode)]
         return [
-            (
-                f"like {node_addition.like or (node_addition.template.name if node_addition.template else '')}",
-                node_addition,
-            )
-            for node_addition in node_additions
+            (f"like {change.like or (change.template.name if change.template else '')}", change)
+            for argument_text in self.shape or ()
+            for change in parse_change("add-node", argument_text, ChangeContext(), option_name="shape")
+            if isinstance(change, AddNode)
         ]
 
 
@@ -105,7 +95,6 @@ def capacity(
         typer.Argument(
             metavar="[FILE | POD | TYPE/NAME]...",
             help="Pods or workloads to replicate. Names may start with NAMESPACE/.",
-            show_default=False,
         ),
     ] = None,
     proportions: Annotated[
@@ -136,12 +125,11 @@ def capacity(
     from kschedctl.whatif.evaluation.references import resolve_reference
 
     from .inputs import load_cluster, split_arguments
-    from .output import display_options, emit_chunks, exit_code, writer_for
+    from .output import exit_code, print_report
     from .progress import progress_observer
     from .timings import collect_timings
 
     check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
-    write_report = writer_for(WRITERS, report.output)
     manifest_paths, object_references = split_arguments(pods or [])
     manifest_paths = candidates.paths(manifest_paths)
     change_args = changes.ordered_values(option_order(context))
@@ -170,7 +158,7 @@ def capacity(
             place_pending=pending,
         )
         capacity_report = run_request(loaded_cluster, request, stdin=sys.stdin.buffer, observer=observer)
-    emit_chunks(write_report([capacity_report], display_options(report)), report)
+    print_report(WRITERS, capacity_report, report)
     save_first_fix(save_fix, capacity_report.fixes)
     return exit_code(capacity_report, report)
 

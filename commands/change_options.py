@@ -40,7 +40,7 @@ class SimulationFields(ChangeSetFields):
 def _change_option(change_type: str, description: str) -> Any:
     change_kind = CHANGE_SYNTAXES[change_type]
     help_text = f"{description} Example: {change_kind.quoted_example}"
-    return typer.Option(f"--{change_type}", metavar=change_kind.metavar.strip("'"), help=help_text, show_default=False)
+    return typer.Option(f"--{change_type}", metavar=change_kind.metavar.strip("'"), help=help_text)
 
 
 class ChangeOptions(Struct, frozen=True):
@@ -82,7 +82,6 @@ class ChangeOptions(Struct, frozen=True):
             "--changes",
             metavar="FILE",
             help="Make the changes in a file, such as one from --save-fix, after all others; repeatable.",
-            show_default=False,
         ),
     ] = None
     fail_mode: Annotated[
@@ -91,7 +90,6 @@ class ChangeOptions(Struct, frozen=True):
             "--fail-mode",
             help="Whether failed nodes are deleted (gone) or stay tainted as unreachable. By default they are "
             "deleted, and a result that depends on it is uncertain.",
-            show_default=False,
         ),
     ] = None
     rollout: Annotated[

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 from msgspec import Struct
@@ -19,9 +19,6 @@ from .errors import ExitCode
 from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
 from .options import AllowPreemption, ClusterOptions, ManifestOptions, ReportOptions, SchedulerOptions, output_formats
-
-if TYPE_CHECKING:
-    pass
 
 WRITERS = REPORT_KINDS["SideBySide"].writers
 
@@ -40,27 +37,14 @@ class SecondRunOptions(Struct, frozen=True):
 
     to_cluster: Annotated[
         list[Path] | None,
-        typer.Option(
-            "--to-cluster",
-            metavar="PATH",
-            help="Snapshot, file or directory to compare with; repeatable.",
-            show_default=False,
-        ),
+        typer.Option("--to-cluster", metavar="PATH", help="Snapshot, file or directory to compare with; repeatable."),
     ] = None
     to_config: Annotated[
         Path | None,
-        typer.Option(
-            "--to-scheduler-config",
-            metavar="FILE",
-            help="KubeSchedulerConfiguration file to compare with.",
-            show_default=False,
-        ),
+        typer.Option("--to-scheduler-config", metavar="FILE", help="KubeSchedulerConfiguration file to compare with."),
     ] = None
     to_version: Annotated[
-        str | None,
-        typer.Option(
-            "--to-version", metavar="VERSION", help="kube-scheduler version to compare with.", show_default=False
-        ),
+        str | None, typer.Option("--to-version", metavar="VERSION", help="kube-scheduler version to compare with.")
     ] = None
     to_gates: Annotated[
         str, typer.Option("--to-feature-gates", metavar="A=true,B=false", help="Feature gates to compare with.")
@@ -109,8 +93,7 @@ def compare(
     scheduler: SchedulerOptions,
     report: Annotated[ReportOptions, output_formats(WRITERS)],
     manifests: Annotated[
-        list[str] | None,
-        typer.Argument(metavar="[FILE]...", help="Manifests to apply in both runs.", show_default=False),
+        list[str] | None, typer.Argument(metavar="[FILE]...", help="Manifests to apply in both runs.")
     ] = None,
     anew: Annotated[
         bool, typer.Option("--anew", help="Also reschedule running pods in both runs, in order of age.")
@@ -131,10 +114,9 @@ def compare(
     from kschedctl.operations.compare import compare as run_request
 
     from .inputs import load_cluster
-    from .output import display_options, emit_chunks, exit_code, writer_for
+    from .output import exit_code, print_report
     from .progress import progress_observer
 
-    write_report = writer_for(WRITERS, report.output)
     change_args = changes.ordered_values(option_order(context))
     manifest_paths = candidates.paths(manifests)
     run_labels = ("now", second_run.label(has_changes=bool(change_args or changes.change_files)))
@@ -163,10 +145,7 @@ def compare(
         )
         stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths else b""
         comparison_report = run_request(first_cluster, second_cluster, request, stdin=stdin_bytes, observer=observer)
-    emit_chunks(write_report([comparison_report], display_options(report)), report)
+    print_report(WRITERS, comparison_report, report)
     verdict_exit_code = exit_code(comparison_report, report)
-    return (
-        ExitCode.NO
-        if verdict_exit_code is ExitCode.YES and fail_on_change and not comparison_report.same
-        else verdict_exit_code
-    )
+    is_failing_change = fail_on_change and not comparison_report.same
+    return ExitCode.NO if is_failing_change and verdict_exit_code is ExitCode.YES else verdict_exit_code

@@ -25,7 +25,6 @@ from .options import (
     KubernetesVersion,
     OutputOptions,
     Plugins,
-    TranslateOutputOptions,
     ViewOutputOptions,
     output_formats,
 )
@@ -122,19 +121,23 @@ def validate(
     """
     from kschedctl.reports.config.model import accepted_config_report, rejected_config_report
 
-    from .output import display_options, emit_chunks, writer_for
+    from .output import print_report
 
     try:
         verdict = accepted_config_report(_load_configuration(file, options))
     except ConfigurationError as error:
         verdict = rejected_config_report(file, options.kubernetes_version or str(DEFAULT), error)
-    emit_chunks(writer_for(WRITERS, report.output)([verdict], display_options(report)), report)
+    print_report(WRITERS, verdict, report)
     return ExitCode.YES if verdict.valid else ExitCode.NO
 
 
 @app.command(cls=KubectlStyleCommand, epilog=TRANSLATE_EXAMPLES)
 @expand_option_groups
-def translate(options: VersionOptions, output_options: TranslateOutputOptions, file: LegacyFile) -> int:
+def translate(
+    options: VersionOptions,
+    output_options: Annotated[ViewOutputOptions, output_formats((Format.YAML, Format.JSON))],
+    file: LegacyFile,
+) -> int:
     """Convert a legacy scheduler configuration to the v1 API.
 
     FILE is a Policy (Kubernetes 1.22 and earlier), a ConfigMap with a Policy in policy.cfg, or a v1beta1 to

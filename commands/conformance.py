@@ -20,7 +20,6 @@ from .option_groups import expand_option_groups
 from .options import OutputOptions, output_formats
 
 if TYPE_CHECKING:
-    from kschedctl.conformance.agreement import Agreement
     from kschedctl.conformance.golden_files import GoldenFile
 
 WRITERS = REPORT_KINDS["ConformanceReport"].writers
@@ -63,6 +62,8 @@ def conformance(
 
     Exit codes: 0 at least --min percent agree, 1 fewer agree, 2 error.
     """
+    from kschedctl.conformance.agreement import Agreement
+    from kschedctl.conformance.case_result import replay_cases
     from kschedctl.conformance.golden_files import (
         BUNDLED_GOLDEN_DIR,
         BUNDLED_KARPENTER_CASES,
@@ -70,7 +71,7 @@ def conformance(
         golden_files,
     )
 
-    from .output import display_options, emit_chunks, writer_for
+    from .output import print_report
 
     case_files = golden_files(
         files or [str(BUNDLED_GOLDEN_DIR), str(BUNDLED_KARPENTER_CASES), str(BUNDLED_KUEUE_CASES)]
@@ -78,24 +79,16 @@ def conformance(
     if emit:
         _emit_results(case_files)
         return ExitCode.YES
-    agreement = _measure_agreement(case_files)
+    agreement = Agreement()
+    for file in case_files:
+        for case_result in replay_cases(file, sys.stdin.buffer):
+            agreement.add(file.category, case_result)
     if not agreement.total.pods:
         raise UsageError(
             "the files contain no case with golden results", hint="Use --emit to run cases without comparing."
         )
-    emit_chunks(writer_for(WRITERS, report.output)([agreement.report(show)], display_options(report)), report)
+    print_report(WRITERS, agreement.report(show), report)
     return ExitCode.YES if agreement.total.percent >= minimum else ExitCode.NO
-
-
-def _measure_agreement(files: Sequence[GoldenFile]) -> Agreement:
-    from kschedctl.conformance.agreement import Agreement
-    from kschedctl.conformance.case_result import replay_cases
-
-    agreement = Agreement()
-    for file in files:
-        for case_result in replay_cases(file, sys.stdin.buffer):
-            agreement.add(file.category, case_result)
-    return agreement
 
 
 def _emit_results(files: Sequence[GoldenFile]) -> None:

@@ -52,9 +52,7 @@ def drain(
     timing: TimingOptions,
     nodes: Annotated[
         list[str] | None,
-        typer.Argument(
-            metavar="[NODE|SELECTOR]...", help="Node, pool or zone names, or label selectors.", show_default=False
-        ),
+        typer.Argument(metavar="[NODE|SELECTOR]...", help="Node, pool or zone names, or label selectors."),
     ] = None,
     selector: Annotated[
         list[str] | None,
@@ -128,7 +126,7 @@ def drain(
     from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 
     from .inputs import load_cluster
-    from .output import display_options, emit_chunks, exit_code, writer_for
+    from .output import exit_code, print_report
     from .progress import progress_observer
     from .timings import collect_timings
 
@@ -139,7 +137,6 @@ def drain(
         raise UsageError("--max-surge and --max-unavailable require --replace")
     check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     upgrade_settings = UpgradeSettings(max_surge, max_unavailable) if replace else None
-    write_report = writer_for(WRITERS, report.output)
     change_args = changes.ordered_values(option_order(context))
     with collect_timings(timing) as timings, progress_observer(report) as observer:
         loaded_cluster = load_cluster(cluster, scheduler, observer, timings=timings, allowed=report.allowed)
@@ -159,5 +156,5 @@ def drain(
         )
         drain_report = run_request(loaded_cluster, request, observer=observer)
     save_first_fix(save_fix, drain_report.fixes)
-    emit_chunks(write_report([drain_report], display_options(report)), report)
+    print_report(WRITERS, drain_report, report)
     return exit_code(drain_report, report)

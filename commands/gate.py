@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final
@@ -63,8 +62,7 @@ def gate(
     scheduler: SchedulerOptions,
     report: Annotated[ReportOptions, output_formats(WRITERS)],
     scenario_files: Annotated[
-        list[str] | None,
-        typer.Argument(metavar="[SCENARIO]...", help="Scenario files, or - for stdin.", show_default=False),
+        list[str] | None, typer.Argument(metavar="[SCENARIO]...", help="Scenario files, or - for stdin.")
     ] = None,
     filename: Filename = None,
     kustomize: Kustomize = None,
@@ -79,12 +77,10 @@ def gate(
             metavar="PATH",
             help="Manifests of the base revision; repeatable. Objects that only it has are deleted, and a failure "
             "that it has too counts only if it gets worse.",
-            show_default=False,
         ),
     ] = None,
     base_kustomize: Annotated[
-        list[str] | None,
-        typer.Option("--base-kustomize", metavar="DIR", help="Like --base, for a kustomization.", show_default=False),
+        list[str] | None, typer.Option("--base-kustomize", metavar="DIR", help="Like --base, for a kustomization.")
     ] = None,
     max_age: Annotated[
         float | None,
@@ -93,16 +89,12 @@ def gate(
             parser=parse_age,
             metavar="DURATION",
             help="Exit with code 2 if the snapshot is older than this, such as 7d or 36h.",
-            show_default=False,
         ),
     ] = None,
     output_file: Annotated[
         list[str] | None,
         typer.Option(
-            "--output-file",
-            metavar="FORMAT=PATH",
-            help="Also write the report to a file in this format; repeatable.",
-            show_default=False,
+            "--output-file", metavar="FORMAT=PATH", help="Also write the report to a file in this format; repeatable."
         ),
     ] = None,
     jobs: Annotated[
@@ -132,12 +124,12 @@ def gate(
     """
     from kschedctl.operations.gate import gate as run_gate
     from kschedctl.operations.options import SimulationOptions
+    from kschedctl.sources.atomic_write import open_atomic
 
     from .inputs import check_stdin, load_cluster, scheduling_options
-    from .output import display_options, emit_chunks, exit_code, writer_for
+    from .output import display_options, exit_code, print_report, writer_for
     from .progress import progress_observer
 
-    write_report = writer_for(WRITERS, report.output)
     file_outputs = [
         (writer_for(WRITERS, output_format), path)
         for output_format, path in map(_parse_output_file, output_file or [])
@@ -172,17 +164,12 @@ def gate(
             workers=Workers(jobs, folder=os.environ.get(JOBLIB_FOLDER_VARIABLE, "")),
         )
     save_first_fix(save_fix, gate_report.fixes)
+    allowed_caveats = display_options(report).allowed_caveats
+    file_display = DisplayOptions(width=120, now=datetime.now(UTC), allowed_caveats=allowed_caveats)
     for file_writer, path in file_outputs:
-        _write_report_file(
-            path,
-            file_writer(
-                [gate_report],
-                DisplayOptions(
-                    width=120, now=datetime.now(UTC), allowed_caveats=display_options(report).allowed_caveats
-                ),
-            ),
-        )
-    emit_chunks(write_report([gate_report], display_options(report)), report)
+        with open_atomic(str(path)) as file:
+            file.write("".join(file_writer([gate_report], file_display)).encode())
+    print_report(WRITERS, gate_report, report)
     return exit_code(gate_report, report)
 
 
@@ -211,10 +198,3 @@ def _parse_output_file(output_file_argument: str) -> tuple[Format, Path]:
             hint="Use any -o format, such as junit=report.xml.",
         )
     return Format(format_name), Path(path)
-
-
-def _write_report_file(path: Path, report_chunks: Iterable[str]) -> None:
-    from kschedctl.sources.atomic_write import open_atomic
-
-    with open_atomic(str(path)) as file:
-        file.write("".join(report_chunks).encode())

@@ -5,41 +5,16 @@ from __future__ import annotations
 import logging
 import os
 import sys
-from collections.abc import Sequence
-from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 from .messages import print_stderr
+from .options import ClusterOptions, LiveOptions
 
 if TYPE_CHECKING:
     from kschedctl.live import Connection
 
 
-class LiveClusterOptions(Protocol):
-    """The options that select a live cluster."""
-
-    @property
-    def kubeconfig(self) -> Path | None:
-        """The kubeconfig."""
-
-    @property
-    def kube_context(self) -> str | None:
-        """The context name."""
-
-    @property
-    def as_user(self) -> str | None:
-        """The user to impersonate."""
-
-    @property
-    def as_groups(self) -> Sequence[str] | None:
-        """Groups to impersonate."""
-
-    @property
-    def timeout(self) -> float:
-        """The time limit for reading the cluster, in seconds."""
-
-
-def connect_to_cluster(options: LiveClusterOptions, *, quiet: bool = False) -> Connection:
+def connect_to_cluster(options: ClusterOptions | LiveOptions, *, quiet: bool = False) -> Connection:
     """Connect, and print the context and server to stderr unless `quiet` is set.
 
     Raises:

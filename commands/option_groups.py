@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from copy import copy
 from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
-from msgspec import NODEFAULT, Struct
+from msgspec import Struct
 
 
 def expand_option_groups(command: Callable[..., int]) -> Callable[..., int]:
@@ -69,7 +69,7 @@ def _group_parameters(option_group: Any, type_hint: Any) -> list[inspect.Paramet
         inspect.Parameter(
             name,
             inspect.Parameter.KEYWORD_ONLY,
-            default=_parameter_default(default_by_field.get(name, NODEFAULT)),
+            default=default_by_field.get(name, inspect.Parameter.empty),
             annotation=_with_heading(heading, type_hints[name]),
         )
         for name in option_group.__struct_fields__
@@ -82,7 +82,3 @@ def _with_heading(heading: str, type_hint: Any) -> Any:
     option = copy(option)
     option.rich_help_panel = option.rich_help_panel or heading
     return Annotated[annotated_type, option, *extra_metadata]
-
-
-def _parameter_default(value: Any) -> Any:
-    return inspect.Parameter.empty if value is NODEFAULT else value

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Mapping, Sequence
+from itertools import islice
 from typing import TYPE_CHECKING, Final, TypeVar
 
 import typer
@@ -36,10 +36,5 @@ def option_order(context: typer.Context) -> list[str]:
 
 def interleave_values(values_by_option: Mapping[str, Sequence[V]], flag_order: Sequence[str]) -> list[tuple[str, V]]:
     """Interleave the values of repeatable options in the order returned by `option_order`."""
-    used_count_by_option: Counter[str] = Counter()
-    ordered_values: list[tuple[str, V]] = []
-    for option_name in flag_order:
-        if option_name in values_by_option and used_count_by_option[option_name] < len(values_by_option[option_name]):
-            ordered_values.append((option_name, values_by_option[option_name][used_count_by_option[option_name]]))
-            used_count_by_option[option_name] += 1
-    return ordered_values
+    unused_values = {name: iter(values) for name, values in values_by_option.items()}
+    return [(name, value) for name in flag_order for value in islice(unused_values.get(name, ()), 1)]

@@ -82,9 +82,7 @@ IgnorePending = Annotated[
 Timeline = Annotated[bool, typer.Option("--timeline", help="Include a timeline of events.")]
 Headrooms = Annotated[
     list[str] | None,
-    typer.Option(
-        "--headroom", metavar="cpu=10%", help="Capacity to keep free on every node; repeatable.", show_default=False
-    ),
+    typer.Option("--headroom", metavar="cpu=10%", help="Capacity to keep free on every node; repeatable."),
 ]
 Filename = Annotated[
     list[Path] | None,
@@ -179,6 +177,22 @@ class ClusterOptions(Struct, frozen=True):
     def with_files(self, paths: Iterable[str | Path]) -> "ClusterOptions":
         """Return the options for a cluster that a scenario names."""
         return ClusterOptions([Path(path) for path in paths], server_dry_run=self.server_dry_run)
+
+
+class LiveOptions(Struct, frozen=True):
+    """Cluster options."""
+
+    kubeconfig: Kubeconfig = None
+    kube_context: KubeContext = None
+    as_user: AsUser = None
+    as_groups: AsGroups = None
+    chunk_size: Annotated[
+        int,
+        typer.Option(
+            "--chunk-size", min=0, metavar="N", help="Number of objects per list request; 0 disables paging."
+        ),
+    ] = 500
+    timeout: Timeout = DEFAULT_TIMEOUT
 
 
 def parse_namespace(argument_text: str) -> str | None:
@@ -280,7 +294,6 @@ class SchedulerOptions(Struct, frozen=True):
             max=1000,
             help="Simulate a tight release, drain or failure in this many orders of events. 1 turns the repeats off. "
             "Defaults to 10, to 30 if pods are preempted, and to fewer for a large simulation.",
-            show_default=False,
         ),
     ] = None
     no_fixes: Annotated[
@@ -439,13 +452,6 @@ class TimingOptions(Struct, frozen=True):
             help="Write timings in Prometheus text format, using kube-scheduler's metric names.",
         ),
     ] = None
-
-
-class TranslateOutputOptions(Struct, frozen=True):
-    """Output options."""
-
-    output: Annotated[Format, output_option((Format.YAML, Format.JSON))] = Format.YAML
-    debug: Debug = False
 
 
 class ViewOutputOptions(Struct, frozen=True):

@@ -13,12 +13,14 @@ from kschedctl.errors import UsageError
 from kschedctl.observer import Observer
 from kschedctl.reports.model import Caveat, Report, SimulatedAnswer, worst_answer
 from kschedctl.writers.formats import DisplayOptions, Format
+from kschedctl.writers.writer_loading import WriterLoaders
 
 from .errors import ExitCode
 from .messages import print_stderr
 from .options import HtmlOutputOptions, OutputOptions, ReportOptions
 from .streams import use_utf8
 
+R = TypeVar("R")
 W = TypeVar("W")
 _TERMINAL_FORMATS: Final = (Format.TABLE, Format.WIDE)
 """Formats that follow the encoding of the terminal. All others are UTF-8."""
@@ -49,6 +51,11 @@ def emit_chunks(output_chunks: Iterable[str], options: OutputOptions) -> None:
     for output_chunk in output_chunks:
         sys.stdout.write(output_chunk)
         sys.stdout.flush()
+
+
+def print_report(writers: WriterLoaders[R], report: R, options: OutputOptions) -> None:
+    """Print one report in the format that the options select."""
+    emit_chunks(writer_for(writers, options.output)([report], display_options(options)), options)
 
 
 def display_options(options: OutputOptions) -> DisplayOptions:
@@ -134,14 +141,14 @@ def _strict_error(caveat: Caveat) -> str:
 
 def observer_for(options: ReportOptions) -> Observer:
     """Return an observer that prints warnings, and notes with `--verbose`."""
-    return _StderrObserver(notes=options.verbose and not options.quiet)
+    return StderrObserver(options)
 
 
-class _StderrObserver:
+class StderrObserver:
     """An observer that prints to stderr."""
 
-    def __init__(self, *, notes: bool) -> None:
-        self._prints_notes = notes
+    def __init__(self, options: ReportOptions) -> None:
+        self._prints_notes = options.verbose and not options.quiet
         self._printed_warnings: set[str] = set()
 
     def progress(self, what: str, done: int, total: int | None) -> None:

@@ -29,8 +29,6 @@ from .options import (
 from .save_fix import SaveFix, check_fix_path, save_first_fix
 
 if TYPE_CHECKING:
-    from kschedctl.observer import Observer
-    from kschedctl.operations.cluster import Cluster
     from kschedctl.reports.consolidation.model import Consolidation
     from kschedctl.reports.plan.model import NodePlan
     from kschedctl.whatif.capacity.headroom import Headroom
@@ -63,10 +61,7 @@ class PriceOptions(Struct, frozen=True):
         ),
     ] = None
     max_cost: Annotated[
-        float | None,
-        typer.Option(
-            "--max-cost", metavar="PRICE", min=0, help="Maximum hourly cost of the new nodes.", show_default=False
-        ),
+        float | None, typer.Option("--max-cost", metavar="PRICE", min=0, help="Maximum hourly cost of the new nodes.")
     ] = None
     trials: Annotated[
         int | None,
@@ -89,7 +84,6 @@ class SpareCapacityOptions(Struct, frozen=True):
             "--survive",
             metavar="nodes=N|zones=N",
             help="Number of simultaneous node or zone failures to survive; repeatable.",
-            show_default=False,
         ),
     ] = None
     headroom: Headrooms = None
@@ -113,9 +107,7 @@ class ShrinkOptions(Struct, frozen=True):
     ] = False
     keep: Annotated[
         list[str] | None,
-        typer.Option(
-            "--keep", metavar="NODE|SELECTOR", help="Nodes that --shrink must keep; repeatable.", show_default=False
-        ),
+        typer.Option("--keep", metavar="NODE|SELECTOR", help="Nodes that --shrink must keep; repeatable."),
     ] = None
 
 
@@ -132,8 +124,7 @@ def plan(
     scheduler: SchedulerOptions,
     report: Annotated[ReportOptions, output_formats(WRITERS)],
     manifests: Annotated[
-        list[str] | None,
-        typer.Argument(metavar="[FILE]...", help="Manifests of additional workloads to plan for.", show_default=False),
+        list[str] | None, typer.Argument(metavar="[FILE]...", help="Manifests of additional workloads to plan for.")
     ] = None,
     ignore_pending: IgnorePending = False,
     save_fix: SaveFix = None,
@@ -146,17 +137,19 @@ def plan(
 
     Exit codes: 0 a plan was found, 1 none was found (within --max-cost, if set), 2 error or no verdict.
     """
+    from kschedctl.operations.consolidate import ConsolidationQuestion, consolidate
+    from kschedctl.operations.plan import PlanQuestion
+    from kschedctl.operations.plan import plan as plan_nodes
     from kschedctl.whatif.capacity.headroom import parse_headroom
+    from kschedctl.whatif.node_planning.consolidation import DEFAULT_MAX_REMOVAL_ORDERS
 
     from .inputs import load_cluster
-    from .output import display_options, emit_chunks, exit_code, writer_for
+    from .output import exit_code, print_report
     from .progress import progress_observer
 
     _check_options(prices, shrink_options, scheduler)
     check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
-    write_report = writer_for(
-        REPORT_KINDS["Consolidation" if shrink_options.shrink else "NodePlan"].writers, report.output
-    )
+
     change_args = changes.ordered_values(option_order(context))
     manifest_paths = candidates.paths(manifests)
     failure_counts = {kind: spare.failures_to_survive(kind) for kind in ("nodes", "zones")}
@@ -178,10 +171,25 @@ def plan(
             "fail_mode": changes.fail_mode or FailMode.GONE,
             "is_fail_mode_assumed": changes.fail_mode is None,
         }
-        plan_report = _run_plan(
-            loaded_cluster, shared_args, prices, shrink_options, observer, ignore_pending=ignore_pending
-        )
-    emit_chunks(write_report([plan_report], display_options(report)), report)
+        plan_report: NodePlan | Consolidation
+        if shrink_options.shrink:
+            shrink_request = ConsolidationQuestion(
+                catalogue=prices.catalogue,
+                keep=shrink_options.keep or [],
+                most_walks=prices.trials or DEFAULT_MAX_REMOVAL_ORDERS,
+                **shared_args,
+            )
+            plan_report = consolidate(loaded_cluster, shrink_request, stdin=sys.stdin.buffer, observer=observer)
+        else:
+            plan_request = PlanQuestion(
+                catalogue=prices.catalogue or "",
+                max_cost=prices.max_cost,
+                most_trials=prices.trials or _MAX_MIXES,
+                ignore_pending=ignore_pending,
+                **shared_args,
+            )
+            plan_report = plan_nodes(loaded_cluster, plan_request, stdin=sys.stdin.buffer, observer=observer)
+    print_report(REPORT_KINDS[plan_report.kind].writers, plan_report, report)
     save_first_fix(save_fix, plan_report.fixes)
     return exit_code(plan_report, report)
 
@@ -194,40 +202,6 @@ class _SharedRequestArgs(SimulationFields):
     survive_zones: int
     fail_mode: FailMode
     is_fail_mode_assumed: bool
-
-
-def _run_plan(
-    cluster: Cluster,
-    shared_args: _SharedRequestArgs,
-    prices: PriceOptions,
-    shrink_options: ShrinkOptions,
-    observer: Observer,
-    *,
-    ignore_pending: bool,
-) -> NodePlan | Consolidation:
-    """Plan a scale-down with `--shrink`, and a scale-up otherwise."""
-    from kschedctl.operations.consolidate import ConsolidationQuestion, consolidate
-    from kschedctl.operations.plan import PlanQuestion
-    from kschedctl.operations.plan import plan as plan_nodes
-    from kschedctl.whatif.node_planning.consolidation import DEFAULT_MAX_REMOVAL_ORDERS
-
-    catalogue, max_trials, stdin = prices.catalogue, prices.trials, sys.stdin.buffer
-    if shrink_options.shrink:
-        shrink_request = ConsolidationQuestion(
-            catalogue=catalogue,
-            keep=shrink_options.keep or [],
-            most_walks=max_trials or DEFAULT_MAX_REMOVAL_ORDERS,
-            **shared_args,
-        )
-        return consolidate(cluster, shrink_request, stdin=stdin, observer=observer)
-    plan_request = PlanQuestion(
-        catalogue=catalogue or "",
-        max_cost=prices.max_cost,
-        most_trials=max_trials or _MAX_MIXES,
-        ignore_pending=ignore_pending,
-        **shared_args,
-    )
-    return plan_nodes(cluster, plan_request, stdin=stdin, observer=observer)
 
 
 def _check_options(prices: PriceOptions, shrink_options: ShrinkOptions, scheduler: SchedulerOptions) -> None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from kschedctl.observer import Observer
 
 from .options import ReportOptions
-from .output import observer_for
+from .output import StderrObserver
 
 if TYPE_CHECKING:
     from rich.progress import Progress, TaskID
@@ -20,19 +20,16 @@ if TYPE_CHECKING:
 @contextmanager
 def progress_observer(options: ReportOptions) -> Iterator[Observer]:
     """Yield an observer that shows progress bars if stderr is a terminal."""
-    message_observer = observer_for(options)
-    if options.quiet or not sys.stderr.isatty():
-        yield message_observer
-        return
     with ExitStack() as stack:
-        yield _ProgressBars(stack, message_observer)
+        yield _ProgressBars(options, stack) if not options.quiet and sys.stderr.isatty() else StderrObserver(options)
 
 
-class _ProgressBars:
+class _ProgressBars(StderrObserver):
     """An observer with one progress bar per task. The display starts with the first, and ends with `stack`."""
 
-    def __init__(self, stack: ExitStack, message_observer: Observer) -> None:
-        self._stack, self._message_observer = stack, message_observer
+    def __init__(self, options: ReportOptions, stack: ExitStack) -> None:
+        super().__init__(options)
+        self._stack = stack
         self._task_id_by_label: dict[str, TaskID] = {}
 
     @cached_property
@@ -49,11 +46,3 @@ class _ProgressBars:
         if task_id is None:
             task_id = self._task_id_by_label[what] = self._progress_bars.add_task(what, total=total)
         self._progress_bars.update(task_id, completed=done, total=total)
-
-    def warning(self, text: str) -> None:
-        """Pass the warning on."""
-        self._message_observer.warning(text)
-
-    def note(self, text: str) -> None:
-        """Pass the note on."""
-        self._message_observer.note(text)

@@ -21,7 +21,6 @@ SaveFix = Annotated[
         "--save-fix",
         metavar="FILE",
         help="Write the first fix to a file that --changes reads. Without a fix, the file is left as it is.",
-        show_default=False,
     ),
 ]
 

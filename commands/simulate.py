@@ -33,7 +33,6 @@ from .options import (
 from .save_fix import SaveFix, check_fix_path, save_first_fix
 
 if TYPE_CHECKING:
-    from kschedctl.operations.simulate import SimulationQuestion
     from kschedctl.reports.simulate.model import Simulation
     from kschedctl.whatif.scenarios.scenario import Scenario
 
@@ -62,10 +61,7 @@ class ReplayOptions(Struct, frozen=True):
         ),
     ] = QueueMode.AT_ONCE
     arrivals: Annotated[
-        str | None,
-        typer.Option(
-            "--arrivals", metavar="FILE", help="Arrivals manifest or CSV file to replay.", show_default=False
-        ),
+        str | None, typer.Option("--arrivals", metavar="FILE", help="Arrivals manifest or CSV file to replay.")
     ] = None
     until: Annotated[
         float | None,
@@ -74,7 +70,6 @@ class ReplayOptions(Struct, frozen=True):
             parser=parse_seconds,
             metavar="DURATION",
             help="Stop the replay after this much simulated time, such as 90s or 2h.",
-            show_default=False,
         ),
     ] = None
 
@@ -112,7 +107,7 @@ def simulate(
     report: Annotated[ReportOptions, output_formats(WRITERS)],
     timing: TimingOptions,
     manifests: Annotated[
-        list[str] | None, typer.Argument(metavar="[FILE]...", help="Manifests to apply first.", show_default=False)
+        list[str] | None, typer.Argument(metavar="[FILE]...", help="Manifests to apply first.")
     ] = None,
     scenario: Annotated[
         str | None,
@@ -120,7 +115,6 @@ def simulate(
             "--scenario",
             metavar="FILE",
             help="Take the cluster, manifests and changes from a scenario file. Use gate to check its expectations.",
-            show_default=False,
         ),
     ] = None,
     save_fix: SaveFix = None,
@@ -133,16 +127,16 @@ def simulate(
     Exit codes: 0 all pods are scheduled, 1 a workload is blocked, 2 error or no verdict.
     """
     from kschedctl.operations.scheduler import parse_version_pair
+    from kschedctl.operations.simulate import SimulationQuestion
     from kschedctl.operations.simulate import simulate as run_request
     from kschedctl.operations.version_comparison import simulate_in_versions
 
     from .inputs import load_clusters
-    from .output import display_options, emit_chunks, exit_code, writer_for
+    from .output import exit_code, print_report
     from .progress import progress_observer
     from .timings import collect_timings
     from .versions import print_version_comparison
 
-    write_report = writer_for(WRITERS, report.output)
     change_args = changes.ordered_values(option_order(context))
     manifest_paths = candidates.paths(manifests)
     loaded_scenario = _load_scenario(scenario)
@@ -150,11 +144,12 @@ def simulate(
         from kschedctl.operations.gate import allowed_by
 
         report = replace(report, allow_caveat=[*(report.allow_caveat or ()), *allowed_by(loaded_scenario)])
+        cluster = cluster.with_files(loaded_scenario.cluster) if loaded_scenario.cluster else cluster
     versions = parse_version_pair(scheduler.kubernetes_version)
     check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes and versions is None)
     with collect_timings(timing) as timings, progress_observer(report) as observer:
         loaded_clusters = load_clusters(
-            _cluster_options(cluster, loaded_scenario),
+            cluster,
             scheduler,
             observer,
             versions or [scheduler.kubernetes_version],
@@ -163,8 +158,17 @@ def simulate(
             timings=timings,
             allowed=report.allowed,
         )
-        request = _build_request(
-            manifest_paths, candidates.namespace, changes, change_args, simulation_options, replay
+        request = SimulationQuestion(
+            **changes.simulation(change_args, manifest_paths, candidates.namespace),
+            single_pass=simulation_options.single_pass,
+            effects=simulation_options.effects,
+            timeline=simulation_options.timeline,
+            replay=replay.queue is QueueMode.REPLAY,
+            arrivals=replay.arrivals,
+            until=replay.until,
+            preemption=simulation_options.preemption,
+            detail=simulation_options.detail,
+            ignore_pending=simulation_options.ignore_pending,
         )
         if loaded_scenario is not None:
             from kschedctl.operations.gate import question_of
@@ -178,7 +182,7 @@ def simulate(
         if timings is not None:
             timings.pending = pending_by_queue(simulation_report)
     save_first_fix(save_fix, simulation_report.fixes)
-    emit_chunks(write_report([simulation_report], display_options(report)), report)
+    print_report(WRITERS, simulation_report, report)
     return exit_code(simulation_report, report)
 
 
@@ -202,35 +206,3 @@ def _load_scenario(path: str | None) -> Scenario | None:
             f"{path} contains {len(scenarios)} scenarios, expected one", hint="Use kschedctl gate to run all of them."
         )
     return scenarios[0]
-
-
-def _build_request(
-    manifest_paths: list[str],
-    namespace: str | None,
-    changes: ChangeOptions,
-    change_args: list[tuple[str, str]],
-    simulation_options: SimulationFlags,
-    replay: ReplayOptions,
-) -> SimulationQuestion:
-    """Build the request from the options."""
-    from kschedctl.operations.simulate import SimulationQuestion
-
-    return SimulationQuestion(
-        **changes.simulation(change_args, manifest_paths, namespace),
-        single_pass=simulation_options.single_pass,
-        effects=simulation_options.effects,
-        timeline=simulation_options.timeline,
-        replay=replay.queue is QueueMode.REPLAY,
-        arrivals=replay.arrivals,
-        until=replay.until,
-        preemption=simulation_options.preemption,
-        detail=simulation_options.detail,
-        ignore_pending=simulation_options.ignore_pending,
-    )
-
-
-def _cluster_options(options: ClusterOptions, loaded_scenario: Scenario | None) -> ClusterOptions:
-    """Prefer the scenario's cluster, if it names one."""
-    if loaded_scenario is None or not loaded_scenario.cluster:
-        return options
-    return options.with_files(loaded_scenario.cluster)

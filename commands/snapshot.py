@@ -22,15 +22,10 @@ from .errors import ExitCode
 from .messages import print_stderr
 from .option_groups import expand_option_groups
 from .options import (
-    DEFAULT_TIMEOUT,
-    AsGroups,
-    AsUser,
     Debug,
     HtmlOutputOptions,
-    Kubeconfig,
-    KubeContext,
+    LiveOptions,
     ReportOptions,
-    Timeout,
     ViewOutputOptions,
     output_formats,
 )
@@ -78,22 +73,6 @@ kschedctl snapshot convert prod.json.gz -o list.json
 kschedctl snapshot convert cluster.yaml --redact names -o anon.json
 """
 RBAC_EXAMPLES = "kschedctl snapshot rbac | kubectl apply -f -"
-
-
-class LiveOptions(Struct, frozen=True):
-    """Cluster options."""
-
-    kubeconfig: Kubeconfig = None
-    kube_context: KubeContext = None
-    as_user: AsUser = None
-    as_groups: AsGroups = None
-    chunk_size: Annotated[
-        int,
-        typer.Option(
-            "--chunk-size", min=0, metavar="N", help="Number of objects per list request; 0 disables paging."
-        ),
-    ] = 500
-    timeout: Timeout = DEFAULT_TIMEOUT
 
 
 class Redact(StrEnum):
@@ -170,9 +149,8 @@ def info(report: Annotated[HtmlOutputOptions, output_formats(INFO_WRITERS)], inp
 
     from kschedctl.reports.snapshot.info import snapshot_info
 
-    from .output import display_options, emit_chunks, writer_for
+    from .output import print_report
 
-    write_report = writer_for(INFO_WRITERS, report.output)
     loaded_objects = load_paths(inputs)
     found = snapshot_info(loaded_objects, inputs)
     if found.pods.pending:
@@ -191,7 +169,7 @@ def info(report: Annotated[HtmlOutputOptions, output_formats(INFO_WRITERS)], inp
         from kschedctl.operations.node_capacity import loaded_node_capacities
 
         found = replace(found, rooms=loaded_node_capacities(loaded_objects, inputs))
-    emit_chunks(write_report([found], display_options(report)), report)
+    print_report(INFO_WRITERS, found, report)
     return ExitCode.YES
 
 
@@ -208,11 +186,10 @@ def diff(
     """
     from kschedctl.reports.snapshot.diff import diff_snapshots
 
-    from .output import display_options, emit_chunks, writer_for
+    from .output import print_report
 
-    write_report = writer_for(DIFF_WRITERS, report.output)
     snapshot_diff = diff_snapshots((before, load_paths([before])), (after, load_paths([after])))
-    emit_chunks(write_report([snapshot_diff], display_options(report)), report)
+    print_report(DIFF_WRITERS, snapshot_diff, report)
     return ExitCode.YES if snapshot_diff.same else ExitCode.NO
 
 
@@ -224,7 +201,7 @@ def convert(
     output: OutputFile = "-",
     to: Annotated[
         ConversionTarget | None,
-        typer.Option(help="Output form. Default: a List for a snapshot, otherwise a snapshot.", show_default=False),
+        typer.Option(help="Output form. Default: a List for a snapshot, otherwise a snapshot."),
     ] = None,
     keep_annotations: KeepAnnotations = None,
     debug: Debug = False,

@@ -22,7 +22,7 @@ def configure_streams() -> None:
     if sys.stdin is None:
         sys.stdin = open(os.devnull, encoding="utf-8")  # noqa: SIM115 - lives as long as the process
     sys.stdout = _wrap_stream(sys.stdout, _StdoutStream, 1)
-    sys.stderr = _wrap_stream(sys.stderr, _StderrStream, 2)
+    sys.stderr = _wrap_stream(sys.stderr, _FailSafeStream, 2)
 
 
 class _FailSafeStream(io.FileIO):
@@ -41,7 +41,7 @@ class _FailSafeStream(io.FileIO):
         return memoryview(data).nbytes
 
     def on_write_error(self, error: OSError) -> None:
-        """Handle a write error."""
+        """Ignore a write error. One on stderr cannot be reported anywhere."""
 
     def _redirect_to_devnull(self) -> None:
         os.dup2(os.open(os.devnull, os.O_WRONLY), self.fileno())
@@ -50,10 +50,6 @@ class _FailSafeStream(io.FileIO):
 class _StdoutStream(_FailSafeStream):
     def on_write_error(self, error: OSError) -> None:
         raise KschedError(f"cannot write the report: {error.strerror}") from error
-
-
-class _StderrStream(_FailSafeStream):
-    """Stderr, whose write errors cannot be reported anywhere."""
 
 
 def use_utf8() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Final
+from typing import Annotated, Final
 
 import typer
 from msgspec import Struct
@@ -24,9 +24,6 @@ from .options import (
     SchedulerOptions,
     output_formats,
 )
-
-if TYPE_CHECKING:
-    pass
 
 WRITERS = REPORT_KINDS["SweepReport"].writers
 
@@ -114,10 +111,9 @@ def sweep(
     from kschedctl.reports.sweep.model import SweepMap
 
     from .inputs import check_stdin, cluster_loader, read_scheduler_config
-    from .output import display_options, emit_chunks, exit_code, writer_for
+    from .output import exit_code, print_report
     from .progress import progress_observer
 
-    write_report = writer_for(WRITERS, report.output)
     check_stdin(cluster, scheduler, [file])
     if resume and results is None:
         raise UsageError("--resume requires --results FILE")
@@ -141,5 +137,5 @@ def sweep(
             stdin=sys.stdin.buffer,
             observer=observer,
         )
-    emit_chunks(write_report([sweep_report], display_options(report)), report)
+    print_report(WRITERS, sweep_report, report)
     return exit_code(sweep_report, report)
