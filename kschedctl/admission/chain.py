@@ -210,11 +210,8 @@ def _document_key(raw_document: object) -> str:
     """Serialize a document for use as a cache key."""
     try:
         return _encode_json(raw_document).decode()
-    except (
-        TypeError,
-        ValueError,
-        OverflowError,
-    ):  # the standard library accepts numbers that are too large for msgspec
+    except (TypeError, ValueError, OverflowError):
+        # The standard library accepts numbers that are too large for msgspec.
         return json.dumps(raw_document, default=str)
 
 
@@ -230,11 +227,7 @@ def _without_mounts(spec: PodSpec) -> PodSpec:
     """Drop the volume mounts, of which only `bindMountOptions` is ever read."""
     if not any(container.volume_mounts for container in (*spec.containers, *spec.init_containers)):
         return spec
-    return replace(
-        spec,
-        containers=tuple(replace(container, volume_mounts=()) for container in spec.containers),
-        init_containers=tuple(replace(container, volume_mounts=()) for container in spec.init_containers),
-    )
+    return spec.map_containers(lambda container: replace(container, volume_mounts=()))
 
 
 def _without_per_replica_fields(spec: PodSpec) -> PodSpec:

@@ -6,6 +6,7 @@ Defaulting is idempotent, so objects read from an API server are unchanged.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import TypeVar
 
 from msgspec.structs import replace
@@ -19,6 +20,8 @@ from kschedctl.objects.pod_requests import (
     CPU,
     HUGEPAGES_PREFIX,
     MEMORY,
+    container_limits,
+    container_requests,
     container_totals,
     is_pod_level_resource,
     parse_quantities,
@@ -38,14 +41,10 @@ def default_pod_spec(spec: PodSpec, *, pod_level_resources: bool = True, pod_lev
         pod_level_resources: The PodLevelResources feature gate. If off, `spec.resources` is dropped.
         pod_level_limits: The PodLevelResourcesFixDefaulting feature gate.
     """
-    containers = tuple(_default_container(container, spec.host_network) for container in spec.containers)
-    init_containers = tuple(_default_container(container, spec.host_network) for container in spec.init_containers)
     spec = replace(
-        spec,
+        spec.map_containers(partial(_default_container, host_network=spec.host_network)),
         scheduler_name=spec.scheduler_name or DEFAULT_SCHEDULER,
         restart_policy=spec.restart_policy or "Always",
-        containers=containers,
-        init_containers=init_containers,
     )
     if spec.resources is None:
         return spec
@@ -96,7 +95,7 @@ def _default_pod_resources(
     """Default pod-level requests and limits from the containers' values."""
     requests, limits = pod_resources.requests, pod_resources.limits
     if requests or limits:
-        container_sums = container_totals(spec, lambda container: parse_quantities(container.resources.limits))
+        container_sums = container_totals(spec, container_limits)
         hugepage_limits = {
             name: str(quantity)
             for name, quantity in container_sums.items()
@@ -119,7 +118,7 @@ def _default_pod_resources(
 def _aggregated_limits(spec: PodSpec, requests: ResourceList) -> dict[str, RawQuantity]:
     """Return pod-level limits for requested resources that every container limits, never below the request."""
     containers = (*spec.containers, *spec.init_containers)
-    container_sums = container_totals(spec, lambda container: parse_quantities(container.resources.limits))
+    container_sums = container_totals(spec, container_limits)
     parsed_requests = parse_quantities(requests)
     return {
         name: str(max(parsed_requests[name], container_sums[name]))
@@ -132,5 +131,5 @@ def _aggregated_limits(spec: PodSpec, requests: ResourceList) -> dict[str, RawQu
 
 def _aggregated_requests(spec: PodSpec) -> dict[str, RawQuantity]:
     """Return the containers' total cpu and memory requests."""
-    container_sums = container_totals(spec, lambda container: parse_quantities(container.resources.requests))
+    container_sums = container_totals(spec, container_requests)
     return {name: str(container_sums[name]) for name in (CPU, MEMORY) if name in container_sums}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -13,27 +14,26 @@ from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, LimitRangeItem
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import Resources, container_totals, parse_quantities
+from kschedctl.objects.pod_requests import (
+    Resources,
+    container_limits,
+    container_requests,
+    container_totals,
+    parse_quantities,
+)
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.storage import PersistentVolumeClaim
 
 
 def apply_limit_ranges(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> PodSpec:
     """Fill in missing container requests and limits. The first LimitRange to set a resource wins."""
-    container_limit_items = [
-        limit_item
-        for limit_range in limit_ranges
-        for limit_item in limit_range.spec.limits
-        if limit_item.type == "Container"
-    ]
-    for limit_item in container_limit_items:
-        limits, requests = _item_defaults(limit_item)
-        spec = replace(
-            spec,
-            containers=tuple(_with_default_resources(c, limits, requests) for c in spec.containers),
-            init_containers=tuple(_with_default_resources(c, limits, requests) for c in spec.init_containers),
-        )
+    for limit_item in _items_of_type("Container", limit_ranges):
+        spec = spec.map_containers(partial(_with_default_resources, *_item_defaults(limit_item)))
     return spec
+
+
+def _items_of_type(item_type: str, limit_ranges: Sequence[LimitRange]) -> Iterator[LimitRangeItem]:
+    return (item for limit_range in limit_ranges for item in limit_range.spec.limits if item.type == item_type)
 
 
 def _item_defaults(limit_item: LimitRangeItem) -> tuple[ResourceList, ResourceList]:
@@ -43,7 +43,7 @@ def _item_defaults(limit_item: LimitRangeItem) -> tuple[ResourceList, ResourceLi
     return limits, requests
 
 
-def _with_default_resources(container: Container, limits: ResourceList, requests: ResourceList) -> Container:
+def _with_default_resources(limits: ResourceList, requests: ResourceList, container: Container) -> Container:
     current_resources = container.resources
     resources = replace(
         current_resources,
@@ -64,7 +64,7 @@ def limit_range_problems(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> l
                 requests, limits = parse_quantities(resources.requests), parse_quantities(resources.limits)
                 violations += [(f"container {container.name}", *v) for v in _violations(limit_item, requests, limits)]
         elif limit_item.type == "Pod":
-            requests, limits = (container_totals(spec, _container_requests), container_totals(spec, _container_limits))
+            requests, limits = (container_totals(spec, container_requests), container_totals(spec, container_limits))
             if spec.resources is not None:
                 requests |= parse_quantities(spec.resources.requests)
                 limits |= parse_quantities(spec.resources.limits)
@@ -112,12 +112,7 @@ def _default_limit_problem(
 
 def pvc_limit_range_problem(claim: PersistentVolumeClaim, limit_ranges: Sequence[LimitRange]) -> str:
     """Return the API server's message if a new PVC is too small or too large, and otherwise ""."""
-    for limit_item in (
-        limit_item
-        for limit_range in limit_ranges
-        for limit_item in limit_range.spec.limits
-        if limit_item.type == "PersistentVolumeClaim"
-    ):
+    for limit_item in _items_of_type("PersistentVolumeClaim", limit_ranges):
         for resource_name, requested_size in parse_quantities(claim.spec.resources.requests).items():
             if resource_name in limit_item.min and requested_size < parse_quantity(limit_item.min[resource_name]):
                 return (
@@ -157,24 +152,11 @@ def _violations(limit_item: LimitRangeItem, requests: Resources, limits: Resourc
         elif resource_name in requests and requests[resource_name] > maximum:
             yield f"max.{resource_name}", f"{violation_text}, but request is {requests[resource_name]}"
     for resource_name, raw_bound in limit_item.max_limit_request_ratio.items():
+        field = f"maxLimitRequestRatio.{resource_name}"
         violation_text = f"{resource_name} max limit to request ratio per {limit_item.type} is {raw_bound}"
         request, limit = requests.get(resource_name, ZERO).nano, limits.get(resource_name, ZERO).nano
         if not request or not limit:
             missing_field = "limit" if request else "request"
-            yield (
-                f"maxLimitRequestRatio.{resource_name}",
-                f"{violation_text}, but no {missing_field} is specified or {missing_field} is 0",
-            )
+            yield field, f"{violation_text}, but no {missing_field} is specified or {missing_field} is 0"
         elif limit * 10**9 > request * parse_quantity(raw_bound).nano:
-            yield (
-                f"maxLimitRequestRatio.{resource_name}",
-                f"{violation_text}, but provided ratio is {Decimal(limit) / request:.6f}",
-            )
-
-
-def _container_requests(container: Container) -> Resources:
-    return parse_quantities(container.resources.requests)
-
-
-def _container_limits(container: Container) -> Resources:
-    return parse_quantities(container.resources.limits)
+            yield field, f"{violation_text}, but provided ratio is {Decimal(limit) / request:.6f}"

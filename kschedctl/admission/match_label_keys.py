@@ -15,14 +15,8 @@ def has_label_keys(spec: PodSpec) -> bool:
     """Return whether the spec depends on the pod's labels at all."""
     if any(constraint.match_label_keys for constraint in spec.topology_spread_constraints):
         return True
-    if spec.affinity is None:
-        return False
-    affinities = (spec.affinity.pod_affinity, spec.affinity.pod_anti_affinity)
-    return any(
-        term.match_label_keys or term.mismatch_label_keys
-        for affinity in affinities
-        if affinity is not None
-        for term in (*affinity.required, *(weighted_term.pod_affinity_term for weighted_term in affinity.preferred))
+    return spec.affinity is not None and any(
+        term.match_label_keys or term.mismatch_label_keys for term in spec.affinity.pod_terms()
     )
 
 
@@ -93,11 +87,8 @@ def _label_requirements(
     operator: str, label_keys: Sequence[str], labels: Mapping[str, str], merged_selector: LabelSelector | None
 ) -> list[LabelSelectorRequirement]:
     """Build a requirement from the pod's value for each key, skipping keys already in `merged_selector`."""
-    merged_keys = set[str]()
-    if merged_selector is not None:
-        merged_keys = {
-            expression.key for expression in merged_selector.match_expressions if expression.operator == operator
-        }
+    expressions = merged_selector.match_expressions if merged_selector else ()
+    merged_keys = {expression.key for expression in expressions if expression.operator == operator}
     return [
         LabelSelectorRequirement(key=key, operator=operator, values=(labels[key],))
         for key in label_keys

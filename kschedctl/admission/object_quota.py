@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from kschedctl.admission.quota import QuotaShortage, first_exceeded_entry
+from kschedctl.admission.quota import QuotaShortage
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
@@ -41,19 +41,9 @@ class ObjectUsage:
 
     def exceeded_quota_message(self, quotas: Iterable[ResourceQuota], objects: Sequence[TopLevel]) -> str:
         """Describe the quota that creating or updating the objects would exceed. Return "" if there is none."""
-        added_usage: dict[str, Quantity] = {}
-        for obj in objects:
-            _add_usage_delta(added_usage, obj, self.get(type(obj), obj.name))
         for quota in quotas:
-            if quota.spec.scopes or quota.spec.scope_selector:
-                continue
-            used_amounts = {
-                name: self._current_usage.get(name, ZERO) + self._usage_outside_input(quota, name)
-                for name in quota.spec.hard
-            }
-            if exceeded_entry := first_exceeded_entry(
-                quota, used_amounts, {name: max(added_usage.get(name, ZERO), ZERO) for name in used_amounts}
-            ):
+            shortage_by_name = {shortage.name: shortage for shortage in self.shortages(quota, objects)}
+            if exceeded_entry := next(filter(None, map(shortage_by_name.get, quota.spec.hard)), None):
                 amounts_text = (
                     f"{exceeded_entry.used} of {exceeded_entry.hard} used, {exceeded_entry.requested} requested"
                 )

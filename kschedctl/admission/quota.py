@@ -9,12 +9,11 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.objects.containers import Container
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import (
     HUGEPAGES_PREFIX,
-    Resources,
+    container_limits,
     container_totals,
     is_pod_level_resource,
     parse_quantities,
@@ -92,14 +91,10 @@ def _pod_matches_scope(spec: PodSpec, scope: str, operator: str, values: tuple[s
 def _is_best_effort(spec: PodSpec) -> bool:
     resource_requirements = [c.resources for c in (*spec.init_containers, *spec.containers)]
     resource_requirements += [spec.resources] if spec.resources is not None else []
-    resource_lists = (
-        resource_list
-        for requirements in resource_requirements
-        for resource_list in (requirements.requests, requirements.limits)
-    )
     return not any(
         parse_quantity(raw_quantity) != ZERO
-        for resource_list in resource_lists
+        for requirements in resource_requirements
+        for resource_list in (requirements.requests, requirements.limits)
         for name, raw_quantity in resource_list.items()
         if name in _COMPUTE_RESOURCES
     )
@@ -113,20 +108,7 @@ def _has_deadline(spec: PodSpec) -> bool:
 
 def _uses_cross_namespace_pod_affinity(spec: PodSpec) -> bool:
     """Return whether any pod affinity term sets `namespaces` or `namespaceSelector`."""
-    affinity = spec.affinity
-    affinities = [] if affinity is None else [affinity.pod_affinity, affinity.pod_anti_affinity]
-    terms = [
-        required_term
-        for pod_affinity in affinities
-        if pod_affinity is not None
-        for required_term in pod_affinity.required
-    ]
-    terms += [
-        weighted_term.pod_affinity_term
-        for pod_affinity in affinities
-        if pod_affinity is not None
-        for weighted_term in pod_affinity.preferred
-    ]
+    terms = spec.affinity.pod_terms() if spec.affinity else ()
     return any(term.namespaces or term.namespace_selector is not None for term in terms)
 
 
@@ -150,9 +132,7 @@ def missing_required_resources(quota: ResourceQuota, spec: PodSpec) -> Iterator[
         return
     for entry_name in quota.spec.hard:
         resource = entry_name.removeprefix(_LIMITS_PREFIX).removeprefix(_REQUESTS_PREFIX)
-        if resource not in _COMPUTE_RESOURCES or (
-            entry_name != resource and not entry_name.startswith((_LIMITS_PREFIX, _REQUESTS_PREFIX))
-        ):
+        if resource not in _COMPUTE_RESOURCES:
             continue
         is_limit = entry_name.startswith(_LIMITS_PREFIX)
         for container in (*spec.init_containers, *spec.containers):
@@ -167,18 +147,15 @@ def pod_usage(entry_name: str, spec: PodSpec) -> Quantity:
     if entry_name in _POD_COUNT_ENTRIES:
         return parse_quantity("1")
     if entry_name in _LIMIT_ENTRIES:
-        limits = container_totals(spec, _container_limits)
+        limits = container_totals(spec, container_limits)
         if spec.resources is not None:
             limits.update(parse_quantities(spec.resources.limits))
         limit = limits.get(resource := entry_name.removeprefix(_LIMITS_PREFIX), ZERO)
         return limit + parse_quantity(spec.overhead.get(resource, "0")) if spec.overhead and limit != ZERO else limit
     if entry_name.startswith(_REQUESTS_PREFIX):
         return pod_requests(spec).get(entry_name.removeprefix(_REQUESTS_PREFIX), ZERO)
-    return (
-        pod_requests(spec).get(entry_name, ZERO)
-        if entry_name in _UNPREFIXED_ENTRIES or entry_name.startswith(HUGEPAGES_PREFIX)
-        else ZERO
-    )
+    is_request = entry_name in _UNPREFIXED_ENTRIES or entry_name.startswith(HUGEPAGES_PREFIX)
+    return pod_requests(spec).get(entry_name, ZERO) if is_request else ZERO
 
 
 def total_usage(quota: ResourceQuota, pods: Iterable[AdmittedPod]) -> dict[str, Quantity]:
@@ -203,14 +180,7 @@ def first_exceeded_entry(
 ) -> QuotaShortage | None:
     """Return the first quota entry that `requested_by_entry` would exceed, if any."""
     for entry_name, raw_quantity in quota.spec.hard.items():
-        if requested_by_entry[entry_name] != ZERO and used_by_entry[entry_name] + requested_by_entry[
-            entry_name
-        ] > parse_quantity(raw_quantity):
-            return QuotaShortage(
-                entry_name, parse_quantity(raw_quantity), used_by_entry[entry_name], requested_by_entry[entry_name]
-            )
+        used, requested = used_by_entry[entry_name], requested_by_entry[entry_name]
+        if requested != ZERO and used + requested > parse_quantity(raw_quantity):
+            return QuotaShortage(entry_name, parse_quantity(raw_quantity), used, requested)
     return None
-
-
-def _container_limits(container: Container) -> Resources:
-    return parse_quantities(container.resources.limits)

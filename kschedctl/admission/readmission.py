@@ -86,9 +86,7 @@ def _without_defaults(spec: PodSpec, template: PodSpec, limit_ranges: Sequence[L
         requests = kept(container.resources.requests, {**explicit.requests, **limits}, defaults.requests)
         return replace(container, resources=replace(container.resources, requests=requests, limits=limits))
 
-    return replace(
-        spec, containers=tuple(map(strip, spec.containers)), init_containers=tuple(map(strip, spec.init_containers))
-    )
+    return spec.map_containers(strip)
 
 
 def _without_runtime_class(spec: PodSpec, template: PodSpec, runtime_class: RuntimeClass) -> PodSpec:
@@ -150,10 +148,7 @@ def _with_current_defaults(
         )
         return replace(container, resources=replace(existing_resources, requests=requests, limits=limits))
 
-    containers, init_containers = (
-        tuple(map(update_container, container_list)) for container_list in (spec.containers, spec.init_containers)
-    )
-    return replace(spec, containers=containers, init_containers=init_containers)
+    return spec.map_containers(update_container)
 
 
 def _requests_above_limits(spec: PodSpec) -> Iterator[FieldProblem]:

@@ -1,5 +1,7 @@
 """Pod scheduling constraints: tolerations, affinity and topology spread."""
 
+from collections.abc import Iterator
+
 from kschedctl.objects.meta import Int32, Int64, KubeObject, LabelSelector, NodeSelector, NodeSelectorTerm
 
 
@@ -78,6 +80,12 @@ class Affinity(KubeObject, frozen=True):
     node_affinity: NodeAffinity | None = None
     pod_affinity: PodAffinity | None = None
     pod_anti_affinity: PodAffinity | None = None
+
+    def pod_terms(self) -> Iterator[PodAffinityTerm]:
+        """Yield the required and preferred terms of pod affinity and anti-affinity."""
+        for pod_affinity in filter(None, (self.pod_affinity, self.pod_anti_affinity)):
+            yield from pod_affinity.required
+            yield from (weighted_term.pod_affinity_term for weighted_term in pod_affinity.preferred)
 
 
 class TopologySpreadConstraint(KubeObject, frozen=True):

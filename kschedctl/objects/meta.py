@@ -4,7 +4,7 @@ The modules of the most common kinds do not postpone their annotations, which ms
 """
 
 from collections.abc import Sequence
-from typing import Annotated, ClassVar, Literal
+from typing import Annotated, ClassVar
 
 import msgspec
 
@@ -139,9 +139,6 @@ class TimedCondition(Condition, frozen=True):
     last_transition_time: str | None = None
     last_update_time: str | None = None
     last_heartbeat_time: str | None = None
-
-
-Scope = Literal["Namespaced", "Cluster"]
 
 
 class TopLevel(KubeObject, frozen=True):

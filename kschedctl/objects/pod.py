@@ -1,5 +1,10 @@
 """Pods: the fields of `spec` and `status` that scheduling, preemption or admission read."""
 
+from collections.abc import Callable
+from typing import Self
+
+from msgspec.structs import replace
+
 from kschedctl.objects.constraints import Affinity, Toleration, TopologySpreadConstraint
 from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.meta import Condition, Int32, Int64, KubeObject, ObjectMeta, RawQuantity, ResourceList, TopLevel
@@ -77,6 +82,11 @@ class PodSpec(KubeObject, frozen=True):
         if self.scheduling_group is not None:
             return self.scheduling_group.pod_group_name
         return self.workload_ref.pod_group if self.workload_ref is not None else ""
+
+    def map_containers(self, transform: Callable[[Container], Container]) -> Self:
+        """Return the spec with `transform` applied to its containers and init containers."""
+        containers, init_containers = map(transform, self.containers), map(transform, self.init_containers)
+        return replace(self, containers=tuple(containers), init_containers=tuple(init_containers))
 
 
 class ContainerStateWaiting(KubeObject, frozen=True):

@@ -45,7 +45,7 @@ def parse_quantities(resources: ResourceList) -> Resources:
 
 def pod_requests(spec: PodSpec) -> Resources:
     """Return a pod's requests from its spec alone. Admission drops `spec.resources` if its gate is off."""
-    return _pod_total(spec, _spec_requests, _pod_level_requests(spec))
+    return _pod_total(spec, container_requests, _pod_level_requests(spec))
 
 
 class ResizeRules(Struct, frozen=True):
@@ -126,12 +126,7 @@ def spec_before_resize(spec: PodSpec, status: PodStatus) -> PodSpec:
         pod_resources = replace(
             pod_resources, requests={name: str(totals[name]) for name in pod_resources.requests if name in totals}
         )
-    return replace(
-        spec,
-        resources=pod_resources,
-        containers=tuple(map(with_allocated, spec.containers)),
-        init_containers=tuple(map(with_allocated, spec.init_containers)),
-    )
+    return replace(spec.map_containers(with_allocated), resources=pod_resources)
 
 
 def _effective_requests(
@@ -139,7 +134,9 @@ def _effective_requests(
 ) -> Resources:
     """Return a bound pod's effective requests, with `default_requests` as the per-container defaults."""
     if status_matches_spec(spec, status):
-        return _pod_total(spec, _with_default_requests(_spec_requests, default_requests), _pod_level_requests(spec))
+        return _pod_total(
+            spec, _with_default_requests(container_requests, default_requests), _pod_level_requests(spec)
+        )
     if resize_rules.max_after_summing:
         resource_totals = _max_of_pod_totals(spec, status, resize_rules, default_requests)
     else:
@@ -155,7 +152,7 @@ def _effective_requests(
 
 def fit_score_requests(spec: PodSpec) -> Resources:
     """Return the requests that NodeResourcesFit scores: defaults applied, pod-level resources ignored."""
-    return _pod_total(spec, _with_default_requests(_spec_requests, DEFAULT_REQUESTS), {})
+    return _pod_total(spec, _with_default_requests(container_requests, DEFAULT_REQUESTS), {})
 
 
 def device_node_resources(status: PodStatus) -> Resources:
@@ -178,7 +175,7 @@ def device_node_resources(status: PodStatus) -> Resources:
 
 def requests_with_devices(spec: PodSpec, status: PodStatus) -> Resources:
     """Return the requests in the spec plus the node resources of the devices in the status."""
-    resource_totals = container_totals(spec, _spec_requests)
+    resource_totals = container_totals(spec, container_requests)
     add_resources(resource_totals, device_node_resources(status))
     resource_totals.update(_pod_level_requests(spec))
     add_resources(resource_totals, parse_quantities(spec.overhead))
@@ -189,6 +186,16 @@ def add_resources(resource_totals: Resources, resource_amounts: Mapping[str, Qua
     """Add quantities to a total, in place."""
     for name, quantity in resource_amounts.items():
         resource_totals[name] = resource_totals[name] + quantity if name in resource_totals else quantity
+
+
+def container_requests(container: Container) -> Resources:
+    """Parse a container's requests."""
+    return parse_quantities(container.resources.requests)
+
+
+def container_limits(container: Container) -> Resources:
+    """Parse a container's limits."""
+    return parse_quantities(container.resources.limits)
 
 
 def container_totals(spec: PodSpec, resources_for: Callable[[Container], Resources]) -> Resources:
@@ -260,10 +267,6 @@ def _pod_total(spec: PodSpec, requests: Callable[[Container], Resources], pod_le
     return resource_totals
 
 
-def _spec_requests(container: Container) -> Resources:
-    return parse_quantities(container.resources.requests)
-
-
 def _max_of_pod_totals(
     spec: PodSpec, status: PodStatus, resize_rules: ResizeRules, default_requests: Mapping[str, Quantity]
 ) -> Resources:
@@ -277,7 +280,7 @@ def _max_of_pod_totals(
     is_infeasible = _is_resize_infeasible(status)
 
     def desired_requests(container: Container) -> Resources:
-        return {} if is_infeasible else _spec_requests(container)
+        return {} if is_infeasible else container_requests(container)
 
     def allocated_requests(container: Container) -> Resources:
         container_status = status_by_name.get(container.name)
@@ -293,7 +296,7 @@ def _max_of_pod_totals(
 
     device_resources = device_node_resources(status) if resize_rules.counts_devices else {}
     candidate_totals = (
-        [] if is_infeasible else [container_totals(spec, _with_default_requests(_spec_requests, default_requests))]
+        [] if is_infeasible else [container_totals(spec, _with_default_requests(container_requests, default_requests))]
     )
     if not is_infeasible:
         add_resources(candidate_totals[0], device_resources)
@@ -313,7 +316,7 @@ def _max_of_pod_totals(
             for requests_for in (allocated_requests, actuated_requests)
         ]
         add_resources(candidate_totals[-2], device_resources)
-    return _max_resources(candidate_totals, ())
+    return _max_resources(candidate_totals)
 
 
 def _with_removed_containers(spec: PodSpec, status: PodStatus) -> PodSpec:
@@ -364,10 +367,11 @@ def _resized_requests(spec: PodSpec, status: PodStatus) -> Callable[[Container],
     is_infeasible = _is_resize_infeasible(status)
 
     def requests(container: Container) -> Resources:
-        desired_requests = _spec_requests(container)
+        desired_requests = container_requests(container)
         if container.name not in status_requests:
             return desired_requests
-        return _max_resources([] if is_infeasible else [desired_requests], status_requests[container.name])
+        reported_requests = [parse_quantities(raw_requests) for raw_requests in status_requests[container.name]]
+        return _max_resources(reported_requests if is_infeasible else [desired_requests, *reported_requests])
 
     return requests
 
@@ -386,7 +390,7 @@ def _resized_pod_level(spec: PodSpec, status: PodStatus, resize_rules: ResizeRul
     if not (spec_requests and resize_rules.resizes_pod_level and is_reported):
         return spec_requests
     desired_requests = [] if _is_resize_infeasible(status) else [spec_requests]
-    effective_requests = _max_resources([*desired_requests, *_status_totals(spec, status, resize_rules)], ())
+    effective_requests = _max_resources([*desired_requests, *_status_totals(spec, status, resize_rules)])
     if resize_rules.max_after_summing:
         return {name: effective_requests[name] for name in effective_requests if is_pod_level_resource(name)}
     return {name: effective_requests.get(name, ZERO) for name in spec_requests}
@@ -408,9 +412,9 @@ def _with_default_requests(
     )
 
 
-def _max_resources(parsed_lists: Iterable[Resources], raw_lists: Iterable[ResourceList]) -> Resources:
+def _max_resources(resource_lists: Iterable[Resources]) -> Resources:
     max_resources: Resources = {}
-    for resource_amounts in (*parsed_lists, *map(parse_quantities, raw_lists)):
+    for resource_amounts in resource_lists:
         _max_in_place(max_resources, resource_amounts)
     return max_resources
 

@@ -110,9 +110,7 @@ def _reduce_metadata(metadata: ObjectMeta, keep_annotations: AnnotationFilter) -
 def _reduce_pod_spec(spec: PodSpec, keep_annotations: AnnotationFilter) -> PodSpec:
     """Drop volumes such as ConfigMaps, whose generated names would also keep replicas from sharing a template."""
     return replace(
-        spec,
-        containers=tuple(_reduce_container(container) for container in spec.containers),
-        init_containers=tuple(_reduce_container(container) for container in spec.init_containers),
+        spec.map_containers(_reduce_container),
         volumes=tuple(
             _reduce_volume(pod_volume, keep_annotations)
             for pod_volume in spec.volumes

@@ -9,7 +9,7 @@ from msgspec import Struct
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.validation.container_security import validate_container_security
 from kschedctl.admission.validation.environment import validate_environment
-from kschedctl.admission.validation.field import Field, Problems, validate_optional_enum
+from kschedctl.admission.validation.field import Field, Problems, validate_optional_enum, validate_required
 from kschedctl.admission.validation.mounts import validate_mounts
 from kschedctl.admission.validation.ports import validate_host_ports, validate_ports
 from kschedctl.admission.validation.probes import PROBES, validate_lifecycle_and_probes
@@ -123,10 +123,7 @@ def _validate_unique_name(name: Field, seen_names: set[str]) -> Problems:
 
 def _validate_container_common(container: Field, pod_context: PodValidationContext) -> Problems:
     name = container["name"]
-    if not name.text:
-        yield name.required()
-    else:
-        yield from validate_dns_label(name)
+    yield from validate_required(name, validate_dns_label)
     if not container["image"].text:
         yield container["image"].required()
     yield from validate_optional_enum(container["terminationMessagePolicy"], _MESSAGE_POLICIES)

@@ -21,21 +21,16 @@ def drop_disabled_fields(spec: Document, gates: AdmissionGates) -> Document:
         spec.pop("workloadRef", None)
     if not gates.dynamic_resources:
         spec.pop("resourceClaims", None)
-    for constraint in _mappings_at(spec, "topologySpreadConstraints"):
-        if not gates.spread_label_keys:
-            constraint.pop("matchLabelKeys", None)
+    if not gates.spread_label_keys:
+        _drop(spec, "topologySpreadConstraints", "matchLabelKeys")
     if not gates.image_volumes:
         _drop_image_volumes(spec)
-    for source in _mappings_at(spec, "volumes", "projected", "sources"):
-        if not gates.cluster_trust_bundles:
-            source.pop("clusterTrustBundle", None)
-        if not gates.pod_certificates:
-            source.pop("podCertificate", None)
+    if not gates.cluster_trust_bundles:
+        _drop(spec, "volumes", "projected", "sources", "clusterTrustBundle")
+    if not gates.pod_certificates:
+        _drop(spec, "volumes", "projected", "sources", "podCertificate")
     if not gates.container_restart_rules:
         _drop_restart_policies(spec)
-    if not gates.bind_mount_options:
-        for mount in _mappings_at(list(_containers(spec)), "volumeMounts"):
-            mount.pop("bindMountOptions", None)
     for container in _containers(spec):
         _drop_from_container(container, gates)
     return dict(spec)
@@ -90,6 +85,12 @@ def _mappings_at(parent_value: Any, *path: str) -> Iterator[Document]:
             yield parent_value
 
 
+def _drop(parent: Document, *path: str) -> None:
+    """Remove a field from all mappings that its path leads to."""
+    for mapping in _mappings_at(parent, *path[:-1]):
+        mapping.pop(path[-1], None)
+
+
 def _drop_image_volumes(spec: Document) -> None:
     volumes = list(_mappings_at(spec, "volumes"))
     image_volume_names = {volume.get("name") for volume in volumes if volume.get("image") is not None}
@@ -102,21 +103,20 @@ def _drop_image_volumes(spec: Document) -> None:
 def _drop_restart_policies(spec: Document) -> None:
     for container in _containers(spec):
         container.pop("restartPolicyRules", None)
-    for field_name in ("containers", "ephemeralContainers"):
-        for container in _mappings_at(spec, field_name):
-            container.pop("restartPolicy", None)
+    _drop(spec, "containers", "restartPolicy")
+    _drop(spec, "ephemeralContainers", "restartPolicy")
     for container in _mappings_at(spec, "initContainers"):
         if container.get("restartPolicy") != "Always":
             container.pop("restartPolicy", None)
 
 
 def _drop_from_container(container: Document, gates: AdmissionGates) -> None:
+    if not gates.bind_mount_options:
+        _drop(container, "volumeMounts", "bindMountOptions")
     if not gates.env_files:
-        for source in _mappings_at(container, "env", "valueFrom"):
-            source.pop("fileKeyRef", None)
+        _drop(container, "env", "valueFrom", "fileKeyRef")
     if not gates.dynamic_resources:
-        for resources in _mappings_at(container, "resources"):
-            resources.pop("claims", None)
+        _drop(container, "resources", "claims")
     if not gates.stop_signals:
         lifecycle = container.get("lifecycle")
         if isinstance(lifecycle, dict) and lifecycle.pop("stopSignal", None) is not None and not lifecycle:

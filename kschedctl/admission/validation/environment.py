@@ -7,12 +7,13 @@ from collections.abc import Callable
 from typing import Final
 
 from kschedctl.admission.feature_gates import AdmissionGates
-from kschedctl.admission.validation.field import Field, Problems
+from kschedctl.admission.validation.field import Field, Problems, validate_required
 from kschedctl.admission.validation.labels import label_key_errors
 from kschedctl.admission.validation.syntax import (
     mask_trailing_dash,
     validate_config_map_key,
     validate_dns_label,
+    validate_dns_subdomain,
     validate_env_var_name,
     validate_path_no_backsteps,
 )
@@ -62,10 +63,7 @@ _DIVISOR_MESSAGE = f"only divisor's values {', '.join(_VALID_DIVISORS)} are supp
 def validate_environment(container: Field, gates: AdmissionGates) -> Problems:
     """Validate a container's `env` and `envFrom`."""
     for env_var in container["env"].items:
-        if not env_var["name"].text:
-            yield env_var["name"].required()
-        else:
-            yield from validate_env_var_name(env_var["name"])
+        yield from validate_required(env_var["name"], validate_env_var_name)
         if env_var["valueFrom"].is_set:
             yield from _validate_value_from(env_var, gates)
     for source in container["envFrom"].items:
@@ -77,7 +75,7 @@ def validate_environment(container: Field, gates: AdmissionGates) -> Problems:
 def _validate_value_from(env_var: Field, gates: AdmissionGates) -> Problems:
     source = env_var["valueFrom"]
     validator_by_source: dict[str, Callable[[Field, AdmissionGates], Problems]] = {
-        "fieldRef": validate_env_field_ref,
+        "fieldRef": lambda field, _: validate_object_field_selector(field, _ENV_FIELD_PATHS, gates),
         "resourceFieldRef": lambda field, _: validate_resource_field(field, in_volume=False),
         "configMapKeyRef": _validate_key_selector,
         "secretKeyRef": _validate_key_selector,
@@ -94,11 +92,6 @@ def _validate_value_from(env_var: Field, gates: AdmissionGates) -> Problems:
         yield source.invalid_value("", "may not be specified when `value` is not empty")
     elif len(set_sources) > 1:
         yield source.invalid_value("", "may not have more than one field specified at a time")
-
-
-def validate_env_field_ref(selector: Field, gates: AdmissionGates) -> Problems:
-    """Validate the `fieldRef` of an environment variable."""
-    yield from validate_object_field_selector(selector, _ENV_FIELD_PATHS, gates)
 
 
 def validate_object_field_selector(
@@ -147,35 +140,22 @@ def validate_resource_field(selector: Field, *, in_volume: bool) -> Problems:
     if resource_name == "cpu" and name in _RESOURCES and divisor_text not in ("1m", "1"):
         yield divisor.invalid_value(name, "only divisor's values 1m and 1 are supported with the cpu resource")
     resource_labels = {"memory": "memory", "ephemeral-storage": "local ephemeral storage"}
-    resource_label = (
-        "hugepages"
-        if name.startswith(_HUGEPAGES)
-        else resource_labels.get(resource_name)
-        if name in _RESOURCES
-        else None
-    )
+    resource_label = resource_labels.get(resource_name) if name in _RESOURCES else None
+    if name.startswith(_HUGEPAGES):
+        resource_label = "hugepages"
     if resource_label and divisor_text not in _VALID_DIVISORS:
         yield divisor.invalid_value(name, f"{_DIVISOR_MESSAGE} {resource_label} resource")
 
 
 def _validate_key_selector(selector: Field, _: AdmissionGates) -> Problems:
-    yield from selector["name"].invalid_each(dns_subdomain_problems(selector["name"].text))
-    if not selector["key"].text:
-        yield selector["key"].required()
-    else:
-        yield from validate_config_map_key(selector["key"])
+    yield from validate_dns_subdomain(selector["name"])
+    yield from validate_required(selector["key"], validate_config_map_key)
 
 
 def _validate_file_key(selector: Field, _: AdmissionGates) -> Problems:
-    for name, validate_field in {
-        "key": validate_env_var_name,
-        "volumeName": validate_dns_label,
-        "path": validate_path_no_backsteps,
-    }.items():
-        if not selector[name].text:
-            yield selector[name].required()
-        else:
-            yield from validate_field(selector[name])
+    yield from validate_required(selector["key"], validate_env_var_name)
+    yield from validate_required(selector["volumeName"], validate_dns_label)
+    yield from validate_required(selector["path"], validate_path_no_backsteps)
 
 
 def _validate_env_from_source(sources: Field, source: Field) -> Problems:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import reduce
 from typing import Any
 
@@ -169,6 +169,14 @@ def validate_nonnegative(field: Field) -> Problems:
     """Check that the field is not negative."""
     if field.number < 0:
         yield field.invalid("must be greater than or equal to 0")
+
+
+def validate_required(field: Field, validate_text: Callable[[Field], Problems]) -> Problems:
+    """Check that a string field is not empty, and then validate it."""
+    if field.text:
+        yield from validate_text(field)
+    else:
+        yield field.required()
 
 
 def validate_required_strings(parent_field: Field, *field_names: str) -> Problems:

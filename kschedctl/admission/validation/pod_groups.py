@@ -8,7 +8,7 @@ import msgspec
 
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.rejection import FieldProblem
-from kschedctl.admission.validation.field import Field, Problems, validate_enum
+from kschedctl.admission.validation.field import Field, Problems, validate_enum, validate_required
 from kschedctl.admission.validation.labels import label_key_errors
 from kschedctl.admission.validation.syntax import validate_dns_subdomain
 from kschedctl.objects.meta import TopLevel
@@ -62,8 +62,8 @@ def _validate_references(spec: Field, *, required: bool = False) -> Problems:
     if required and not workload.is_set:
         yield workload.required()
     if workload.is_set:
-        yield from _validate_required_name(workload["workloadName"], is_dns_label=False)
-        yield from _validate_required_name(workload["templateName"])
+        yield from validate_required(workload["workloadName"], _validate_dns_subdomain)
+        yield from validate_required(workload["templateName"], _validate_dns_label)
 
 
 def _validate_group(group: Field, min_count_field: str, gates: AdmissionGates) -> Problems:
@@ -94,10 +94,7 @@ def _validate_topology(topology: Field, gates: AdmissionGates) -> Problems:
         yield FieldProblem(topology.path, f"Too many: {len(topology.items)}: must have at most 1 item")
         return
     for list_entry in topology.items:
-        if list_entry["key"].text:
-            yield from label_key_errors(list_entry["key"], gates)
-        else:
-            yield list_entry["key"].required()
+        yield from validate_required(list_entry["key"], lambda key: label_key_errors(key, gates))
 
 
 def _validate_claims(claims: Field) -> Problems:
@@ -107,7 +104,7 @@ def _validate_claims(claims: Field) -> Problems:
     yield from _validate_unique_names(claims)
     for claim in claims.items:
         yield from _validate_union(claim, ("resourceClaimName", "resourceClaimTemplateName"))
-        yield from _validate_required_name(claim["name"])
+        yield from validate_required(claim["name"], _validate_dns_label)
         for name in (claim["resourceClaimName"], claim["resourceClaimTemplateName"]):
             if name.is_set:
                 yield from _validate_dns_subdomain(name)
@@ -175,7 +172,7 @@ def _validate_templates(leaf_templates: Field, composite_templates: Field, gates
             continue
         yield from _validate_unique_names(templates)
         for template in templates.items:
-            yield from _validate_required_name(template["name"])
+            yield from validate_required(template["name"], _validate_dns_label)
             yield from _validate_group(template, min_count_field, gates)
             yield from _validate_templates(
                 template[_LEAF_TEMPLATES_FIELD], template[_COMPOSITE_TEMPLATES_FIELD], gates
@@ -240,13 +237,6 @@ def _validate_union(union_field: Field, member_names: Sequence[str]) -> Problems
         yield union_field.invalid_value(
             f"{{{', '.join(set_members)}}}", f"must specify exactly one of: {choices_text}"
         )
-
-
-def _validate_required_name(name: Field, *, is_dns_label: bool = True) -> Problems:
-    if not name.text:
-        yield name.required()
-    else:
-        yield from (_validate_dns_label if is_dns_label else _validate_dns_subdomain)(name)
 
 
 def _validate_dns_label(name: Field) -> Problems:

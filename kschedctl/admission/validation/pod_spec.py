@@ -12,7 +12,13 @@ from kschedctl.admission.validation.containers import (
     validate_init_containers,
 )
 from kschedctl.admission.validation.environment import validate_file_key_ref_volumes
-from kschedctl.admission.validation.field import Field, Problems, validate_enum, validate_optional_enum
+from kschedctl.admission.validation.field import (
+    Field,
+    Problems,
+    validate_enum,
+    validate_in_range,
+    validate_optional_enum,
+)
 from kschedctl.admission.validation.labels import label_key_errors, validate_labels
 from kschedctl.admission.validation.metadata import validate_annotations, validate_pod_annotations
 from kschedctl.admission.validation.pod_network import (
@@ -153,9 +159,7 @@ def _validate_names(spec: Field) -> Problems:
         yield from validate_dns_subdomain(service_account.with_value(name))
     if spec["nodeName"].text:
         yield from validate_dns_subdomain(spec["nodeName"])
-    active_deadline = spec["activeDeadlineSeconds"]
-    if active_deadline.is_set and not 1 <= active_deadline.number <= _MAX_DEADLINE:
-        yield active_deadline.invalid(f"must be between 1 and {_MAX_DEADLINE}, inclusive")
+    yield from validate_in_range(spec["activeDeadlineSeconds"], 1, _MAX_DEADLINE)
     for field in (spec["hostname"], spec["subdomain"]):
         if field.text:
             yield from validate_dns_label(field)

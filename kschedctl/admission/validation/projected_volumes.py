@@ -27,13 +27,8 @@ _MAX_ANNOTATION_BYTES = 256 * 1024
 _CERTIFICATE_PATHS = ("credentialBundlePath", "keyPath", "certificateChainPath")
 
 
-def validate_items(key_to_paths: Field) -> Problems:
-    """Validate the key-to-path `key_to_paths` of a ConfigMap or Secret volume."""
-    for key_to_path in key_to_paths.items:
-        yield from _validate_item(key_to_path)
-
-
-def _validate_item(key_to_path: Field) -> Problems:
+def validate_key_to_path(key_to_path: Field) -> Problems:
+    """Validate an item of a ConfigMap or Secret volume."""
     yield from validate_required_strings(key_to_path, "key", "path")
     yield from validate_local_non_reserved_path(key_to_path["path"])
     yield from validate_file_mode(key_to_path["mode"])
@@ -104,7 +99,7 @@ def _validate_secret_and_config_map(projection_source: Field, volume: Field, use
             continue
         yield from validate_required_strings(config_source, "name")
         for key_to_path in config_source["items"].items:
-            yield from _validate_item(key_to_path)
+            yield from validate_key_to_path(key_to_path)
             yield from _register_path(volume, key_to_path["path"].text, config_source["name"].text, used_paths)
 
 

@@ -16,6 +16,8 @@ from kschedctl.objects.pod_requests import (
     EPHEMERAL_STORAGE,
     HUGEPAGES_PREFIX,
     MEMORY,
+    container_limits,
+    container_requests,
     container_totals,
     is_extended_resource,
     is_pod_level_resource,
@@ -82,21 +84,18 @@ def _validate_init_limits(resources: Field, spec: PodSpec) -> Problems:
         for resource_name, limit in sorted(parse_quantities(container.resources.limits).items()):
             if resource_name in limits and limit > limits[resource_name].quantity:
                 error_detail = f"must be less than or equal to pod limits of {limits[resource_name].quantity}"
-                yield (
-                    containers.at_index(i)["resources"]["limits"]
-                    .at_key(resource_name)
-                    .invalid_value(str(limit), error_detail)
-                )
+                error_field = containers.at_index(i)["resources"]["limits"].at_key(resource_name)
+                yield error_field.invalid_value(str(limit), error_detail)
 
 
 def _validate_aggregates(resources: Field, spec: PodSpec) -> Problems:
     requests, limits = resources["requests"].entries, resources["limits"].entries
-    container_sums = container_totals(spec, lambda container: parse_quantities(container.resources.requests))
+    container_sums = container_totals(spec, container_requests)
     for resource_name, container_total in sorted(container_sums.items()):
         if resource_name in requests and requests[resource_name].quantity < container_total:
             error_detail = f"must be greater than or equal to aggregate container requests of {container_total}"
             yield _invalid_quantity(requests[resource_name], error_detail)
-    container_sums = container_totals(spec, lambda container: parse_quantities(container.resources.limits))
+    container_sums = container_totals(spec, container_limits)
     for resource_name, container_total in sorted(container_sums.items()):
         if (
             resource_name in limits
@@ -155,8 +154,7 @@ def _validate_request(resources: Field, resource_name: str, request: Quantity, l
 
 def _validate_container_resource_name(resource_field: Field, gates: AdmissionGates) -> Problems:
     resource_name = resource_field.text
-    problems = list(_validate_resource_name(resource_field, gates))
-    yield from problems
+    yield from _validate_resource_name(resource_field, gates)
     if "/" not in resource_name:
         if resource_name not in (CPU, MEMORY, EPHEMERAL_STORAGE) and not _is_hugepages(resource_name):
             yield resource_field.invalid("must be a standard resource for containers")

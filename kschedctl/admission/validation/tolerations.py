@@ -53,11 +53,7 @@ def _validate_integer(toleration_value: Field) -> Problems:
         yield toleration_value.invalid_value(value_text, "must be non-empty")
     elif not re.fullmatch(r"0|-?[1-9][0-9]*", value_text):
         yield toleration_value.invalid_value(value_text, "must be a valid decimal integer in canonical form")
-    if not re.fullmatch(r"[+-]?[0-9]+", value_text):
-        yield toleration_value.invalid_value(
-            value_text, f"strconv.ParseInt: parsing {quote(value_text)}: invalid syntax"
-        )
-    elif parse_int(value_text) is None:
-        yield toleration_value.invalid_value(
-            value_text, f"strconv.ParseInt: parsing {quote(value_text)}: value out of range"
-        )
+    is_number = re.fullmatch(r"[+-]?[0-9]+", value_text)
+    if not is_number or parse_int(value_text) is None:
+        problem = "value out of range" if is_number else "invalid syntax"
+        yield toleration_value.invalid_value(value_text, f"strconv.ParseInt: parsing {quote(value_text)}: {problem}")

@@ -16,11 +16,12 @@ from kschedctl.admission.validation.field import (
     validate_enum,
     validate_in_range,
     validate_optional_enum,
+    validate_required,
     validate_required_strings,
 )
 from kschedctl.admission.validation.projected_volumes import (
     validate_downward_api_file,
-    validate_items,
+    validate_key_to_path,
     validate_projected,
 )
 from kschedctl.admission.validation.syntax import (
@@ -93,10 +94,7 @@ def _validate_volume(volume: Field, pod_name: str, gates: AdmissionGates) -> Pro
     for source_name in set_sources[1:]:
         yield volume[_EXTRA_SOURCE_ERROR_NAMES.get(source_name, source_name)].forbidden(_MULTIPLE_SOURCES_MESSAGE)
     yield from _validate_initiator_length(volume)
-    if not name.text:
-        yield name.required()
-    else:
-        yield from validate_dns_label(name)
+    yield from validate_required(name, validate_dns_label)
 
 
 def _validate_initiator_length(volume: Field) -> Problems:
@@ -139,19 +137,16 @@ def _disk_validator(name: str) -> SourceValidator:
     return validate_source
 
 
-def _validate_secret(volume_source: Field, _: AdmissionGates) -> Problems:
-    yield from validate_required_strings(volume_source, "secretName")
-    yield from _validate_mode_and_items(volume_source)
+def _configuration_validator(name: str) -> SourceValidator:
+    """Build the rule for a Secret or ConfigMap volume whose field `name` names the object."""
 
+    def validate_source(volume_source: Field, _: AdmissionGates) -> Problems:
+        yield from validate_required_strings(volume_source, name)
+        yield from validate_file_mode(volume_source["defaultMode"])
+        for key_to_path in volume_source["items"].items:
+            yield from validate_key_to_path(key_to_path)
 
-def _validate_config_map(volume_source: Field, _: AdmissionGates) -> Problems:
-    yield from validate_required_strings(volume_source, "name")
-    yield from _validate_mode_and_items(volume_source)
-
-
-def _validate_mode_and_items(volume_source: Field) -> Problems:
-    yield from validate_file_mode(volume_source["defaultMode"])
-    yield from validate_items(volume_source["items"])
+    return validate_source
 
 
 def _validate_nfs(volume_source: Field, _: AdmissionGates) -> Problems:
@@ -183,11 +178,7 @@ def _validate_iscsi_name(name: Field) -> Problems:
 
 def _required_fields_validator(*field_names: str) -> SourceValidator:
     """Build a rule that only requires the named fields to be non-empty."""
-
-    def validate_source(volume_source: Field, _: AdmissionGates) -> Problems:
-        yield from validate_required_strings(volume_source, *field_names)
-
-    return validate_source
+    return lambda volume_source, _: validate_required_strings(volume_source, *field_names)
 
 
 def _validate_flocker(volume_source: Field, _: AdmissionGates) -> Problems:
@@ -202,16 +193,12 @@ def _validate_flocker(volume_source: Field, _: AdmissionGates) -> Problems:
         yield volume_source["datasetName"].invalid("must not contain '/'")
 
 
-def _validate_rbd(volume_source: Field, _: AdmissionGates) -> Problems:
-    yield from _validate_monitors(volume_source)
+def _validate_rbd(volume_source: Field, gates: AdmissionGates) -> Problems:
+    yield from _validate_monitors(volume_source, gates)
     yield from validate_required_strings(volume_source, "image")
 
 
-def _validate_cephfs(volume_source: Field, _: AdmissionGates) -> Problems:
-    yield from _validate_monitors(volume_source)
-
-
-def _validate_monitors(volume_source: Field) -> Problems:
+def _validate_monitors(volume_source: Field, _: AdmissionGates) -> Problems:
     if not volume_source["monitors"].items:
         yield volume_source["monitors"].required()
 
@@ -279,10 +266,7 @@ def _validate_azure_disk(volume_source: Field, _: AdmissionGates) -> Problems:
 
 def _validate_storage_os(volume_source: Field, _: AdmissionGates) -> Problems:
     name, namespace = volume_source["volumeName"], volume_source["volumeNamespace"]
-    if not name.text:
-        yield name.required()
-    else:
-        yield from validate_dns_label(name)
+    yield from validate_required(name, validate_dns_label)
     if namespace.text:
         yield from validate_dns_label(namespace)
     yield from _validate_secret_ref(volume_source["secretRef"])
@@ -322,7 +306,7 @@ _VALIDATORS_BY_SOURCE: Final[dict[str, SourceValidator]] = {
     "gitRepo": _validate_git_repo,
     "gcePersistentDisk": _disk_validator("pdName"),
     "awsElasticBlockStore": _disk_validator("volumeID"),
-    "secret": _validate_secret,
+    "secret": _configuration_validator("secretName"),
     "nfs": _validate_nfs,
     "iscsi": _validate_iscsi,
     "glusterfs": _required_fields_validator("endpoints", "path"),
@@ -330,12 +314,12 @@ _VALIDATORS_BY_SOURCE: Final[dict[str, SourceValidator]] = {
     "persistentVolumeClaim": _required_fields_validator("claimName"),
     "rbd": _validate_rbd,
     "cinder": _validate_cinder,
-    "cephfs": _validate_cephfs,
+    "cephfs": _validate_monitors,
     "quobyte": _validate_quobyte,
     "downwardAPI": _validate_downward_api,
     "fc": _validate_fc,
     "flexVolume": _validate_flex_volume,
-    "configMap": _validate_config_map,
+    "configMap": _configuration_validator("name"),
     "azureFile": _required_fields_validator("secretName", "shareName"),
     "vsphereVolume": _required_fields_validator("volumePath"),
     "photonPersistentDisk": _required_fields_validator("pdID"),
