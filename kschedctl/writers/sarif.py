@@ -32,16 +32,11 @@ RULES: Final[Mapping[str, str]] = MappingProxyType(
 
 def sarif_pieces(reports: Iterable[Gate], display: DisplayOptions) -> Iterator[str]:
     """Render the reports as one log, with one run each."""
-    working_directory = Path.cwd()
-    sarif_log = {
-        "$schema": SCHEMA,
-        "version": VERSION,
-        "runs": [_sarif_run(report, working_directory) for report in reports],
-    }
+    sarif_log = {"$schema": SCHEMA, "version": VERSION, "runs": [_sarif_run(report) for report in reports]}
     yield safe_json(json.dumps(sarif_log, indent=2, ensure_ascii=False)) + "\n"
 
 
-def _sarif_run(report: Gate, working_directory: Path) -> dict[str, Any]:
+def _sarif_run(report: Gate) -> dict[str, Any]:
     blocker_summaries = {
         blocker.code: blocker.summary for scenario in report.scenarios for blocker in scenario.blockers
     }
@@ -65,22 +60,16 @@ def _sarif_run(report: Gate, working_directory: Path) -> dict[str, Any]:
     driver = {"name": "kschedctl", "semanticVersion": report.version, "rules": rules}
     return {
         "tool": {"driver": driver},
-        "invocations": [_invocation(report, working_directory)],
+        "invocations": [_invocation(report)],
         "columnKind": "unicodeCodePoints",
-        "results": [
-            sarif_result
-            for scenario in report.scenarios
-            for sarif_result in _sarif_results(scenario, index_by_rule, working_directory)
-        ],
+        "results": [result for scenario in report.scenarios for result in _sarif_results(scenario, index_by_rule)],
     }
 
 
-def _invocation(report: Gate, working_directory: Path) -> dict[str, Any]:
+def _invocation(report: Gate) -> dict[str, Any]:
     """Report errors, caveats and fixes as tool notifications, since they are not findings."""
     notifications = [
-        _notification(
-            "error", scenario, f"scenario {scenario.name} could not be run: {scenario.error}", working_directory
-        )
+        _notification("error", scenario, f"scenario {scenario.name} could not be run: {scenario.error}")
         for scenario in report.errors
     ]
     notifications += [
@@ -88,14 +77,13 @@ def _invocation(report: Gate, working_directory: Path) -> dict[str, Any]:
             "warning" if caveat.may_change_answer else "note",
             scenario,
             f"{scenario.name}: {CAVEAT_LABEL}: {caveat.message}",
-            working_directory,
         )
         for scenario in report.scenarios
         for caveat in scenario.caveats
         if not caveat.blocks
     ]
     notifications += [
-        _notification("note", scenario, f"{scenario.name}: {advice}", working_directory)
+        _notification("note", scenario, f"{scenario.name}: {advice}")
         for scenario in report.scenarios
         if (advice := advice_text(scenario))
     ]
@@ -103,26 +91,19 @@ def _invocation(report: Gate, working_directory: Path) -> dict[str, Any]:
     return invocation | ({"toolExecutionNotifications": notifications} if notifications else {})
 
 
-def _notification(level: str, scenario: ScenarioResult, text: str, working_directory: Path) -> dict[str, Any]:
-    locations = [_location(scenario.source, working_directory)] if scenario.source.file else []
+def _notification(level: str, scenario: ScenarioResult, text: str) -> dict[str, Any]:
+    locations = [_location(scenario.source)] if scenario.source.file else []
     return {"level": level, "message": {"text": text}, "locations": locations}
 
 
-def _sarif_results(
-    scenario: ScenarioResult, index_by_rule: Mapping[str, int], working_directory: Path
-) -> Iterator[dict[str, Any]]:
-    located_findings: list[tuple[str, str, tuple[SourcePlace, str]]] = [
-        *((blocker.code, blocker.summary, finding_annotation(blocker, scenario)) for blocker in scenario.blockers),
-        *(
-            (
-                expectation.rule,
-                _fingerprint_subject(expectation.rule, gate_finding),
-                finding_annotation(gate_finding, expectation, scenario),
-            )
-            for expectation in scenario.expectations
-            for gate_finding in expectation.findings
-        ),
+def _sarif_results(scenario: ScenarioResult, index_by_rule: Mapping[str, int]) -> Iterator[dict[str, Any]]:
+    located_findings = [
+        (blocker.code, blocker.summary, finding_annotation(blocker, scenario)) for blocker in scenario.blockers
     ]
+    for expectation in scenario.expectations:
+        for finding in expectation.findings:
+            subject = _fingerprint_subject(expectation.rule, finding)
+            located_findings.append((expectation.rule, subject, finding_annotation(finding, expectation, scenario)))
     for rule, subject, (source_location, message) in located_findings:
         fingerprint = hashlib.sha256(f"{scenario.name}\n{rule}\n{subject}".encode()).hexdigest()[:32]
         yield {
@@ -130,14 +111,14 @@ def _sarif_results(
             "ruleIndex": index_by_rule[rule],
             "level": "error",
             "message": {"text": f"{scenario.name}: {message}"},
-            "locations": [_location(source_location, working_directory)],
+            "locations": [_location(source_location)],
             "partialFingerprints": {"kschedctl/v1": fingerprint},
         }
 
 
-def _location(source_location: SourcePlace, working_directory: Path) -> dict[str, Any]:
+def _location(source_location: SourcePlace) -> dict[str, Any]:
     path = source_location.file or ""
-    path_below_root = relative_path(path, working_directory)
+    path_below_root = relative_path(path, Path.cwd())
     if path_below_root is None:
         artifact_location = {"uri": Path(path).resolve().as_uri()}
     else:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import accumulate
 from typing import Final
 
 from kschedctl.scheduler.framework.timings import BUCKET_BOUNDS, DurationHistogram, Timings
@@ -39,13 +40,8 @@ def timings_lines(timings: Timings) -> list[str]:
             for plugin, duration_histogram in slow_plugins
         ]
         if fast_plugins := plugins[len(slow_plugins) :]:
-            rows.append(
-                _timing_row(
-                    f"  {len(fast_plugins)} others" if len(fast_plugins) > 1 else f"  {fast_plugins[0][0]}",
-                    _sum_series(fast_plugins),
-                    total_seconds,
-                )
-            )
+            title = f"{len(fast_plugins)} others" if len(fast_plugins) > 1 else fast_plugins[0][0]
+            rows.append(_timing_row(f"  {title}", _sum_series(fast_plugins), total_seconds))
     lines = list(_align_rows(rows))
     lines += [
         f"{duration_histogram.count} {attempt_result} by profile {profile}, "
@@ -126,9 +122,7 @@ def _sorted_by_labels(labeled_series: Iterable[LabeledSeries]) -> list[LabeledSe
 def _histogram(name: str, help_text: str, labeled_series: Iterable[LabeledSeries]) -> Iterator[str]:
     yield from _metric_header(name, help_text, "histogram")
     for labels, duration_histogram in _sorted_by_labels(labeled_series):
-        cumulative_count = 0
-        for bucket_bound, count in zip(BUCKET_BOUNDS, duration_histogram.buckets, strict=True):
-            cumulative_count += count
+        for bucket_bound, cumulative_count in zip(BUCKET_BOUNDS, accumulate(duration_histogram.buckets), strict=True):
             yield f"{name}_bucket{_format_labels({**labels, 'le': f'{bucket_bound:g}'})} {cumulative_count}"
         yield f"{name}_bucket{_format_labels({**labels, 'le': '+Inf'})} {duration_histogram.count}"
         yield f"{name}_sum{_format_labels(labels)} {duration_histogram.total:.9g}"

@@ -89,11 +89,7 @@ def _document_writer(documents_path: str, function_path: str) -> Writer[Any]:
     documents, render_chunks = _import_function(documents_path), _import_function(function_path)
 
     def write(reports: Iterable[Any], look: DisplayOptions, above: Iterable[ReportDocument] = ()) -> Iterator[str]:
-        def all_documents() -> Iterator[ReportDocument]:
-            yield from above
-            yield from _to_documents(documents, reports, look)
-
-        return cast("Iterator[str]", render_chunks(all_documents(), look))
+        return cast("Iterator[str]", render_chunks(_all_documents(documents, reports, look, above), look))
 
     return write
 
@@ -112,26 +108,26 @@ def _html_writer(documents_path: str, function_path: str) -> Writer[Any]:
                 seen_reports.append(report)
                 yield report
 
-        def all_documents() -> Iterator[ReportDocument]:
-            yield from above
-            yield from _to_documents(documents, recording_reports(), look)
-
-        return cast("Iterator[str]", render_chunks(all_documents(), look, seen_reports, lambda: report_list.summary))
+        all_documents = _all_documents(documents, recording_reports(), look, above)
+        return cast("Iterator[str]", render_chunks(all_documents, look, seen_reports, lambda: report_list.summary))
 
     return write
 
 
-def _to_documents(
-    documents: Callable[..., Iterable[ReportDocument]], reports: Iterable[Any], display: DisplayOptions
-) -> Iterable[ReportDocument]:
+def _all_documents(
+    documents: Callable[..., Iterable[ReportDocument]],
+    reports: Iterable[Any],
+    display: DisplayOptions,
+    above: Iterable[ReportDocument],
+) -> Iterator[ReportDocument]:
+    yield from above
     context = DocumentContext(display.now, display.registry)
     if display.allowed_caveats is None:
-        return documents(reports, context)
-    from kschedctl.reports.strict_caveats import strict_documents
+        yield from documents(reports, context)
+    else:
+        from kschedctl.reports.strict_caveats import strict_documents
 
-    return strict_documents(
-        reports, lambda watched_reports: documents(watched_reports, context), display.allowed_caveats
-    )
+        yield from strict_documents(reports, lambda watched: documents(watched, context), display.allowed_caveats)
 
 
 def _data_writer(function_path: str) -> Writer[Any]:

@@ -40,3 +40,9 @@ def element(name: str, /, *content: str, **attributes: str | int | None) -> Mark
 def void_element(name: str, /, **attributes: str | int | None) -> Markup:
     """Build an element without an end tag."""
     return Markup(element(name, **attributes).removesuffix(f"</{name}>"))
+
+
+def stretched_svg(*shapes: Markup, width: int, height: int, label: str | None = None) -> Markup:
+    """Build a picture that stretches to fill its box. Screen readers skip it unless it has a label."""
+    accessibility = {"aria_hidden": "true"} if label is None else {"role": "img", "aria_label": label}
+    return element("svg", *shapes, viewBox=f"0 0 {width} {height}", preserveAspectRatio="none", **accessibility)

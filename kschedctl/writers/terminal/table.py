@@ -175,16 +175,9 @@ def _select_columns(
     ]
     for is_droppable, always_drop in drop_rules:
         if always_drop or _total_width([column_data.natural_width for column_data in shown_columns]) > width:
-            dropped_columns += [
-                column_data
-                for column_data in shown_columns
-                if column_data.column.optional and is_droppable(column_data)
-            ]
-            shown_columns = [
-                column_data
-                for column_data in shown_columns
-                if not (column_data.column.optional and is_droppable(column_data))
-            ]
+            droppable = [column for column in shown_columns if column.column.optional and is_droppable(column)]
+            dropped_columns += droppable
+            shown_columns = [column for column in shown_columns if column not in droppable]
     return shown_columns, dropped_columns
 
 

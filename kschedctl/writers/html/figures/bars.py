@@ -8,7 +8,7 @@ from typing import Final
 
 from kschedctl.reports.charts import BarChart, StackedBars
 from kschedctl.reports.tone import Tone
-from kschedctl.writers.html.elements import Markup, element
+from kschedctl.writers.html.elements import Markup, element, stretched_svg
 from kschedctl.writers.html.figures.axes import ticks, x_axis
 from kschedctl.writers.html.figures.legend import legend_line
 
@@ -56,30 +56,19 @@ def _bar(bar_segments: Sequence[tuple[str, int, int]], axis_max: int) -> Markup:
             segment_rects.append(bar_rect)
             segment_labels.append(f"{series_label} {segment_value}")
             offset += segment_value
-    return element(
-        "svg",
-        *segment_rects,
-        viewBox="0 0 1000 10",
-        preserveAspectRatio="none",
-        role="img",
-        aria_label=", ".join(segment_labels) or "none",
-    )
+    return stretched_svg(*segment_rects, width=1000, height=10, label=", ".join(segment_labels) or "none")
 
 
 def bars(chart: BarChart) -> Markup:
     """Render bars that extend right from zero, or left if negative."""
-    axis_values = [
-        0.0,
-        *(bar.value for bar in chart.bars),
-        *([] if chart.reference_line is None else [chart.reference_line]),
-    ]
+    axis_values = [0.0, chart.reference_line or 0.0, *(bar.value for bar in chart.bars)]
     minimum, maximum = min(axis_values), max(axis_values)
     value_range = (maximum - minimum) or 1.0
 
     def to_x(value: float) -> float:
         return 1000 * (value - minimum) / value_range
 
-    reference_line_elements = [] if chart.reference_line is None else [_threshold_line(to_x(chart.reference_line))]
+    reference_lines = [] if chart.reference_line is None else [_threshold_line(to_x(chart.reference_line))]
     row_elements: list[str] = []
     for bar in chart.bars:
         start, end = sorted((to_x(0), to_x(bar.value)))
@@ -91,15 +80,7 @@ def bars(chart: BarChart) -> Markup:
             height=10,
         )
         value_text = f"{bar.value:+g}" if minimum < 0 else f"{bar.value:g}"
-        bar_svg = element(
-            "svg",
-            bar_rect,
-            *reference_line_elements,
-            viewBox="0 0 1000 10",
-            preserveAspectRatio="none",
-            role="img",
-            aria_label=f"{bar.label}: {value_text}",
-        )
+        bar_svg = stretched_svg(bar_rect, *reference_lines, width=1000, height=10, label=f"{bar.label}: {value_text}")
         value_label = element(
             "span", value_text, *([element("span", f" {bar.told}", class_="dim")] if bar.told else [])
         )

@@ -7,7 +7,7 @@ from typing import Final
 
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.charts import Curve, CurveChart
-from kschedctl.writers.html.elements import Markup, element
+from kschedctl.writers.html.elements import Markup, element, stretched_svg
 from kschedctl.writers.html.figures.axes import plot, ticks
 from kschedctl.writers.html.figures.legend import legend_line
 
@@ -28,15 +28,8 @@ def curves(chart: CurveChart) -> Markup:
     ]
     y_ticks = ticks(0, y_max, lambda y_value: _format_value(y_value, chart), unit=_tick_unit(y_max, chart))
     description = "; ".join(_description(curve, chart) for curve in chart.curves)
-    chart_svg = element(
-        "svg",
-        element("rect", class_="track", width=_WIDTH, height=_HEIGHT),
-        *curve_paths,
-        viewBox=f"0 0 {_WIDTH} {_HEIGHT}",
-        preserveAspectRatio="none",
-        role="img",
-        aria_label=f"{chart.title}: {description}",
-    )
+    track = element("rect", class_="track", width=_WIDTH, height=_HEIGHT)
+    chart_svg = stretched_svg(track, *curve_paths, width=_WIDTH, height=_HEIGHT, label=f"{chart.title}: {description}")
     return element(
         "figure",
         element("figcaption", chart.title),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kschedctl.reports.table import FractionCell
-from kschedctl.writers.html.elements import Markup, element
+from kschedctl.writers.html.elements import Markup, element, stretched_svg
 
 
 def fraction_bar(fraction: FractionCell, *, align_with_bars: bool = False) -> Markup:
@@ -11,12 +11,6 @@ def fraction_bar(fraction: FractionCell, *, align_with_bars: bool = False) -> Ma
     if fraction.fraction is None or not fraction.draw_bar:
         return element("span", fraction.text, class_="share bare" if align_with_bars else "share")
     clamped_fraction = min(max(fraction.fraction, 0.0), 1.0)
-    bar_svg = element(
-        "svg",
-        element("rect", class_="track", width=100, height=10),
-        element("rect", class_="part", width=f"{100 * clamped_fraction:.1f}", height=10),
-        viewBox="0 0 100 10",
-        preserveAspectRatio="none",
-        aria_hidden="true",
-    )
-    return element("span", bar_svg, fraction.text, class_="share")
+    track = element("rect", class_="track", width=100, height=10)
+    filled_part = element("rect", class_="part", width=f"{100 * clamped_fraction:.1f}", height=10)
+    return element("span", stretched_svg(track, filled_part, width=100, height=10), fraction.text, class_="share")

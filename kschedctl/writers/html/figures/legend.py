@@ -20,21 +20,15 @@ def category_colors(good_flags: Sequence[bool]) -> list[int]:
 
 def legend_line(legend_entries: Sequence[tuple[str, int, str]]) -> Markup:
     """Render a one-line legend from (label, color, note) entries."""
-    legend_items = [
-        element(
-            "span",
-            element("span", class_=f"swatch k{color}"),
-            label,
-            *([element("span", f" {note}", class_="dim")] if note else []),
-            " ",
-            class_="kind",
-        )
-        for label, color, note in legend_entries
-    ]
+    legend_items = [element("span", *_entry(*entry), " ", class_="kind") for entry in legend_entries]
     return element("p", *legend_items, class_="legend")
 
 
 def legend(label: str, color: int, note: str = "") -> Markup:
     """Render one legend entry with an optional note."""
+    return element("p", *_entry(label, color, note), class_="legend")
+
+
+def _entry(label: str, color: int, note: str) -> list[str]:
     swatch = element("span", class_=f"swatch k{color}")
-    return element("p", swatch, label, *([element("span", f" {note}", class_="dim")] if note else []), class_="legend")
+    return [swatch, label, element("span", f" {note}", class_="dim")] if note else [swatch, label]

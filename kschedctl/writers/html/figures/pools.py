@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kschedctl.reports.charts import PoolChart, ShareChange
-from kschedctl.writers.html.elements import Markup, element
+from kschedctl.writers.html.elements import Markup, element, stretched_svg
 
 
 def pool_chart(chart: PoolChart) -> Markup:
@@ -32,7 +32,7 @@ def _cell(change: ShareChange | None) -> Markup:
         ]
     return element(
         "td",
-        element("svg", *shapes, viewBox="0 0 100 11", preserveAspectRatio="none", aria_hidden="true"),
+        stretched_svg(*shapes, width=100, height=11),
         element("b", " → ".join(dict.fromkeys(share_texts))),
         " ",
         element("span", change.description, class_="dim"),

@@ -8,7 +8,7 @@ from typing import Final
 
 from kschedctl.reports.charts import TimeLane, TimelineChart
 from kschedctl.reports.tone import Tone
-from kschedctl.writers.html.elements import Markup, element
+from kschedctl.writers.html.elements import Markup, element, stretched_svg
 from kschedctl.writers.html.figures.axes import ticks, x_axis
 from kschedctl.writers.html.figures.legend import legend_line
 
@@ -70,7 +70,7 @@ def _render_lane(
         )
         for seconds in dict.fromkeys(seconds for seconds, _ in lane.told)
     ]
-    lane_svg = element("svg", *lane_rects, viewBox=f"0 0 {_WIDTH} 10", preserveAspectRatio="none", aria_hidden="true")
+    lane_svg = stretched_svg(*lane_rects, width=_WIDTH, height=10)
     events_text = "; ".join(f"{seconds:g} s {text}" for seconds, text in lane.told)
     return element(
         "div",

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from kschedctl.reports.charts import UtilizationStrip, UtilizationStrips
-from kschedctl.writers.html.elements import Markup, element
+from kschedctl.writers.html.elements import Markup, element, stretched_svg
 from kschedctl.writers.html.figures.axes import plot, ticks
 
 _WIDTH: Final = 1000
@@ -42,14 +42,7 @@ def _strip(strip: UtilizationStrip) -> Markup:
         svg_shapes.append(element("path", class_="part", d=f"M0 {_HEIGHT}{after_path}V{_HEIGHT}Z"))
     if before_path:
         svg_shapes.append(element("path", class_="line", d=f"M0 {_HEIGHT}{before_path}V{_HEIGHT}"))
-    strip_svg = element(
-        "svg",
-        *svg_shapes,
-        viewBox=f"0 0 {_WIDTH} {_HEIGHT}",
-        preserveAspectRatio="none",
-        role="img",
-        aria_label=f"{strip.label}: {strip.told}",
-    )
+    strip_svg = stretched_svg(*svg_shapes, width=_WIDTH, height=_HEIGHT, label=f"{strip.label}: {strip.told}")
     return plot(strip_svg, ticks(0, node_count), _Y_TICKS, "nodes")
 
 
