@@ -155,43 +155,23 @@ def _normalize_preemption(preemption: Mapping[str, Any] | None) -> dict[str, Any
     }
 
 
-def _text_field_getter(field_name: str) -> FieldExtractor:
-    return lambda pod_result: pod_result.get(field_name) or ""
-
-
-def _number_field_getter(field_name: str) -> FieldExtractor:
-    return lambda pod_result: pod_result.get(field_name) or 0
-
-
-def _list_field_getter(field_name: str) -> FieldExtractor:
-    return lambda pod_result: list(pod_result.get(field_name) or ())
-
-
-def _set_field_getter(field_name: str) -> FieldExtractor:
-    return lambda pod_result: sorted(pod_result.get(field_name) or ())
-
-
-def _map_field_getter(field_name: str) -> FieldExtractor:
-    return lambda pod_result: pod_result.get(field_name) or {}
-
-
 _COMPARED_FIELDS: Final[Mapping[str, FieldExtractor]] = {
     "outcome": lambda pod_result: pod_result["outcome"],
-    "gated": _text_field_getter("gated"),
+    "gated": lambda pod_result: pod_result.get("gated") or "",
     "preFilter": lambda pod_result: _normalize_status(pod_result.get("preFilter")),
-    "feasible": _set_field_getter("feasible"),
+    "feasible": lambda pod_result: sorted(pod_result.get("feasible") or ()),
     "failed": lambda pod_result: _normalize_statuses(pod_result.get("failed")),
     "absent": lambda pod_result: _normalize_status(pod_result.get("absent")),
-    "scores": _map_field_getter("scores"),
-    "totals": _map_field_getter("totals"),
-    "ties": _set_field_getter("ties"),
+    "scores": lambda pod_result: pod_result.get("scores") or {},
+    "totals": lambda pod_result: pod_result.get("totals") or {},
+    "ties": lambda pod_result: sorted(pod_result.get("ties") or ()),
     "preemption": lambda pod_result: _normalize_preemption(pod_result.get("preemption")),
-    "event": _text_field_getter("event"),
-    "selected": _text_field_getter("selected"),
-    "victims": _list_field_getter("victims"),
-    "nominated": _text_field_getter("nominated"),
-    "evaluated": _number_field_getter("evaluated"),
-    "feasibleCount": _number_field_getter("feasibleCount"),
+    "event": lambda pod_result: pod_result.get("event") or "",
+    "selected": lambda pod_result: pod_result.get("selected") or "",
+    "victims": lambda pod_result: list(pod_result.get("victims") or ()),
+    "nominated": lambda pod_result: pod_result.get("nominated") or "",
+    "evaluated": lambda pod_result: pod_result.get("evaluated") or 0,
+    "feasibleCount": lambda pod_result: pod_result.get("feasibleCount") or 0,
 }
 """The compared fields, in the order they are checked."""
 

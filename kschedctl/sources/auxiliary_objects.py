@@ -38,7 +38,7 @@ def decode_auxiliary(raw_object: Any, kind: Kind) -> TopLevel:
     """Decode and validate generic data.
 
     Raises:
-        ShapeError: The object is malformed.
+        SchemaMismatchError: The object is malformed.
     """
     from kschedctl.sources.cluster_autoscaler import with_parsed_data
 

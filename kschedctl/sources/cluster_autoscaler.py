@@ -87,7 +87,7 @@ def with_parsed_data(config_map: AutoscalerConfigMap, raw_object: Mapping[str, A
     """Return a ConfigMap with the status or the priorities in its source data.
 
     Raises:
-        ShapeError: The status is malformed.
+        SchemaMismatchError: The status is malformed.
     """
     if config_map.kschedctl_status is not None or config_map.kschedctl_priorities is not None:
         return config_map

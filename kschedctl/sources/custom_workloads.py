@@ -16,6 +16,7 @@ from typing import Any, Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.objects.json_patch import split_pointer
 from kschedctl.objects.kueue import QUEUE_LABEL
 from kschedctl.products.queue_integrations import queue_integration
 from kschedctl.sources.embedded_template import EmbeddedTemplate, parse_pod_count
@@ -75,10 +76,8 @@ class _BatchConventions(Struct, frozen=True):
 
     def pod_templates(self, raw_resource: Mapping[str, Any]) -> Iterator[EmbeddedTemplate]:
         spec = CustomField(raw_resource)["spec"]
-        run_policy, kueue_label_paths = (
-            spec["runPolicy"],
-            CustomField(raw_resource)["metadata"]["labels"].paths_in_use(QUEUE_LABEL),
-        )
+        run_policy = spec["runPolicy"]
+        kueue_label_paths = CustomField(raw_resource)["metadata"]["labels"].paths_in_use(QUEUE_LABEL)
         # Kueue resumes the jobs in its queues.
         is_suspended = (spec["suspend"] or run_policy["suspend"]).flag() and not kueue_label_paths
         is_admitted_whole = queue_integration(str(raw_resource.get("apiVersion")), str(raw_resource.get("kind")))
@@ -109,15 +108,11 @@ def _matching_parts(raw_resource: Mapping[str, Any], rule: PodTemplateRule) -> I
         return
     match value_at(raw_resource, rule.entries_path):
         case list() as resource_sections:
-            yield from (
-                (resource_section, (*rule.entries_path, index), "")
-                for index, resource_section in enumerate(resource_sections)
-            )
+            for index, resource_section in enumerate(resource_sections):
+                yield resource_section, (*rule.entries_path, index), ""
         case dict() as resource_sections:
-            yield from (
-                (resource_section, (*rule.entries_path, key), str(key).lower())
-                for key, resource_section in resource_sections.items()
-            )
+            for key, resource_section in resource_sections.items():
+                yield resource_section, (*rule.entries_path, key), str(key).lower()
 
 
 @cache
@@ -174,6 +169,4 @@ def _parse_rule(raw_rule: Mapping[str, Any]) -> PodTemplateRule:
 
 
 def _parse_pointer(json_pointer: str) -> FieldPath:
-    return tuple(
-        pointer_segment.replace("~1", "/").replace("~0", "~") for pointer_segment in json_pointer.split("/")[1:]
-    )
+    return tuple(split_pointer(json_pointer))

@@ -65,35 +65,29 @@ def _drop_empty_selector(raw_object: Data) -> Data:
     selector = spec.get("selector") if isinstance(spec, Mapping) else None
     if not isinstance(spec, Mapping) or not isinstance(selector, Mapping) or any(selector.values()):
         return raw_object
-    return {
-        **raw_object,
-        "spec": {field_name: field_value for field_name, field_value in spec.items() if field_name != "selector"},
-    }
+    return {**raw_object, "spec": _without(spec, "selector")}
+
+
+def _without(fields: Data, omitted_name: str) -> Data:
+    return {name: value for name, value in fields.items() if name != omitted_name}
 
 
 def _wrap_in_exactly(request: Any) -> Any:
     """Move a device request's fields under `exactly`."""
     if not isinstance(request, Mapping) or "exactly" in request or "firstAvailable" in request:
         return request
-    request_fields = {field_name: field_value for field_name, field_value in request.items() if field_name != "name"}
-    return {"name": request.get("name"), "exactly": request_fields}
+    return {"name": request.get("name"), "exactly": _without(request, "name")}
 
 
 def _map_list_at(raw_object: Data, path: tuple[str, ...], transform: Callable[[Any], Any]) -> Data:
     """Return a copy of the document with `transform` applied to each entry of the list at `path`."""
     field_name, *remaining_path = path
     nested_value = raw_object.get(field_name)
-    if not remaining_path:
-        return (
-            {**raw_object, field_name: [transform(list_element) for list_element in nested_value]}
-            if isinstance(nested_value, list)
-            else raw_object
-        )
-    return (
-        {**raw_object, field_name: _map_list_at(nested_value, tuple(remaining_path), transform)}
-        if isinstance(nested_value, Mapping)
-        else raw_object
-    )
+    if not remaining_path and isinstance(nested_value, list):
+        return {**raw_object, field_name: [transform(list_element) for list_element in nested_value]}
+    if remaining_path and isinstance(nested_value, Mapping):
+        return {**raw_object, field_name: _map_list_at(nested_value, tuple(remaining_path), transform)}
+    return raw_object
 
 
 def _requests_converter(*path: str) -> Callable[[Data], Data]:
@@ -101,14 +95,11 @@ def _requests_converter(*path: str) -> Callable[[Data], Data]:
 
 
 def _flatten_basic(device: Any) -> Any:
-    """Move a device's fields out of `basic_device_fields`."""
+    """Move a device's fields out of `basic`."""
     basic_device_fields = device.get("basic") if isinstance(device, Mapping) else None
     if not isinstance(basic_device_fields, Mapping):
         return device
-    return {
-        **basic_device_fields,
-        **{field_name: field_value for field_name, field_value in device.items() if field_name != "basic"},
-    }
+    return {**basic_device_fields, **_without(device, "basic")}
 
 
 def _with_ignored_failures(webhook: Any) -> Any:

@@ -57,7 +57,7 @@ def read_snapshot(snapshot_json: memoryview | bytes | msgspec.Raw) -> SnapshotTe
     """Decode a snapshot.
 
     Raises:
-        ShapeError: Its version is unsupported or a field is invalid.
+        SchemaMismatchError: Its version is unsupported or a field is invalid.
         msgspec.DecodeError, UnicodeDecodeError: It is not valid JSON.
     """
     try:
@@ -77,7 +77,7 @@ def read_header(raw_data: object) -> Header:
     """Decode the header that a converted List carries.
 
     Raises:
-        ShapeError: A field is invalid.
+        SchemaMismatchError: A field is invalid.
     """
     header = decode(raw_data, Header)
     _check_time(header.taken_at)

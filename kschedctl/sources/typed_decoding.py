@@ -41,7 +41,7 @@ def decode(raw_data: Any, type_: type[_T]) -> _T:
     """Decode generic data into a typed object.
 
     Raises:
-        ShapeError: with every mismatch, in the order of the fields.
+        SchemaMismatchError: with every mismatch, in the order of the fields.
     """
     try:
         return msgspec.convert(raw_data, type_)
@@ -53,7 +53,7 @@ def decode_slowly(raw_data: Any, type_: type[_T]) -> _T:
     """Decode data that msgspec rejected, dropping nulls and reporting every mismatch.
 
     Raises:
-        ShapeError: with every mismatch, in the order of the fields.
+        SchemaMismatchError: with every mismatch, in the order of the fields.
     """
     mismatches: list[FieldMismatch] = []
     type_info = _type_info(cast(Hashable, type_))
@@ -225,12 +225,10 @@ def _zero_value(type_: inspect.Type) -> Any:
     match type_:
         case inspect.StrType():
             return ""
-        case inspect.IntType() | inspect.FloatType():
+        case inspect.IntType() | inspect.FloatType() | inspect.UnionType():  # a union is a quantity or an IntOrString
             return 0
         case inspect.BoolType():
             return False
-        case inspect.UnionType():  # a quantity or an IntOrString
-            return 0
         case inspect.VarTupleType() | inspect.ListType():
             return []
         case inspect.StructType() | inspect.DictType():

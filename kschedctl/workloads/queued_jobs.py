@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, Protocol, TypeVar
+from typing import Final, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -25,9 +25,9 @@ from kschedctl.objects.kueue import (
 from kschedctl.objects.meta import ObjectMeta, OwnerReference, TopLevel
 from kschedctl.products.queue_integrations import queue_integration
 from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.workloads.replacement_pods import ObjectLookup
 from kschedctl.workloads.workload import Workload, WorkloadKey, controller_references
 
-T = TypeVar("T", bound=TopLevel)
 W = TypeVar("W", bound=Workload)
 
 CONFIGURATION_KINDS: Final[tuple[type[TopLevel], ...]] = (
@@ -43,13 +43,6 @@ _TYPES: Final[Mapping[str, type[Job | ReplicaSet | StatefulSet | Deployment]]] =
     kind.__name__: kind for kind in (Job, ReplicaSet, StatefulSet, Deployment)
 }
 _UNMANAGED_NAMESPACES: Final = ("kube-system", "kueue-system")
-
-
-class ObjectFinder(Protocol):
-    """Looks up an object by type, name and namespace."""
-
-    def __call__(self, kind: type[T], name: str, namespace: str = "") -> T | None:
-        """Return the object, or None."""
 
 
 class QueuedJob(Struct, frozen=True):
@@ -90,7 +83,7 @@ class QueuedJob(Struct, frozen=True):
         return "-".join(filter(None, (self.owner.kind.lower(), self.owner.name, self.group)))
 
 
-def queued_job(pod: ObjectMeta, find: ObjectFinder) -> QueuedJob | None:
+def queued_job(pod: ObjectMeta, find: ObjectLookup) -> QueuedJob | None:
     """Return the job that a pod is admitted with, or None if it is in no queue."""
     namespace = pod.namespace or "default"
     if namespace in _UNMANAGED_NAMESPACES:
@@ -116,14 +109,14 @@ def queued_job(pod: ObjectMeta, find: ObjectFinder) -> QueuedJob | None:
     return QueuedJob(owner, namespace, labels, controller, labels.get(POD_GROUP_LABEL, ""))
 
 
-def has_custom_owner(pod: ObjectMeta, find: ObjectFinder) -> bool:
+def has_custom_owner(pod: ObjectMeta, find: ObjectLookup) -> bool:
     """Return whether a custom resource controls a pod or its controller. Only a Workload can show its queue."""
     controller = _controller(pod, pod.namespace or "default", find)
     owner = (controller.metadata if controller else pod).controller
     return owner is not None and not is_upstream_group(owner.api_version)
 
 
-def with_default_queue(workload: Workload, live_workload: Workload | None, find: ObjectFinder) -> Workload:
+def with_default_queue(workload: Workload, live_workload: Workload | None, find: ObjectLookup) -> Workload:
     """Add the queue label that Kueue's webhook gives a new Job, and that a later apply keeps."""
     if not isinstance(workload, Job) or is_queued(workload) or not find(LocalQueue, DEFAULT_QUEUE, workload.namespace):
         return workload
@@ -163,7 +156,7 @@ def _kueue_entries(entries: Mapping[str, str]) -> dict[str, str]:
 
 
 def _controller(
-    metadata: ObjectMeta, namespace: str, find: ObjectFinder
+    metadata: ObjectMeta, namespace: str, find: ObjectLookup
 ) -> Job | ReplicaSet | StatefulSet | Deployment | None:
     owner = metadata.controller
     if owner is None or owner.kind not in _TYPES or not is_upstream_group(owner.api_version):

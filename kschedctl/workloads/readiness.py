@@ -16,7 +16,6 @@ Revision = tuple[str, str, str]
 _MAX_STARTUP_SECONDS: Final = 600
 """A Deployment's default progress deadline."""
 _STARTUP_REASONS: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
-_NODE_FAILURE_TAINTS: Final = frozenset({"node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"})
 
 
 def is_ready(pod: Pod) -> bool:
@@ -58,7 +57,7 @@ def unready_revisions(objects: Iterable[TopLevel], now: float | None) -> frozens
     for obj in objects:
         if type(obj) is Pod and obj.spec.node_name:
             bound_pods.append(obj)
-        elif type(obj) is Node and any(taint.key in _NODE_FAILURE_TAINTS for taint in obj.spec.taints):
+        elif type(obj) is Node and obj.is_down:
             failed_nodes.add(obj.name)
     revisions = {
         revision_of(pod)
