@@ -130,10 +130,8 @@ def pvc_limit_range_problem(claim: PersistentVolumeClaim, limit_ranges: Sequence
 def _violations(limit_item: LimitRangeItem, requests: Resources, limits: Resources) -> Iterator[tuple[str, str]]:
     """Yield the item's field and the API server's message for each violation."""
     for resource_name, raw_bound in limit_item.min.items():
-        violation_text, minimum = (
-            f"minimum {resource_name} usage per {limit_item.type} is {raw_bound}",
-            parse_quantity(raw_bound),
-        )
+        violation_text = f"minimum {resource_name} usage per {limit_item.type} is {raw_bound}"
+        minimum = parse_quantity(raw_bound)
         if resource_name not in requests:
             yield f"min.{resource_name}", f"{violation_text}.  No request is specified"
         elif requests[resource_name] < minimum:
@@ -141,10 +139,8 @@ def _violations(limit_item: LimitRangeItem, requests: Resources, limits: Resourc
         elif resource_name in limits and limits[resource_name] < minimum:
             yield f"min.{resource_name}", f"{violation_text}, but limit is {limits[resource_name]}"
     for resource_name, raw_bound in limit_item.max.items():
-        violation_text, maximum = (
-            f"maximum {resource_name} usage per {limit_item.type} is {raw_bound}",
-            parse_quantity(raw_bound),
-        )
+        violation_text = f"maximum {resource_name} usage per {limit_item.type} is {raw_bound}"
+        maximum = parse_quantity(raw_bound)
         if resource_name not in limits:
             yield f"max.{resource_name}", f"{violation_text}.  No limit is specified"
         elif limits[resource_name] > maximum:

@@ -118,10 +118,8 @@ class Agreement(Struct):
             for tally in tallies:
                 tally.preemption_only += difference.preemption_only
         for expectation_key in [*case_result.case.other_expectations, *sorted(unexpected_keys)]:
-            expected_value, actual_value = (
-                case_result.case.other_expectations.get(expectation_key),
-                other_values.get(expectation_key),
-            )
+            expected_value = case_result.case.other_expectations.get(expectation_key)
+            actual_value = other_values.get(expectation_key)
             if expectation_key not in unexpected_keys and expected_value == actual_value:
                 for tally in tallies:
                     tally.agreeing += 1

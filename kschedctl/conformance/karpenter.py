@@ -49,11 +49,9 @@ class KarpenterScenario(Struct, frozen=True):
 
 def replay_karpenter(scenario: KarpenterScenario) -> dict[str, Any]:
     """Run one pass and return its result in the recorded format."""
-    api, type_table, recorded_settings = (
-        Store(scenario.objects),
-        InstanceTypeTable(scenario.instance_types),
-        scenario.settings,
-    )
+    api = Store(scenario.objects)
+    type_table = InstanceTypeTable(scenario.instance_types)
+    recorded_settings = scenario.settings
     settings = KarpenterSettings(
         ignore_preferences=recorded_settings.preference_policy == "Ignore",
         relax_min_values=recorded_settings.min_values_policy == "BestEffort",
@@ -90,10 +88,8 @@ def _is_usable(pool: NodePool) -> bool:
 
 def _golden_node_claim(claim: PlannedClaim) -> dict[str, Any]:
     offerings = claim.cheapest_offerings()
-    type_names, cheapest_offering = (
-        [claim.template.table.types[index].name for index, _ in offerings],
-        offerings[0][1],
-    )
+    type_names = [claim.template.table.types[index].name for index, _ in offerings]
+    cheapest_offering = offerings[0][1]
     requests = sum_amounts([claim.requested, claim.template.min_overhead(claim.options)])
     return {
         "nodePool": claim.template.pool.name,

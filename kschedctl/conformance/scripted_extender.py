@@ -144,9 +144,8 @@ class ScriptedExtender:
         }
 
     def _prioritize(self, reply_rule: Json, nodes: Sequence[str]) -> list[Json]:
-        node_rules = [
-            (node_name, self._node_rule(reply_rule, node_name)) for node_name in nodes
-        ]  # a node that is listed twice counts twice
+        # A node that is listed twice counts twice.
+        node_rules = [(node_name, self._node_rule(reply_rule, node_name)) for node_name in nodes]
         scores = [
             {"Host": node_name, "Score": node_rule.get("score") or 0}
             for node_name, node_rule in node_rules

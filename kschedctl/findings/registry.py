@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache
 from importlib import import_module
+from operator import attrgetter
 from pkgutil import iter_modules
 from typing import Any, Final, TypeVar
 
@@ -67,9 +68,7 @@ def runs_on(subject: type[S]) -> Callable[[Runner[S]], Runner[S]]:
         )
         runners = _RUNNERS.setdefault(subject, [])
         runners.append(runner)
-        runners.sort(
-            key=lambda registered_runner: registered_runner.__module__
-        )  # the order of imports must not show in reports
+        runners.sort(key=attrgetter("__module__"))  # the order of imports must not show in reports
         return runner
 
     return register_runner

@@ -99,9 +99,8 @@ def readings_of(
         return []
     dependencies = [*_scope_dependencies(scope)]
     terms = (term for pod_class in cluster.pods.classes.with_affinity for term in _all_terms(pod_class.terms))
-    kinds_to_check = (
-        kinds if any(map(_has_namespace_selector, terms)) else {*kinds} - {Namespace}
-    )  # else quadratic in pod classes
+    # Namespaces are checked only if a term selects them. Otherwise this would be quadratic in pod classes.
+    kinds_to_check = kinds if any(map(_has_namespace_selector, terms)) else {*kinds} - {Namespace}
     for pod in {pod.pod_class.index: pod for pod in pods}.values():
         dependencies += readings_of_pod(pod, scheduler, cluster, kinds_to_check)
     return [dependency for dependency in dependencies if dependency.kind in kinds]

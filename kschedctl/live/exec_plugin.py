@@ -118,11 +118,9 @@ class ExecRunner(Struct, frozen=True):
                 self.mask.add_named(name, value)
         environment["KUBERNETES_EXEC_INFO"] = json.dumps(self._exec_info(exec_plugin, interactive), default=str)
         try:
+            command = shutil.which(exec_plugin.command) or exec_plugin.command  # finds .cmd files on Windows
             process = subprocess.Popen(
-                [
-                    shutil.which(exec_plugin.command) or exec_plugin.command,
-                    *exec_plugin.args,
-                ],  # finds .cmd files on Windows
+                [command, *exec_plugin.args],
                 stdin=None if interactive else subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=None if self.terminal else subprocess.PIPE,
@@ -155,14 +153,8 @@ class ExecRunner(Struct, frozen=True):
             cluster = msgspec.to_builtins(self.cluster)
             del cluster["certificate-authority"], cluster["extensions"]
             cluster["certificate-authority-data"] = base64.b64encode(certificate_authority(self.cluster)).decode()
-            cluster["config"] = next(
-                (
-                    cluster_extension.extension
-                    for cluster_extension in self.cluster.extensions
-                    if cluster_extension.name == _EXTENSION
-                ),
-                None,
-            )
+            configs = (entry.extension for entry in self.cluster.extensions if entry.name == _EXTENSION)
+            cluster["config"] = next(configs, None)
             spec["cluster"] = {key: value for key, value in cluster.items() if value}
         return {"apiVersion": exec_plugin.api_version, "kind": "ExecCredential", "spec": spec}
 

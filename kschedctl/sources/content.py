@@ -176,10 +176,8 @@ def release_pages(content: Buffer, start: int, end: int) -> None:
     """Release the pages of part of a mapped file. They are reloaded on the next access."""
     if not isinstance(content, mmap.mmap) or not hasattr(mmap, "MADV_DONTNEED"):
         return
-    first_page_offset, end_page_offset = (
-        -(-start // mmap.PAGESIZE) * mmap.PAGESIZE,
-        end // mmap.PAGESIZE * mmap.PAGESIZE,
-    )
+    first_page_offset = -(-start // mmap.PAGESIZE) * mmap.PAGESIZE
+    end_page_offset = end // mmap.PAGESIZE * mmap.PAGESIZE
     if first_page_offset < end_page_offset:
         content.madvise(mmap.MADV_DONTNEED, first_page_offset, end_page_offset - first_page_offset)
 

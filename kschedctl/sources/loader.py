@@ -74,11 +74,9 @@ class DuplicateChecker:
         """Remove the redundant copies and renumber everything that refers to objects by index."""
         if not self._kept_by_duplicate:
             return
-        collector, kept_by_duplicate, dropped_indices = (
-            self._collector,
-            self._kept_by_duplicate,
-            sorted(self._kept_by_duplicate),
-        )
+        collector = self._collector
+        kept_by_duplicate = self._kept_by_duplicate
+        dropped_indices = sorted(self._kept_by_duplicate)
         collector.objects = [obj for i, obj in enumerate(collector.objects) if i not in kept_by_duplicate]
         collector.provenance.paths = [
             path for i, path in enumerate(collector.provenance.paths) if i not in kept_by_duplicate

@@ -208,10 +208,8 @@ class ObjectCollector(CollectedObjects):
         older_version = OLDER_VERSIONS.get((type_meta.api_version, type_meta.kind))
         # kubectl cannot apply an API version that has been removed.
         if older_version is not None and not (older_version.removed_in and self.check_fields):
-            raw_object, type_meta = (
-                older_version.upgrade(raw_object),
-                TypeMeta(older_version.current_version, type_meta.kind),
-            )
+            raw_object = older_version.upgrade(raw_object)
+            type_meta = TypeMeta(older_version.current_version, type_meta.kind)
         known_kind = KIND_BY_GVK.get((type_meta.api_version, type_meta.kind))
         if (type_meta.api_version, type_meta.kind) == _CONFIG_MAP:
             known_kind = AUTOSCALER_CONFIG_MAPS if is_autoscaler_config_map(raw_object) else None

@@ -24,11 +24,9 @@ class SharedParts:
     """A cache of the parts of recently read pods, keyed by content."""
 
     def __init__(self) -> None:
-        self._spec_cache, self._metadata_cache, self._status_cache = (
-            _FieldCache(_SPEC_FIELDS),
-            _FieldCache(_METADATA_FIELDS),
-            _FieldCache(_STATUS_FIELDS),
-        )
+        self._spec_cache = _FieldCache(_SPEC_FIELDS)
+        self._metadata_cache = _FieldCache(_METADATA_FIELDS)
+        self._status_cache = _FieldCache(_STATUS_FIELDS)
 
     def share(self, pod: Pod) -> None:
         """Replace a pod's parts in place with equal ones from an earlier pod."""

@@ -125,10 +125,8 @@ def _remove_release_text(cleaned_output: CleanedOutput, source: Input) -> None:
         if manifest_section_match is None:
             hint = "Run: helm get manifest RELEASE > rendered.yaml"
             raise source.error("this is the status of a Helm release, without its manifests", hint=hint)
-        release_summary, release_manifests = (
-            release[: manifest_section_match.start()],
-            release[manifest_section_match.start() :],
-        )
+        release_summary = release[: manifest_section_match.start()]
+        release_manifests = release[manifest_section_match.start() :]
         namespace = _RELEASE_NAMESPACE.search(release_summary)
         cleaned_output.releases.append((line, namespace[1].decode() if namespace else "default"))
         release_manifests = _RELEASE_NOTES.sub(lambda notes: _blank_lines_for(notes[0]), release_manifests)

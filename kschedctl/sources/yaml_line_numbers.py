@@ -71,8 +71,7 @@ class _YamlLines:
 
 def _merge(node_line_map: LineMap, value_line_map: LineMap) -> None:
     children = value_line_map.children
-    merged_line_maps = (
-        reversed(children.values()) if 0 in children else (value_line_map,)
-    )  # one mapping or a list of them
+    # The value is one mapping or a list of them.
+    merged_line_maps = reversed(children.values()) if 0 in children else (value_line_map,)
     for merged_line_map in merged_line_maps:
         node_line_map.children.update(merged_line_map.children)

@@ -95,8 +95,6 @@ def replicas_created_by_update(
     new_ordinals = [
         i for i in ordinals if is_deleted_by_update(stateful_set, i) or (i >= partition and i not in existing_ordinals)
     ]
-    old_expansion, new_expansion = (
-        expand_stateful_set(previous_stateful_set, old_ordinals),
-        expand_stateful_set(stateful_set, new_ordinals),
-    )
+    old_expansion = expand_stateful_set(previous_stateful_set, old_ordinals)
+    new_expansion = expand_stateful_set(stateful_set, new_ordinals)
     return Expansion((*old_expansion.pods, *new_expansion.pods), (*old_expansion.others, *new_expansion.others))

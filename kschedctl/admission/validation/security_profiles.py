@@ -108,10 +108,8 @@ def validate_annotations_match(spec: Field, annotations: Mapping[str, str], cont
         return
     for container in containers:
         annotation_key = _APPARMOR_PREFIX + container["name"].text
-        container_profile, pod_profile = (
-            container["securityContext"]["appArmorProfile"],
-            spec["securityContext"]["appArmorProfile"],
-        )
+        container_profile = container["securityContext"]["appArmorProfile"]
+        pod_profile = spec["securityContext"]["appArmorProfile"]
         if annotation_key in annotations:
             profile = (
                 container_profile if container_profile.is_set else Field(container_profile.path, pod_profile.value)

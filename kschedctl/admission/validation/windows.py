@@ -32,11 +32,9 @@ def validate_windows_options(windows_options: Field) -> Problems:
     """Validate the `windowsOptions` of a pod or container."""
     if not windows_options.is_set:
         return
-    name, spec, user_name = (
-        windows_options["gmsaCredentialSpecName"],
-        windows_options["gmsaCredentialSpec"],
-        windows_options["runAsUserName"],
-    )
+    name = windows_options["gmsaCredentialSpecName"]
+    spec = windows_options["gmsaCredentialSpec"]
+    user_name = windows_options["runAsUserName"]
     if name.is_set:
         for problem in dns_subdomain_problems(name.text):
             yield name.invalid_pointer(problem)

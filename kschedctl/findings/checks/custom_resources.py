@@ -106,18 +106,16 @@ def ignored_fields(manifests: AppliedObjects) -> Iterator[Finding]:
         message = f"{owner} has fields that affect its pods but are not simulated: {format_names(unmodeled_fields)}"
         yield CUSTOM_FIELDS_IGNORED.finding(message, [owner])
     update_fields_by_owner = _annotated_fields_by_owner(templates, UNMODELED_UPDATE)
-    store, template_names = (
-        Store(objects if update_fields_by_owner else ()),
-        {template.full_name for template in templates},
-    )
+    store = Store(objects if update_fields_by_owner else ())
+    template_names = {template.full_name for template in templates}
     for owner, unmodeled_fields in update_fields_by_owner.items():
         # A pod that has a template of its own, such as a database instance, is replaced one for one.
         if any(pod.full_name not in template_names for pod in store.descendant_pods(owner)):
-            message = (
+            yield CUSTOM_ROLLOUT.finding(
                 f"{owner} has running pods, and its operator's handling of {format_names(unmodeled_fields)} "
-                "during an update is not simulated"
+                "during an update is not simulated",
+                [owner],
             )
-            yield CUSTOM_ROLLOUT.finding(message, [owner])
     if templates:
         yield from _kept_pod_findings({user_facing_key(template) for template in templates}, objects)
 
@@ -135,11 +133,11 @@ def _kept_pod_findings(applied_owner_keys: set[WorkloadKey], objects: Sequence[T
         and owner_key != user_facing_key(pod)
     }
     for owner in sorted(owners):
-        message = (
+        yield CUSTOM_ROLLOUT.finding(
             f"existing pods of {owner} are counted in addition to its new pods; "
-            "its operator may replace them or, if the manifest is unchanged, create none"
+            "its operator may replace them or, if the manifest is unchanged, create none",
+            [owner],
         )
-        yield CUSTOM_ROLLOUT.finding(message, [owner])
 
 
 def _annotated_fields_by_owner(templates: Iterable[TopLevel], annotation: str) -> dict[WorkloadKey, list[str]]:

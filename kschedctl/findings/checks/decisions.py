@@ -53,10 +53,8 @@ def sampling(single_pod: SinglePod) -> Iterator[Finding]:
             cluster.scheduler.percentage_of_nodes_to_score if profile_percentage is None else profile_percentage,
         )
     elif decision.preemption:
-        preemption_args, candidate_count = (
-            profile.args_by_type(DefaultPreemptionArgs),
-            len(decision.preemption.candidates),
-        )
+        preemption_args = profile.args_by_type(DefaultPreemptionArgs)
+        candidate_count = len(decision.preemption.candidates)
         potential_nodes = candidate_count + len(decision.preemption.failed)
         max_candidates = max(
             potential_nodes * preemption_args.min_candidate_nodes_percentage // 100,

@@ -66,10 +66,8 @@ def unscheduled_pods(scenario: CheckedScenario) -> Iterator[Finding]:
         if not tracked_pod.was_pending
     }
     if field_workload_pairs:
-        expectation_fields, workloads = (
-            sorted({field for field, _ in field_workload_pairs}),
-            sorted({workload_key for _, workload_key in field_workload_pairs}, key=str),
-        )
+        expectation_fields = sorted({field for field, _ in field_workload_pairs})
+        workloads = sorted({workload_key for _, workload_key in field_workload_pairs}, key=str)
         yield UNSCHEDULED_NOT_COUNTED.finding(
             f"{format_names(expectation_fields)} passed without counting the unscheduled pods of "
             f"{format_names(list(map(str, workloads)))}; add the expectation schedulable: all to see why they "

@@ -77,66 +77,47 @@ def inferred_gates(cluster: ClusterInput) -> Iterator[Finding]:
     """Report each feature gate that was inferred from the objects."""
     evidence_by_gate, gates = cluster.inferred_gates, cluster.scheduler.gates
     for gate_name, evidence in evidence_by_gate.items():
-        finding_message = (
+        yield GATE_SHOWN.finding(
             f"feature gate {gate_name} is assumed to be enabled: {evidence}, which the API server drops without it"
         )
-        yield GATE_SHOWN.finding(finding_message)
     if _GROUPS in evidence_by_gate and _GANGS in gates and not gates[_GANGS]:
-        finding_message = (
+        yield GATE_NOT_SEEN.finding(
             f"cannot detect feature gate {_GANGS}; assuming it is disabled, so minCount has no effect "
             f"(--feature-gates {_GANGS}=true)"
         )
-        yield GATE_NOT_SEEN.finding(finding_message)
 
 
 @runs_on(AppliedObjects)
-def applied_groups(manifests: AppliedObjects) -> list[Finding]:
+def applied_groups(manifests: AppliedObjects) -> Iterator[Finding]:
     """Report groups in manifests that use an unserved API or a disabled field, or have no pods."""
-    release_objects, objects, gates = (
-        manifests.release.objects,
-        manifests.cluster.objects,
-        manifests.cluster.scheduler.gates,
-    )
+    release_objects = manifests.release.objects
+    objects = manifests.cluster.objects
+    gates = manifests.cluster.scheduler.gates
     if not gates.enabled(_GROUPS):
-        return []
-    findings = []
+        return
     for api_object in release_objects:
         if not isinstance(api_object, PodGroup | CompositePodGroup | Workload):
             continue
         kind = KIND_BY_TYPE[type(api_object)].kind
         if api_error := unserved_api_error(kind, api_object.api_version, gates.version):
-            finding_message = (
-                f"{kind} {api_object.full_name} would be rejected by Kubernetes {gates.version}: {api_error}"
-            )
-            findings.append(
-                API_NOT_SERVED.finding(
-                    finding_message,
-                    [workload_key(api_object)],
-                    weight=blocker_if(manifests.cluster.has_version),
-                    place=manifests.release.locate_field(workload_key(api_object)),
-                )
+            yield API_NOT_SERVED.finding(
+                f"{kind} {api_object.full_name} would be rejected by Kubernetes {gates.version}: {api_error}",
+                [workload_key(api_object)],
+                weight=blocker_if(manifests.cluster.has_version),
+                place=manifests.release.locate_field(workload_key(api_object)),
             )
     for gate_name, evidence in infer_gates(release_objects).items():
         if gate_name in gates and not gates[gate_name]:
-            finding_message = (
+            yield GROUP_FIELD_DROPPED.finding(
                 f"{evidence}, which the API server drops: feature gate {gate_name} "
                 f"is off (--feature-gates {gate_name}=true)"
             )
-            findings.append(GROUP_FIELD_DROPPED.finding(finding_message))
-    pod_group_keys = {
-        (api_object.namespace, api_object.name) for api_object in release_objects if isinstance(api_object, PodGroup)
-    }
-    empty_group_keys = (
-        pod_group_keys
-        - {group_key for api_object in (*release_objects, *objects) for group_key in groups_named_by(api_object)}
-        if pod_group_keys
-        else pod_group_keys
-    )
+    empty_group_keys = {(group.namespace, group.name) for group in release_objects if isinstance(group, PodGroup)}
+    for api_object in (*release_objects, *objects) if empty_group_keys else ():
+        empty_group_keys.difference_update(groups_named_by(api_object))
     if empty_group_keys:
         group_names_text = format_names(sorted(map("/".join, empty_group_keys)), _LISTED)
-        finding_message = f"pod group {group_names_text} has no pods: nothing is scheduled for it"
-        findings.append(POD_GROUP_EMPTY.finding(finding_message))
-    return findings
+        yield POD_GROUP_EMPTY.finding(f"pod group {group_names_text} has no pods: nothing is scheduled for it")
 
 
 @runs_on(CreatedPods)
@@ -161,22 +142,19 @@ def ignored_group(pods: Iterable[Pod | AdmittedPod], gates: FeatureGates) -> Fin
     if gates.version.facts.group_cycle is not GroupCycle.NONE:
         unknown_field, known_field = known_field, unknown_field
     if all(_group_field_name(pod) == unknown_field for pod in pods_in_groups):
-        finding_message = (
+        return GROUPS_UNKNOWN.finding(
             f"{groups_title} is ignored: Kubernetes {gates.version} uses spec.{known_field}, not spec.{unknown_field}"
         )
-        return GROUPS_UNKNOWN.finding(finding_message)
     if not gates[_GROUPS]:
         gate_settings = ",".join(f"{gate_name}=true" for gate_name in (_GROUPS, _GANGS) if gate_name in gates)
-        finding_message = (
+        return GROUPS_DROPPED.finding(
             f"{groups_title} is ignored: it requires feature gate {_GROUPS}, which is off "
             f"by default in {gates.version} (--feature-gates {gate_settings})"
         )
-        return GROUPS_DROPPED.finding(finding_message)
-    finding_message = (
+    return GROUPS_NOT_EVALUATED.finding(
         f"{groups_title} was evaluated one pod at a time; kube-scheduler schedules at least minCount pods of a gang "
         "or none"
     )
-    return GROUPS_NOT_EVALUATED.finding(finding_message)
 
 
 def _group_field_name(pod: Pod | AdmittedPod) -> str:

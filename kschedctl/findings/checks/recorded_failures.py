@@ -235,10 +235,8 @@ def _pool_findings(
     contradictions = _contradictions(session)
     for contradiction in contradictions.of_pools(None if nodes is None else [node.pool for node in nodes]):
         name = contradiction.scope.name
-        own_nodes, pool = (
-            [node for node in nodes or () if node.pool == name],
-            after.cluster.objects.find(NodePool, name),
-        )
+        own_nodes = [node for node in nodes or () if node.pool == name]
+        pool = after.cluster.objects.find(NodePool, name)
         if not is_about_other_nodes(contradiction.record, own_nodes, contradictions.records.store, pool):
             yield _finding(RECORDED_SCALE_UP_FAILURE, contradiction, unknown_if(counted))
 
@@ -336,12 +334,9 @@ def _binding_findings(
             f"Make {backend} reachable from the API server (check its pods and the network). If pods may be bound "
             "without the webhook, set its failurePolicy to Ignore or narrow its namespaceSelector"
         )
-    message = (
-        f"pods that fit {'cannot' if proven else 'may not'} be bound: "
-        f"{title} {problem}. Recorded: {bounded(record.message.partition(name)[2].lstrip(_QUOTE_END), _MAX_QUOTE)}"
-    )
     yield RECORDED_BINDING_FAILURE.finding(
-        message,
+        f"pods that fit {'cannot' if proven else 'may not'} be bound: "
+        f"{title} {problem}. Recorded: {bounded(record.message.partition(name)[2].lstrip(_QUOTE_END), _MAX_QUOTE)}",
         [owner or record.subject],
         weight=blocker_if(bool(proven)),
         blocks=dict.fromkeys(proven),
@@ -371,11 +366,11 @@ def _ended_by_defaults(contradiction: Contradiction, pod: Pod, session: Session)
     resources = apply_limit_ranges(PodSpec(containers=(Container(),)), limit_ranges).containers[0].resources
     if not all(name in (resources.limits if prefix == "limits." else resources.requests) for prefix, name, _ in unset):
         return None
-    message = (
+    return RECORDED_INJECTION.finding(
         f"the LimitRange defaults end the refusal recorded for {record.subject}. Container {', '.join(injected)} is "
-        "not in the template, so its requests and limits are not counted"
+        "not in the template, so its requests and limits are not counted",
+        [record.subject],
     )
-    return RECORDED_INJECTION.finding(message, [record.subject])
 
 
 def _is_about_old_template(contradiction: Contradiction, cluster: ClusterInput) -> bool:

@@ -219,15 +219,11 @@ def pod_security(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
     """Report the pods and workloads whose namespace forbids their pods."""
     if not applied_workloads.workloads:
         return
-    validation, workloads_by_reason = (
-        applied_workloads.manifests.cached(_ManifestValidator),
-        dict[str, list[WorkloadKey]](),
-    )
+    validation = applied_workloads.manifests.cached(_ManifestValidator)
+    workloads_by_reason = dict[str, list[WorkloadKey]]()
     for api_object in validation.without_ignored_hooks(applied_workloads.workloads):
-        spec, enforced_level = (
-            (api_object if isinstance(api_object, Pod) else pod_template(api_object)).spec,
-            validation.namespace_label(api_object.namespace, ENFORCE_LABEL),
-        )
+        spec = (api_object if isinstance(api_object, Pod) else pod_template(api_object)).spec
+        enforced_level = validation.namespace_label(api_object.namespace, ENFORCE_LABEL)
         # An operator may add a security context to the template in a custom resource.
         if (
             not enforced_level
@@ -335,10 +331,8 @@ class _ManifestValidator:
             header.redacted or any(note.code in PARTIAL_INPUT for note in header.notes)
             for header in applied_objects.cluster.headers
         )
-        self._manifests, self._cluster_objects = (
-            [api_object for api_object in manifests if id(api_object) not in ignored_hook_ids],
-            objects,
-        )
+        self._manifests = [api_object for api_object in manifests if id(api_object) not in ignored_hook_ids]
+        self._cluster_objects = objects
         dependents = [obj for obj in generated_objects if isinstance(obj, PersistentVolumeClaim | Job)]
         self._manifest_namespaces = {api_object.namespace for api_object in (*manifests, *dependents)}
         deleted = {(type(obj), object_key(obj)) for obj in applied_objects.recreated}

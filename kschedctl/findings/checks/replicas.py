@@ -53,11 +53,9 @@ _MAX_FALLBACK_PODS: Final = 5000
 @runs_on(SettledCluster)
 def unscaled_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Report the counts that were not applied. Unreadable autoscalers count only if a bound was requested."""
-    api_state, changes, gaps = (
-        settled_cluster.result.api_state,
-        settled_cluster.result.spec.changes,
-        settled_cluster.cluster.gaps,
-    )
+    api_state = settled_cluster.result.api_state
+    changes = settled_cluster.result.spec.changes
+    gaps = settled_cluster.cluster.gaps
     messages = list(dict.fromkeys(api_state.ignored_scaling))
     from kschedctl.whatif.changes.changes import Autoscale
 
@@ -138,23 +136,14 @@ def keda_fallback(created: CreatedPods) -> Iterator[Finding]:
     from kschedctl.simulation.api_state import ApiState
 
     if simulator is not None:
-        api_state, owners = (
-            simulator.api_state,
-            {tracked_pod.workload for tracked_pod in simulator.tasks if not tracked_pod.was_pending},
-        )
+        api_state = simulator.api_state
+        owners = {tracked_pod.workload for tracked_pod in simulator.tasks if not tracked_pod.was_pending}
     elif namespaces := namespaces & {pod_record.namespace for pod_record in pods}:
         stored_objects = (
             api_object for kind in (ScaledObject, *WORKLOAD_TYPES) for api_object in cluster.objects.all(kind).values()
         )
-        api_state = ApiState(
-            list(
-                {
-                    workload_key(api_object): api_object
-                    for api_object in (*stored_objects, *manifests)
-                    if api_object.namespace in namespaces
-                }.values()
-            )
-        )
+        objects = (obj for obj in (*stored_objects, *manifests) if obj.namespace in namespaces)
+        api_state = ApiState(list({workload_key(obj): obj for obj in objects}.values()))
         owners = {
             api_state.ownership.root_owner(pod_record.pod.source) for pod_record in pods if pod_record.pod.source
         }
@@ -166,12 +155,9 @@ def keda_fallback(created: CreatedPods) -> Iterator[Finding]:
         [f"{user_facing_key(workload)} to {fallback_replicas}" for workload, fallback_replicas in fallback_counts]
     )
     fallback_fits = None if simulator is None else _fallback_fits(simulator, fallback_counts)
-    fit_outlook = {True: "fits", False: "may not fit", None: "was not checked (use kschedctl simulate --scale)"}[
-        fallback_fits
-    ]
-    finding_message = f"if triggers fail, KEDA's fallback scales {targets_text}, which {fit_outlook}"
+    outlooks = {True: "fits", False: "may not fit", None: "was not checked (use kschedctl simulate --scale)"}
     yield KEDA_FALLBACK.finding(
-        finding_message,
+        f"if triggers fail, KEDA's fallback scales {targets_text}, which {outlooks[fallback_fits]}",
         [user_facing_key(workload) for workload, _ in fallback_counts],
         weight=unknown_if(fallback_fits is False),
     )
@@ -196,13 +182,10 @@ def _fallback_counts(api_state: ApiState, simulated_workloads: set[WorkloadKey])
         fallback = replica_bounds.source.spec.fallback if isinstance(replica_bounds.source, ScaledObject) else None
         if fallback is None or not fallback.can_scale_up or replica_bounds.paused:
             continue
-        workload = (
-            scale_target(api_state, target_key)
-            if simulated_workloads & {target_key, workload_key(replica_bounds.source)}
-            else None
-        )
-        fallback_replicas = replica_bounds.clamp(
-            fallback.replicas
-        )  # the fallback is a metric for the HPA, so the bounds apply
+        if not simulated_workloads & {target_key, workload_key(replica_bounds.source)}:
+            continue
+        workload = scale_target(api_state, target_key)
+        # The fallback is a metric for the HPA, so the bounds apply.
+        fallback_replicas = replica_bounds.clamp(fallback.replicas)
         if workload is not None and fallback_replicas > (replica_count(workload) or 0):
             yield workload, fallback_replicas

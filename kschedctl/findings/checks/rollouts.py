@@ -131,12 +131,12 @@ def unfinished_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
             if tracked_pod.pending or tracked_pod.workload in rolling_workloads
         } & unfinished_keys
     if stuck_workloads:
-        finding_message = (
+        yield WORKLOAD_UNFINISHED.finding(
             f"{format_names(sorted(map(str, stuck_workloads)))}: the cluster "
             "input shows an unfinished rollout or missing "
-            "replicas, and the remaining pods would not fit; add the manifest to the simulation to see why"
+            "replicas, and the remaining pods would not fit; add the manifest to the simulation to see why",
+            sorted(stuck_workloads),
         )
-        yield WORKLOAD_UNFINISHED.finding(finding_message, sorted(stuck_workloads))
 
 
 @runs_on(CheckedScenario)

@@ -56,10 +56,8 @@ def _assign_replacements(
 ) -> dict[str, str]:
     replacement_by_name: dict[str, str] = {}
     derived_claims = []
-    root_owner_name, last_derived_token = (
-        "",
-        "",
-    )  # the root owner of the last derived name, and that name's replacement
+    # The root owner of the last derived name, and that name's replacement.
+    root_owner_name = last_derived_token = ""
     for number, name in enumerate(original_names, start=first_number):
         derived_name = derivations.get(name)
         if derived_name is None or not (derived_name.is_claim or derived_name.base_name in replacement_by_name):

@@ -382,8 +382,7 @@ def _holds_strings(type_: inspect.Type) -> bool:
             return _holds_strings(type_.value_type)
         case inspect.UnionType():
             union_member_types = {type(union_member) for union_member in type_.types}
-            return inspect.FloatType not in union_member_types and any(
-                map(_holds_strings, type_.types)
-            )  # quantities are numbers
+            is_quantity = inspect.FloatType in union_member_types  # quantities are numbers
+            return not is_quantity and any(map(_holds_strings, type_.types))
         case _:
             return False

@@ -72,10 +72,8 @@ def _shade_only_lines(
     columns_per_line = max(display.width - row_label_width, 1)
     for start in range(0, len(heat_map.columns), columns_per_line):
         column_range = range(start, min(start + columns_per_line, len(heat_map.columns)))
-        first_column_name, last_column_name = (
-            safe_text(heat_map.columns[column_range[0]]),
-            safe_text(heat_map.columns[column_range[-1]]),
-        )
+        first_column_name = safe_text(heat_map.columns[column_range[0]])
+        last_column_name = safe_text(heat_map.columns[column_range[-1]])
         yield Text(
             f"{safe_text(heat_map.row_title):<{row_label_width}}{first_column_name} to {last_column_name}", "dim"
         )
