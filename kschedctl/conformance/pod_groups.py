@@ -71,20 +71,14 @@ def replay_groups(scenario: GoldenScenario, session: Session) -> GoldenResult:
         if queue_entity is None:
             break
         decision = queue_run.decide(queue_entity)
-        statuses = _capture_statuses(decision)
+        # Capture the node statuses before the decision is applied.
+        statuses = filter_statuses(decision) if isinstance(decision, Decision) else {}
         cycle_effects = queue_run.settle(decision)
         _CycleRecorder(session, replay_output, cycle, cycle_effects).record(decision, statuses)
     _record_gated(session, replay_output, queued_pods)
     pod_results = [{"pod": pod.full_name} | replay_output.results[pod.full_name] for pod in scenario.pods]
     extra_output = {"groups": replay_output.groups, "order": replay_output.order}
-    return {"results": pod_results} | {
-        name: output_section for name, output_section in extra_output.items() if output_section
-    }
-
-
-def _capture_statuses(decision: Decision | GroupDecision) -> GoldenResult:
-    """Capture a pod decision's node statuses before the decision is applied."""
-    return filter_statuses(decision) if isinstance(decision, Decision) else {}
+    return {"results": pod_results} | {name: section for name, section in extra_output.items() if section}
 
 
 class _CycleRecorder(Struct, frozen=True):

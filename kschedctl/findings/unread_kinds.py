@@ -101,15 +101,9 @@ class NodeResult(Protocol):
 
 def unevaluated_pods(gaps: Gaps, session: Session, tracked_pods: Iterable[TrackedPod]) -> dict[str, str]:
     """Map each pending pod whose result depends on the gaps to the cause."""
-    cause_by_pod = (
-        {
-            tracked_pod.name: _unevaluated_cause(tracked_pod, gaps, session)
-            for tracked_pod in tracked_pods
-            if tracked_pod.pending
-        }
-        if gaps
-        else {}
-    )
+    if not gaps:
+        return {}
+    cause_by_pod = {pod.name: _unevaluated_cause(pod, gaps, session) for pod in tracked_pods if pod.pending}
     return {pod_name: cause for pod_name, cause in cause_by_pod.items() if cause is not None}
 
 

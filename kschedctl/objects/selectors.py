@@ -119,7 +119,7 @@ def parse_label_selector(selector: LabelSelector | None) -> Selector:
     for expression in selector.match_expressions:
         if expression.operator not in _LABEL_OPERATORS:
             raise SelectorError([f"{quote(expression.operator)} is not a valid label selector operator"])
-        requirements.append(_validated(Requirement(expression.key, expression.operator, expression.values), ""))
+        requirements.append(_validated(Requirement(expression.key, expression.operator, expression.values)))
     return Selector(tuple(requirements))
 
 
@@ -268,11 +268,11 @@ def _integer_problems(values: Sequence[str], field_path: str) -> list[str]:
 
 @lru_cache(maxsize=2**14)
 def _equality_requirement(key: str, value: str) -> Requirement:
-    return _validated(Requirement(key, "In", (value,)), "")
+    return _validated(Requirement(key, "In", (value,)))
 
 
-def _validated(requirement: Requirement, field_path: str) -> Requirement:
-    if problems := _requirement_problems(requirement, field_path):
+def _validated(requirement: Requirement) -> Requirement:
+    if problems := _requirement_problems(requirement, ""):
         raise SelectorError(problems)
     return requirement
 

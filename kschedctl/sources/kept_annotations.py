@@ -65,16 +65,8 @@ def is_kept_annotation(annotation_key: str, patterns: Iterable[str]) -> bool:
 
 def common_patterns(first_patterns: Sequence[str], second_patterns: Sequence[str]) -> tuple[str, ...]:
     """Return the patterns that survive filtering by both lists."""
-    return tuple(
-        sorted(
-            {
-                annotation_key
-                for annotation_key in (*first_patterns, *second_patterns)
-                if is_kept_annotation(annotation_key, first_patterns)
-                and is_kept_annotation(annotation_key, second_patterns)
-            }
-        )
-    )
+    kept_by_first = {key for key in (*first_patterns, *second_patterns) if is_kept_annotation(key, first_patterns)}
+    return tuple(sorted(key for key in kept_by_first if is_kept_annotation(key, second_patterns)))
 
 
 class AnnotationFilter:

@@ -27,9 +27,10 @@ def load_nodes_with_drivers(path: str) -> list[tuple[Node, CsiNode | None]]:
         for unknown_field in loaded_objects.unknown
     ]
     nodes = [(obj, i) for i, obj in enumerate(loaded_objects.objects) if isinstance(obj, Node)]
-    unnamed_node_locations = [loaded_objects.place_of(i) for node, i in nodes if not node.name]
     problems += [
-        InputError("Node without metadata.name", place=source_location) for source_location in unnamed_node_locations
+        InputError("Node without metadata.name", place=loaded_objects.place_of(i))
+        for node, i in nodes
+        if not node.name
     ]
     raise_all(problems)
     csi_nodes = {obj.name: obj for obj in loaded_objects.objects if isinstance(obj, CsiNode)}

@@ -75,13 +75,8 @@ class SchemaMessages:
                 field_names = " and ".join(actual_value)
                 yield path, f'expected one field, got {field_names}; start each with "- "'
             case _:
-                yield (
-                    path,
-                    (
-                        f"expected {self.describe_expected(schema)}, got "
-                        f"{_describe_value(actual_value)}{_quoting_hint(error)}"
-                    ),
-                )
+                actual_text = _describe_value(actual_value) + _quoting_hint(error)
+                yield path, f"expected {self.describe_expected(schema)}, got {actual_text}"
 
     def describe_expected(self, schema: Schema) -> str:
         """Describe the values that a subschema accepts."""

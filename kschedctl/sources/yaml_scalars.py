@@ -149,14 +149,8 @@ def _single_precision(scalar_value: float) -> str:
 
     float32_value = ctypes.c_float(scalar_value).value
     candidate_texts = (f"{float32_value:.{digits}g}" for digits in _FLOAT32_DIGITS)
-    return next(
-        (
-            candidate_text
-            for candidate_text in candidate_texts
-            if ctypes.c_float(float(candidate_text)).value == float32_value
-        ),
-        repr(float32_value),
-    )
+    exact_texts = (text for text in candidate_texts if ctypes.c_float(float(text)).value == float32_value)
+    return next(exact_texts, repr(float32_value))
 
 
 def _decode_binary(scalar_text: str) -> str:

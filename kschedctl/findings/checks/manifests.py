@@ -74,16 +74,13 @@ _USUAL: Final = (
 def unknown_fields(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
     """Report unknown fields, since the evaluated pod may not be the intended one."""
     if fields := applied_workloads.unknown_fields:
-        field_descriptions = [
+        descriptions = [
             f"{unknown_field.place.field} "
             f"({unknown_field.place.without_field}{f'; {unknown_field.hint}' if unknown_field.hint else ''})"
             for unknown_field in fields
         ]
         yield UNKNOWN_FIELDS.finding(
-            (
-                "ignored unknown fields that the API server would reject: "
-                f"{format_names(field_descriptions, _MAX_FIELDS)}"
-            ),
+            f"ignored unknown fields that the API server would reject: {format_names(descriptions, _MAX_FIELDS)}",
             place=fields[0].place,
         )
 

@@ -268,10 +268,8 @@ def missing_runtime_classes(created: CreatedPods) -> Iterator[Finding]:
     for runtime_class_name, pods in sorted(pods_by_runtime_class.items()):
         if created.session.cluster.objects.find(RuntimeClass, runtime_class_name) is None:
             yield RUNTIME_CLASS_MISSING.finding(
-                (
-                    f'RuntimeClass "{runtime_class_name}" not found: recreate it, or '
-                    "the API server will reject replacement pods"
-                ),
+                f'RuntimeClass "{runtime_class_name}" not found: recreate it, or '
+                "the API server will reject replacement pods",
                 [WorkloadKey("RuntimeClass", "", runtime_class_name)],
                 blocks={created.simulator.api_state.workload_of(pod): None for pod in pods if pod}
                 if created.simulator
@@ -440,11 +438,8 @@ class _ManifestValidator:
         for api_object in self._live_store if quotas_by_namespace else ():
             live_by_namespace.setdefault(api_object.namespace, []).append(api_object)
         return {
-            namespace_name: (
-                quotas_by_namespace[namespace_name],
-                ObjectUsage(live_by_namespace.get(namespace_name, ())),
-            )
-            for namespace_name in quotas_by_namespace
+            namespace_name: (quotas, ObjectUsage(live_by_namespace.get(namespace_name, ())))
+            for namespace_name, quotas in quotas_by_namespace.items()
         }
 
     def is_missing(self, namespace_name: str) -> bool:

@@ -19,14 +19,8 @@ def with_resolved_groups(objects: Sequence[TopLevel]) -> Sequence[TopLevel]:
     """Record each node's group and each group's priority, while the names still show them."""
     autoscaler_statuses = [obj.kschedctl_status for obj in objects if isinstance(obj, AutoscalerConfigMap)]
     autoscaler_commands = [obj.kschedctl_autoscaler for obj in objects if isinstance(obj, Deployment)]
-    node_group_names = sorted(
-        {
-            group.name
-            for status_or_command in (*autoscaler_statuses, *autoscaler_commands)
-            if status_or_command
-            for group in status_or_command.node_groups
-        }
-    )
+    group_sources = filter(None, (*autoscaler_statuses, *autoscaler_commands))
+    node_group_names = sorted({group.name for source in group_sources for group in source.node_groups})
     group_matcher = GroupMatcher(node_group_names)
 
     def resolve_groups(obj: TopLevel) -> TopLevel:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from itertools import cycle
 from typing import Final
 
 from kschedctl.objects.units import format_resource_amount
@@ -19,11 +20,10 @@ _COLORS: Final = (5, 2, 6, 4, 9, 0)
 def curves(chart: CurveChart) -> Markup:
     """Render the series on shared axes."""
     y_max = chart.y_max or max((y_value for curve in chart.curves for _, y_value in curve.points), default=0) or 1
+    colored_curves = list(zip(chart.curves, cycle(_COLORS)))
     curve_paths = [
-        element(
-            "path", class_=f"curve k{_COLORS[index % len(_COLORS)]}", d=_svg_path_data(curve, chart.x_max or 1, y_max)
-        )
-        for index, curve in enumerate(chart.curves)
+        element("path", class_=f"curve k{color}", d=_svg_path_data(curve, chart.x_max or 1, y_max))
+        for curve, color in colored_curves
         if curve.points
     ]
     y_ticks = ticks(0, y_max, lambda y_value: _format_value(y_value, chart), unit=_tick_unit(y_max, chart))
@@ -34,12 +34,7 @@ def curves(chart: CurveChart) -> Markup:
         "figure",
         element("figcaption", chart.title),
         plot(chart_svg, ticks(0, chart.x_max), y_ticks, chart.x_label),
-        legend_line(
-            [
-                (curve.label, _COLORS[index % len(_COLORS)], _legend_note(curve, chart))
-                for index, curve in enumerate(chart.curves)
-            ]
-        ),
+        legend_line([(curve.label, color, _legend_note(curve, chart)) for curve, color in colored_curves]),
         class_="curves",
     )
 

@@ -55,15 +55,8 @@ def _render_lane(
     lane_rects = [element("rect", class_="track", width=_WIDTH, height=10)]
     for span in lane.spans:
         start, end = (_WIDTH * seconds / duration for seconds in (span.start, span.end))
-        lane_rects.append(
-            element(
-                "rect",
-                class_=f"k{colors[span.state]}",
-                x=f"{start:.1f}",
-                width=f"{max(end - start, 2):.1f}",
-                height=10,
-            )
-        )
+        width = f"{max(end - start, 2):.1f}"
+        lane_rects.append(element("rect", class_=f"k{colors[span.state]}", x=f"{start:.1f}", width=width, height=10))
     lane_rects += [
         element(
             "rect", class_="mark-line", x=f"{min(_WIDTH * seconds / duration, _WIDTH - 3):.1f}", width=3, height=10
