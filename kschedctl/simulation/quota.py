@@ -107,11 +107,6 @@ class QuotaLedger:
             )
         return running_totals[-1]
 
-    def rejection(self, pod: AdmittedPod) -> str:
-        """Describe what a pod needs before the API server accepts it. Return "" if it is accepted."""
-        reason = self.block_reason(pod)
-        return "" if reason is None else reason.text
-
     def block_reason(self, pod: AdmittedPod) -> BlockReason | None:
         """Return the quota that rejects a pod, or None if it is accepted."""
         for quota in self.quotas_in(pod.namespace):

@@ -96,10 +96,3 @@ class ImageTable(Mapping[str, ImageSpread]):
 
     def __len__(self) -> int:
         return len(self._sizes_by_image)
-
-
-def image_table(
-    nodes: Sequence[Node], insertion_order: Sequence[int], retained_sizes: Mapping[str, int]
-) -> dict[str, ImageSpread]:
-    """Return all entries of an `ImageTable`."""
-    return dict(ImageTable(nodes, insertion_order, retained_sizes or {}))

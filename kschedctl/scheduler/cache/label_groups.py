@@ -50,14 +50,6 @@ class LabelGroups:
             )
         return group_mask
 
-    def matching_in(self, namespace: str, selector: Selector) -> Mask:
-        """Return the groups of one namespace whose labels match, bool (G,)."""
-        column = self._namespace_codes
-        if column.size < len(self._namespace_by_group):
-            column.extend(self._namespace_by_group[column.size :])
-        in_namespace: Mask = column.codes == column.code_of.get(namespace, -1)
-        return self.matching(selector) & in_namespace
-
     def in_namespaces(self, accepts_namespace: Callable[[str], bool]) -> Mask:
         """Return the groups whose namespace passes `accepts_namespace`, bool (G,), calling it once per namespace."""
         column = self._namespace_codes

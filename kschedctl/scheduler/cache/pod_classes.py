@@ -193,10 +193,6 @@ class PodClasses:
             return self.requests[class_index], self.non_zero[class_index]
         return self._requests[class_index], self._non_zero[class_index]
 
-    def matching(self, groups: Mask) -> Mask:
-        """Return the classes whose group is in a mask bool (G,): bool (C,)."""
-        return groups[self.group]
-
     def matching_indexes(self, selector: Selector, namespaces: Container[str], first_class: int = 0) -> list[int]:
         """Return the indexes, from `first_class` on, of the classes that a selector matches in some namespaces."""
         candidate_classes: range | list[int] = range(first_class, len(self._classes))

@@ -91,10 +91,6 @@ class PodCount(Struct):
             [moves.log_for_class(class_index).cursor() for class_index in class_weights] if has_few_classes else None,
         )
 
-    def extend_from_dense(self, weights: Ints) -> None:
-        """Like `extend`, but take the weights of all classes, int64 (C,)."""
-        self.extend(_sparse_weights(weights, self.weights.size), len(weights))
-
     def extend(self, new_weights: Mapping[int, int], class_count: int) -> None:
         """Add the nonzero weights of new classes. The next `read_new_moves` call includes their earlier moves."""
         self.weights.size = class_count
@@ -111,10 +107,6 @@ class PodCount(Struct):
             self._class_cursors += [
                 LogCursor(self._moves_by_class.log_for_class(class_index), 0) for class_index in new_weights
             ]
-
-    def nonzero_weights(self) -> dict[int, int]:
-        """Return the nonzero weights by class index."""
-        return self.weights.amounts
 
     @property
     def nbytes(self) -> int:

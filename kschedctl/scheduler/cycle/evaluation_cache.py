@@ -344,10 +344,6 @@ class EvaluationCache:
         """For each class that spreading keeps off all its nodes, the constraints and what they read."""
         self._unpinned_specs: dict[object, PodSpec] = {}
 
-    def evaluate(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> Evaluation | None:
-        """Evaluate a schedulable pod from the cache, or return None if it needs a full evaluation."""
-        return lookup_result if isinstance(lookup_result := self.lookup(framework, pod, cluster), Evaluation) else None
-
     def lookup(
         self, framework: Framework, pod: PodRecord, cluster: ClusterState
     ) -> Evaluation | PreFilterPhase | None:

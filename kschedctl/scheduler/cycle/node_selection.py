@@ -126,7 +126,7 @@ class _Cycle(Struct, frozen=True):
         status = self.evaluation.phase.status
         if status is not None and status.code is Code.ERROR:
             return self._error_decision(status.message)
-        if self.evaluation.best_nodes is not None and self.policy.can_use_best_nodes_cache(self.framework, self.pod):
+        if self.evaluation.best_nodes is not None and self.policy.can_use_best_nodes_cache(self.pod):
             return self._select_cached_best(self.evaluation.best_nodes)
         node_search, extender_result = self._find_nodes_that_fit_pod()
         if extender_result.error is not None:

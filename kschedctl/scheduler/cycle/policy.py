@@ -70,7 +70,7 @@ class SchedulingPolicy(Struct, frozen=True):
             node_count, global_percentage if profile_percentage is None else profile_percentage
         )
 
-    def can_use_best_nodes_cache(self, framework: Framework, pod: PodRecord) -> bool:
+    def can_use_best_nodes_cache(self, pod: PodRecord) -> bool:
         """Return whether `BestNodes` applies: all nodes are searched and only search position breaks ties."""
         ties_are_random = self.configuration.version.facts.ties_are_random or self.extenders.interested_clients(
             pod.pod

@@ -50,11 +50,6 @@ class ClusterDevices:
         """Return the claims and devices of a cluster."""
         return cluster.extension(cls, cls)
 
-    @property
-    def is_changed(self) -> bool:
-        """Whether claims have been added or released since loading."""
-        return bool(self._changes)
-
     def ledger(self, features: Features) -> ClaimTracker:
         """Return the up-to-date ledger for a feature set."""
         ledger = self._ledgers.get(features)

@@ -142,7 +142,6 @@ class RowKeys:
     def __init__(self, nodes: Sequence[Node], node_keys: NodeKeys, usage: DeviceUsage) -> None:
         self.nodes = nodes
         self._node_keys = node_keys
-        self._usage = usage
         self._row_by_name = {node.name: row for row, node in enumerate(nodes)}
         self._key_by_row = np.fromiter(map(self._key, range(len(nodes))), np.int64, len(nodes))
         self._change_cursor = usage.changes.cursor()

@@ -29,9 +29,7 @@ class Deallocation(Struct, frozen=True):
 
     message: str
     to_deallocate: ResourceClaim | None = None
-    """The ResourceClaim to deallocate."""
-    candidate_count: int = 0
-    """The number of claims that could be deallocated. kube-scheduler picks any one of them."""
+    """The ResourceClaim to deallocate. If several could be, kube-scheduler picks any one of them."""
     to_delete: ResourceClaim | None = None
     """A leftover extended resource claim to delete."""
     to_unreserve: ResourceClaim | None = None
@@ -60,7 +58,7 @@ def post_filter(claims: PodClaims | None, unavailable_indexes: Iterable[int], po
         if _is_reserved_only_for(claim, pod)
     ]
     if deallocatable_claims:
-        return Deallocation(DEALLOCATED, deallocatable_claims[0], len(deallocatable_claims))
+        return Deallocation(DEALLOCATED, deallocatable_claims[0])
     if claims.extended_claim is not None and claims.extended_claim.is_left_over:
         return Deallocation(EXTENDED_CLAIM_DELETED, to_delete=claims.extended_claim.claim)
     return Deallocation(STILL_NOT_SCHEDULABLE)

@@ -37,11 +37,6 @@ class GroupStatus(Struct, eq=False):
         """Whether the group was placed."""
         return self.code is Code.SUCCESS
 
-    @property
-    def rejected(self) -> bool:
-        """Whether the group is unschedulable, as opposed to having hit an error."""
-        return self.code in (Code.UNSCHEDULABLE, Code.UNRESOLVABLE)
-
     def copy(self) -> GroupStatus:
         """Return a copy that later appends do not affect."""
         return GroupStatus(self.code, list(self.reasons), self.error)

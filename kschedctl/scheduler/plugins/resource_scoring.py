@@ -90,7 +90,6 @@ class ScoredAmounts(Struct, frozen=True):
         resources: The K resources.
         weights: int64 (K, 1).
         has_resource: bool (K, R), the rows that have each resource.
-        on_every_row: Whether every row has every resource.
         total: int64 (K, R), allocatable, with 1 in place of 0 so that it is safe to divide by.
         used: int64 (K, R), usage including the incoming pod.
     """
@@ -98,7 +97,6 @@ class ScoredAmounts(Struct, frozen=True):
     resources: Sequence[ScoredResource]
     weights: Ints
     has_resource: Mask
-    on_every_row: bool
     total: Ints
     used: Ints
 
@@ -118,13 +116,12 @@ class ScoredAmounts(Struct, frozen=True):
         weights = np.array([resource.weight for resource in scored_resources], np.int64)[:, None]
         allocatable_amounts = scored_amounts[:, 0]
         has_resource = allocatable_amounts != 0
-        on_every_row = np.count_nonzero(has_resource) == has_resource.size
-        if not on_every_row:
+        if np.count_nonzero(has_resource) < has_resource.size:
             allocatable_amounts = np.where(has_resource, allocatable_amounts, 1)
         used_amounts = scored_amounts[:, 1]
         for position, resource in enumerate(scored_resources):
             used_amounts[position] = resource.with_pod(used_amounts[position], rows)
-        return cls(scored_resources, weights, has_resource, on_every_row, allocatable_amounts, used_amounts)
+        return cls(scored_resources, weights, has_resource, allocatable_amounts, used_amounts)
 
     def weighted_sums(self, scores: Ints, is_included: Mask) -> tuple[Ints, Ints]:
         """Sum weighted `scores` and weights over the entries in `is_included`, both (K, R), giving int64 (R,) each."""

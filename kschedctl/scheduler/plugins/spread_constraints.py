@@ -226,19 +226,10 @@ class ConstraintBuilder:
         """Return whether the pod has constraints or the profile has default ones."""
         return bool(pod.pod.spec.topology_spread_constraints or self._default_constraints)
 
-    def build(self, pod: PodRecord, cluster: ClusterState, when_unsatisfiable: str) -> tuple[SpreadConstraint, ...]:
-        """Return the pod's HARD or SOFT constraints in order, or the defaults if it has none of either.
-
-        The result is cached per pod class, since it does not depend on other pods.
-
-        Raises:
-            SelectorError: A selector cannot be parsed.
-        """
-        return self._resolved_constraints(pod, cluster, when_unsatisfiable).constraints
-
     def _resolved_constraints(
         self, pod: PodRecord, cluster: ClusterState, when_unsatisfiable: str
     ) -> _ResolvedConstraints:
+        """Return the pod's constraints of one kind, cached per pod class, since they do not depend on other pods."""
         constraint_cache = cluster.extension(_ConstraintCache, _ConstraintCache).refresh(cluster.nodes)
         cache_key = (self, pod.pod_class.index, when_unsatisfiable)
         resolved_constraints = constraint_cache.by_class.get(cache_key)

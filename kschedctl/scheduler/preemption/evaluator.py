@@ -11,6 +11,7 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.objects.selectors import aggregate_errors
 from kschedctl.scheduler.cache.pod_group_tree import effective_priority
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -97,11 +98,9 @@ def preempt(
             },
         )
     if not candidates and not victimless_rows and (error_by_row := dry_run_result.errors):
-        error_texts = list(
-            dict.fromkeys(error_by_row[row] for row in cluster.present.order.tolist() if row in error_by_row)
-        )
+        error_texts = (error_by_row[row] for row in cluster.present.order.tolist() if row in error_by_row)
         return PreemptionResult(
-            eligible=True, message=_aggregate_errors(error_texts), failed=dry_run_result.failed, error=True
+            eligible=True, message=aggregate_errors(error_texts), failed=dry_run_result.failed, error=True
         )
     if not candidates and framework.is_resize(pod):
         return _failed_resize_result(dry_run_result)
@@ -205,7 +204,3 @@ def _no_candidates_message(cluster: ClusterState, status_counts: Sequence[tuple[
     if untried_node_count := total_node_count - sum(node_count for _, node_count in status_counts):
         reason_counts[REASON_NOT_HELPFUL] = reason_counts.get(REASON_NOT_HELPFUL, 0) + untried_node_count
     return fit_error_message(total_node_count, reason_counts)
-
-
-def _aggregate_errors(error_texts: Sequence[str]) -> str:
-    return error_texts[0] if len(error_texts) == 1 else f"[{', '.join(error_texts)}]"

@@ -254,12 +254,6 @@ class ApiServer:
         self._remove_pod(pod)
         return termination.key
 
-    def mark_succeeded(self, pod_key: str) -> None:
-        """Mark a pod as Succeeded, whether or not it is bound."""
-        pod = self.pods.get(pod_key)
-        if pod is not None and not is_terminal(pod):
-            self.put_pod(replace(pod, status=replace(pod.status, phase="Succeeded")))
-
     def force_delete(self, pod_key: str) -> None:
         """Remove a pod at once, without notifying the controllers."""
         pod = self.pods.pop(pod_key)

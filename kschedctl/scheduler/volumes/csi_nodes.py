@@ -27,14 +27,12 @@ class CsiNodeColumns:
     """The CSINode objects of N nodes, as columns that are built on first use.
 
     Attributes:
-        has_csi_node: bool (N,), nodes that have a CSINode.
         has_attach_limit: bool (N,), nodes with an attach limit for some driver.
     """
 
     def __init__(self, node_names: Sequence[str], csi_nodes: Mapping[str, CsiNode]) -> None:
         self._nodes = [csi_nodes.get(name) for name in node_names]
         self._limits_by_row = [_attach_limits(node) for node in self._nodes]
-        self.has_csi_node = self._to_mask([node is not None for node in self._nodes])
         self.has_attach_limit = self._to_mask([bool(limits) for limits in self._limits_by_row])
         self._limit_columns: dict[str, Ints] = {}
         self._migrated_columns: dict[str, Mask] = {}
