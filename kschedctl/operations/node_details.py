@@ -55,7 +55,7 @@ def selected_node_details(
             decision,
             node_name,
             compared_node,
-            _fixes_for_node(evaluation_request, decision, node_name, compared_node, fix_costs),
+            _fixes_for_node(evaluation_request, decision, node_name, fix_costs),
         )
         for node_name, compared_node in node_pairs
     ]
@@ -99,7 +99,6 @@ def _fixes_for_node(
     evaluation_request: PodEvaluationRequest,
     decision: Decision,
     node_name: str,
-    compared_node: str | None,
     fix_costs: Mapping[str, float],
 ) -> list[SuggestionReport]:
     """Suggest how to make a node feasible, or the top choice if it already is feasible."""

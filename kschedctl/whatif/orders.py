@@ -72,7 +72,6 @@ class OrderComparison(Struct, frozen=True):
         question: The question.
         orders: The orders that were tried.
         failed_orders: Those in which it fails.
-        success: The result of the first order in which it passes.
         failure: The first order in which it fails.
         spare_runs: How many more simulations a search for a fix may take.
     """
@@ -80,7 +79,6 @@ class OrderComparison(Struct, frozen=True):
     question: Question
     orders: list[EventOrder]
     failed_orders: list[EventOrder]
-    success: SimulationResult
     failure: Attempt
     spare_runs: int
 
@@ -159,7 +157,7 @@ def compare_orders(
     wanted_count = _ORDERS_WITH_PREEMPTION if first.evictions else DEFAULT_ORDERS
     count = options.orders or min(wanted_count, max(_MIN_ORDERS, 1 + affordable_runs))
     orders = [spec.order, *(EventOrder(abs(options.seed) + number) for number in range(1, count))]
-    success, failure = (None, first_attempt) if first_attempt.problem else (first, None)
+    has_passed, failure = (False, first_attempt) if first_attempt.problem else (True, None)
     failed_orders = [spec.order] if failure else []
     for attempt in attempts(question, session, options, spec, orders[1:]):
         if attempt.result is not None and bool(attempt.problem) == bool(first_attempt.problem):
@@ -168,16 +166,16 @@ def compare_orders(
             failure = failure or attempt
             failed_orders.append(attempt.order)
         else:
-            success = success or attempt.result
-        if success is None and options.orders is None and len(failed_orders) == _FAILURES_TO_GIVE_UP:
+            has_passed = has_passed or attempt.result is not None
+        if not has_passed and options.orders is None and len(failed_orders) == _FAILURES_TO_GIVE_UP:
             break
-        if success and failure and not counts_failures:
+        if has_passed and failure and not counts_failures:
             break
-    if success is None or failure is None:
+    if not has_passed or failure is None:
         return None
     # Only a question that has turned out to depend on the order pays for more than the repeats.
     spare_runs = 4 * count if options.orders or affordable_runs >= _MIN_RUNS_FOR_FIX else 0
-    return OrderComparison(question, orders, failed_orders, success, failure, spare_runs)
+    return OrderComparison(question, orders, failed_orders, failure, spare_runs)
 
 
 def attempts(

@@ -86,8 +86,8 @@ def _fixes_for(context: FixContext, claim_use: ClaimUse, node_rows: Ints) -> tup
         return True, delete_conflicting_claim(context, claim_use, claim, reason)
     if problem in (VolumeClaimProblem.LOST, VolumeClaimProblem.DELETED):
         reason = "its volume is lost" if claim.status.phase == "Lost" else "it is being deleted"
-        return True, recreate_claim(context, claim_use, claim, catalog, reason)
+        return True, recreate_claim(claim_use, claim, catalog, reason)
     is_unbound, volume = problem is VolumeClaimProblem.UNBOUND, claim.spec.volume_name
     if not is_unbound and volume and volume not in catalog.volumes:
-        return True, recreate_claim(context, claim_use, claim, catalog, f"PersistentVolume {volume} was not found")
+        return True, recreate_claim(claim_use, claim, catalog, f"PersistentVolume {volume} was not found")
     return is_unbound, valid_claim_fixes(context, claim_use, claim, node_rows, catalog)

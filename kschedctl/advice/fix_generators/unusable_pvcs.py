@@ -103,7 +103,7 @@ def delete_conflicting_claim(
 
 
 def recreate_claim(
-    context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim, catalog: StorageCatalog, reason: str
+    claim_use: ClaimUse, claim: PersistentVolumeClaim, catalog: StorageCatalog, reason: str
 ) -> Iterator[FixStep]:
     """Recreate an unusable PVC under the same name."""
     for storage_class in provisioning_classes(catalog, claim_class_name(claim)):

@@ -105,12 +105,7 @@ class _MixSearch:
         decision_inspector: DecisionInspector | None,
     ) -> None:
         self._decision_inspector = decision_inspector
-        self._base_session, self._options, self._requirements, self._observer = (
-            base_session,
-            options,
-            requirements,
-            observer,
-        )
+        self._base_session, self._requirements, self._observer = base_session, requirements, observer
         self._max_trials_without_gain = max(requirements.max_trials // 16, _MAX_TRIALS_WITHOUT_GAIN)
         self._headroom_changes = [ReserveHeadroom(requirements.headroom)] if requirements.headroom else []
         # A question may remove the nodes that the types copy.

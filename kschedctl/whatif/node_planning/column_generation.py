@@ -10,10 +10,10 @@ from __future__ import annotations
 from typing import Final
 
 import numpy as np
-from msgspec import Struct
 
 from kschedctl.scheduler.cache.arrays import Floats, Ints
 from kschedctl.whatif.node_planning.lower_bound import (
+    CostBound,
     PackingProblem,
     add_column,
     add_row,
@@ -30,21 +30,7 @@ _CONVERGENCE_GAP: Final = 1e-4
 _TOLERANCE: Final = 1e-6
 
 
-class PatternBound(Struct, frozen=True):
-    """The result of column generation.
-
-    Attributes:
-        nodes: Near-optimal integer node counts, int64 (S,).
-        cost: A lower bound on the cost of any mix.
-        value_per_price: The value per price of each column's best pattern, float64 (S,). About 1 for columns in use.
-    """
-
-    nodes: Ints
-    cost: float
-    value_per_price: Floats
-
-
-def pattern_lower_bound(packing_problem: PackingProblem) -> PatternBound | None:
+def pattern_lower_bound(packing_problem: PackingProblem) -> CostBound | None:
     """Return the pattern bound and node counts near it, or None if the method does not apply.
 
     Inter-pod constraints are ignored, and the free capacity of existing nodes is pooled.
@@ -77,7 +63,7 @@ def pattern_lower_bound(packing_problem: PackingProblem) -> PatternBound | None:
             master_problem.add_pattern(
                 column_index, knapsack.max_pods * (np.arange(len(packing_problem.count)) == pod_class)
             )
-    best_bound, value_per_price = 0.0, np.zeros(len(packing_problem.price))
+    best_bound = 0.0
     for _ in range(_MAX_ROUNDS):
         master_solution = master_problem.solve()
         if master_solution is None:
@@ -88,7 +74,6 @@ def pattern_lower_bound(packing_problem: PackingProblem) -> PatternBound | None:
             price = float(packing_problem.price[column_index])
             pattern_value, value_bound, pods_per_class = knapsack.best_pattern(dual_values)
             limit_price = limit_prices.get(int(packing_problem.shape[column_index]), 0.0)
-            value_per_price[column_index] = pattern_value / price
             max_ratio = max(max_ratio, (value_bound - limit_price) / price)
             if pattern_value - limit_price > price * (1 + _CONVERGENCE_GAP):
                 improving_patterns[column_index] = pods_per_class
@@ -97,7 +82,7 @@ def pattern_lower_bound(packing_problem: PackingProblem) -> PatternBound | None:
             break
         for column, pods_per_class in improving_patterns.items():
             master_problem.add_pattern(column, pods_per_class)
-    return PatternBound(master_problem.node_counts(), max(best_bound - _TOLERANCE, 0.0), value_per_price)
+    return CostBound(master_problem.node_counts(), max(best_bound - _TOLERANCE, 0.0))
 
 
 class _MasterProblem:

@@ -254,5 +254,5 @@ def test_node_utilization_ignores_daemon_set_pods_if_configured(daemons, expecte
         *pods(2, **size),
         *pods(daemons, "daemon", owner=controlled("DaemonSet", "agent"), **size),
     )
-    blocker = ScaleDownRules(world).explain(world.nodes[0]).blockers[0]
+    blocker = ScaleDownRules(world).explain_each(world.nodes[:1])[0].blockers[0]
     assert (blocker.code, blocker.subject, blocker.value) == ("utilization", "memory", expected)

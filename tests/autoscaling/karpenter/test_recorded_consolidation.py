@@ -15,6 +15,7 @@ from kschedctl import Cluster
 from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
 from kschedctl.autoscaling.instance_types.model import InstanceType, InstanceTypes
 from kschedctl.whatif.disruption.scale_down.check_nodes import check_scale_down
+from kschedctl.whatif.simulate import SimulationSpec
 
 CODES_BY_EVENT = {
     "keep: budget": "node-pool-budget",
@@ -45,7 +46,7 @@ def results(scenario, nodes, folder):
     path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": scenario["objects"]}))
     types = RecordedTypes("", types=msgspec.convert(scenario["instanceTypes"], tuple[InstanceType, ...]))
     cluster = Cluster.load(str(path)).with_autoscaling(False, instance_types=types)
-    return check_scale_down(cluster.session, cluster.options, (), nodes)
+    return check_scale_down(cluster.session, cluster.options, SimulationSpec(), nodes)
 
 
 def agrees(result, recorded):

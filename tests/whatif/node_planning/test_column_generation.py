@@ -57,8 +57,6 @@ def test_pattern_bound_gives_the_expected_node_counts_and_cost(changes, nodes, c
 
     assert result.nodes.tolist() == nodes
     assert result.cost == pytest.approx(cost, abs=1e-3)
-    bought = [at for at, count in enumerate(nodes) if count]
-    assert result.value_per_price[bought] == pytest.approx(1, abs=0.06)
 
 
 @pytest.mark.parametrize(

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final, TypeGuard
+from typing import TYPE_CHECKING, Final
 
-from kschedctl.objects.apps import Deployment
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
-from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.disruption.scale_down.blockers import NodeScaleDown
 from kschedctl.whatif.simulate import SimulationSpec, start_simulator
 
@@ -25,10 +23,9 @@ _MAX_NODE_PAIRS: Final = 250_000
 
 
 def check_scale_down(
-    session: Session, options: SchedulingOptions, changes: Sequence[Change] | SimulationSpec, node_names: Sequence[str]
+    session: Session, options: SchedulingOptions, spec: SimulationSpec, node_names: Sequence[str]
 ) -> list[NodeScaleDown]:
     """Check the first few nodes, each on its own, after some changes. Return nothing if there is no autoscaler."""
-    spec = changes if isinstance(changes, SimulationSpec) else SimulationSpec(changes=changes)
     if (api_state := state_after(session, options, spec)) is None:
         return []
     nodes = [node for node_name in node_names[:_MAX_NODES] if (node := api_state.find(Node, node_name))]
@@ -60,11 +57,6 @@ def state_after(session: Session, options: SchedulingOptions, spec: SimulationSp
     simulator = start_simulator(session, options, spec)
     simulator.settle()
     return simulator.api_state
-
-
-def is_cluster_autoscaler(obj: object) -> TypeGuard[Deployment]:
-    """Return whether an object is Cluster Autoscaler's Deployment."""
-    return type(obj) is Deployment and obj.kschedctl_autoscaler is not None
 
 
 def _rules(api_state: ApiState) -> ScaleDownRules:

@@ -47,10 +47,6 @@ class ScaleDownRules:
             else None
         )
 
-    def explain(self, node: Node) -> NodeScaleDown | None:
-        """Return all blockers of a node, or None if the cluster has no autoscaler."""
-        return next(iter(self.explain_each([node])), None)
-
     def explain_each(self, nodes: Sequence[Node], max_simulations: int | None = None) -> list[NodeScaleDown]:
         """Check each node on its own.
 
