@@ -55,19 +55,10 @@ class ManifestSet(Struct, frozen=True):
 
     def locate_field(self, target_key: WorkloadKey, field_path: FieldPath = ()) -> Place | None:
         """Locate an object's field, or its nearest existing parent. Return None if the object is not here."""
-        object_index = next(
-            (
-                object_index
-                for object_index, manifest_object in enumerate(self.objects)
-                if target_key in (workload_key(manifest_object), user_facing_key(manifest_object))
-            ),
-            None,
-        )
-        return (
-            None
-            if object_index is None or self.raw_input is None
-            else self.raw_input.place_of(object_index, field_path)
-        )
+        for object_index, manifest_object in enumerate(self.objects):
+            if target_key in (workload_key(manifest_object), user_facing_key(manifest_object)):
+                return None if self.raw_input is None else self.raw_input.place_of(object_index, field_path)
+        return None
 
     def documents_by_id(self) -> dict[int, Mapping[str, Any]]:
         """Return each object's manifest as written, by `id()` of the object."""
@@ -105,14 +96,8 @@ class ManifestSet(Struct, frozen=True):
         """Return the stand-in for a pod's template, if the pod comes from a custom resource."""
         if (owner := pod.metadata.controller) is None:
             return None
-        return next(
-            (
-                embedded_template
-                for embedded_template in self.embedded_templates
-                if object_key(embedded_template) == (pod.namespace, owner.name)
-            ),
-            None,
-        )
+        template_key = (pod.namespace, owner.name)
+        return next((template for template in self.embedded_templates if object_key(template) == template_key), None)
 
 
 def load_manifests(
@@ -140,13 +125,8 @@ def load_manifests(
         return ManifestSet()
     loaded_input = load(paths, check_fields=True, pod_templates=pod_templates, stdin=stdin, observer=observer)
     raise_all([*namespace_conflicts(loaded_input, namespace), *_missing_name_errors(loaded_input)])
-    object_indexes = range(len(loaded_input.objects))
-    objects = tuple(
-        with_generated_names(
-            [with_default_namespace(manifest_object, namespace) for manifest_object in loaded_input.objects]
-        )
-    )
-    source_locations = tuple(map(loaded_input.place_of, object_indexes))
+    objects = tuple(with_generated_names([with_default_namespace(obj, namespace) for obj in loaded_input.objects]))
+    source_locations = tuple(map(loaded_input.place_of, range(len(loaded_input.objects))))
     return ManifestSet(
         objects,
         source_locations,

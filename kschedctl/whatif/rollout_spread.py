@@ -11,6 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.apps import Deployment
+from kschedctl.objects.manifest_spec import with_pod_spec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.scheduler.plugins.pod_topology_spread import PodTopologySpread
 from kschedctl.scheduler.plugins.spread_counts import HardConstraintCounts
@@ -109,5 +110,4 @@ def _with_hash_match_label_key(workload: Deployment) -> Deployment:
         else replace(constraint, match_label_keys=(*constraint.match_label_keys, HASH_LABEL))
         for constraint in template.spec.topology_spread_constraints
     )
-    spec = replace(template.spec, topology_spread_constraints=constraints)
-    return replace(workload, spec=replace(workload.spec, template=replace(template, spec=spec)))
+    return with_pod_spec(workload, replace(template.spec, topology_spread_constraints=constraints))

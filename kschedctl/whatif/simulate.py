@@ -144,11 +144,9 @@ class SimulationResult:
     @property
     def pods_in_verdict(self) -> list[TrackedPod]:
         """The tasks that count for the verdict."""
-        return (
-            [tracked_pod for tracked_pod in self.tasks if tracked_pod.placed or not tracked_pod.was_pending]
-            if self.spec.ignore_pending
-            else self.tasks
-        )
+        if not self.spec.ignore_pending:
+            return self.tasks
+        return [tracked_pod for tracked_pod in self.tasks if tracked_pod.placed or not tracked_pod.was_pending]
 
     @property
     def unscheduled(self) -> list[TrackedPod]:

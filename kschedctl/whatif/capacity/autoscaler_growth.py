@@ -75,13 +75,8 @@ class ClusterGrowth:
             return False
         if launched_nodes:
             simulator = Simulator.attach(self._session.with_autoscaling(None))
-            start_nodes(
-                simulator.api_state,
-                [
-                    replace(new_node, node=without_headroom(new_node.node, self._headroom))
-                    for new_node in launched_nodes
-                ],
-            )
+            nodes = [replace(new, node=without_headroom(new.node, self._headroom)) for new in launched_nodes]
+            start_nodes(simulator.api_state, nodes)
             simulator.settle()
             self._scale_up.nodes += launched_nodes
         return bool(launched_nodes)
@@ -107,9 +102,6 @@ class ClusterGrowth:
                 forked_simulator.settle()
                 fork_scale_up = forked_simulator.api_state.scale_up
                 self._scale_up.add_assumptions(fork_scale_up.unmodeled, fork_scale_up.notes)
-                self.pods_without_new_node = (
-                    []
-                    if fork_scale_up.nodes
-                    else [tracked_pod for tracked_pod in forked_simulator.tasks if tracked_pod.no_scale_up_reasons][:1]
-                )
+                refused_pods = [pod for pod in forked_simulator.tasks if pod.no_scale_up_reasons]
+                self.pods_without_new_node = [] if fork_scale_up.nodes else refused_pods[:1]
                 return fork_scale_up.nodes

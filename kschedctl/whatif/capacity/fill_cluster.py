@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
@@ -241,18 +242,10 @@ class CapacityCounter:
         )
         if can_autoscale and fill_result.blocking_supply is None:
             set_limit = fill_result.sets
-        daemon_set_pod_counts = {
-            workload_key(api_object): (0, 0)
-            for api_object in fill_request.other_objects
-            if isinstance(api_object, DaemonSet)
-        }
-        for tracked_pod in simulator.tasks:
-            if tracked_pod.workload in daemon_set_pod_counts:
-                scheduled_count, total_pod_count = daemon_set_pod_counts[tracked_pod.workload]
-                daemon_set_pod_counts[tracked_pod.workload] = (
-                    scheduled_count + tracked_pod.placed,
-                    total_pod_count + 1,
-                )
+        daemon_set_keys = [workload_key(obj) for obj in fill_request.other_objects if isinstance(obj, DaemonSet)]
+        pod_counts = Counter(tracked_pod.workload for tracked_pod in simulator.tasks)
+        scheduled_counts = Counter(tracked_pod.workload for tracked_pod in simulator.tasks if tracked_pod.placed)
+        daemon_set_pod_counts = {key: (scheduled_counts[key], pod_counts[key]) for key in daemon_set_keys}
         utilization_after = Utilization.from_cluster(session.cluster)
         return CapacityResult(
             fill_result,

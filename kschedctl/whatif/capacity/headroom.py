@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from kschedctl.errors import UsageError
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.node import Node
+from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.quantity import Quantity, QuantityError, parse_quantity
 from kschedctl.simulation.api_state import ApiState
 
@@ -87,17 +88,16 @@ def reserve_headroom(api_state: ApiState, headroom: Sequence[Headroom]) -> None:
 def without_headroom(node: Node, headroom: Sequence[Headroom]) -> Node:
     """Subtract the headroom from one node's allocatable resources."""
     allocatable = dict(_allocatable(node))
-    for reservation in (reservation for reservation in headroom if reservation.resource in allocatable):
-        to_units = Quantity.milli_value if reservation.resource == "cpu" else Quantity.value
-        allocatable_amount = to_units(parse_quantity(allocatable[reservation.resource]))
+    for reservation in headroom:
+        if (resource := reservation.resource) not in allocatable:
+            continue
+        allocatable_amount = to_resource_units(resource, parse_quantity(allocatable[resource]))
         if reservation.percent is not None:
             remaining_amount = allocatable_amount * (100 - Fraction(str(reservation.percent))) // 100
         else:
             assert reservation.amount is not None
-            remaining_amount = max(allocatable_amount - to_units(reservation.amount), 0)
-        allocatable[reservation.resource] = (
-            f"{remaining_amount}m" if reservation.resource == "cpu" else remaining_amount
-        )
+            remaining_amount = max(allocatable_amount - to_resource_units(resource, reservation.amount), 0)
+        allocatable[resource] = f"{remaining_amount}m" if resource == "cpu" else remaining_amount
     return replace(node, status=replace(node.status, allocatable=allocatable))
 
 

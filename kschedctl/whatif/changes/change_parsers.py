@@ -91,12 +91,7 @@ def parse_scale(argument_text: str, change_context: ChangeContext) -> list[Chang
         raise MalformedChangeError("missing replica count")
     if not count_text.isdecimal():
         raise MalformedChangeError(f"invalid replica count {count_text!r}")
-    return [
-        Scale(
-            change_context.qualify_reference(_validate_reference(workload)),
-            _parse_bounded_int(count_text, MAX_REPLICAS),
-        )
-    ]
+    return [Scale(parse_reference(workload, change_context), _parse_bounded_int(count_text, MAX_REPLICAS))]
 
 
 def parse_replicas(argument_text: str, change_context: ChangeContext) -> list[Change]:
@@ -114,7 +109,7 @@ def parse_priority(argument_text: str, change_context: ChangeContext) -> list[Ch
     priority_or_class = int(priority_text) if _INTEGER.fullmatch(priority_text) else priority_text
     if isinstance(priority_or_class, int) and abs(priority_or_class) > _HIGHEST_PRIORITY:
         raise MalformedChangeError(f"priority {priority_or_class} is out of range")
-    return [Prioritize(change_context.qualify_reference(_validate_reference(reference)), priority_or_class)]
+    return [Prioritize(parse_reference(reference, change_context), priority_or_class)]
 
 
 def parse_delete(argument_text: str, change_context: ChangeContext) -> list[Change]:
@@ -173,17 +168,12 @@ def _split_nodes_and_argument(argument_text: str, argument_name: str) -> tuple[s
 
 def parse_reference(argument_text: str, change_context: ChangeContext) -> str:
     """Parse `[NAMESPACE/]KIND/NAME`."""
-    return change_context.qualify_reference(_validate_reference(argument_text))
-
-
-def _validate_reference(object_reference: str) -> str:
-    """Validate `[NAMESPACE/]KIND/NAME`."""
-    reference_parts = object_reference.split("/")
-    if len(reference_parts) == 1 and object_reference:
-        raise MalformedChangeError(f"{object_reference!r} has no kind")
+    reference_parts = argument_text.split("/")
+    if len(reference_parts) == 1 and argument_text:
+        raise MalformedChangeError(f"{argument_text!r} has no kind")
     if len(reference_parts) > 3 or not all(reference_parts):
-        raise MalformedChangeError(f"expected KIND/NAME or NAMESPACE/KIND/NAME, got {object_reference!r}")
-    return object_reference
+        raise MalformedChangeError(f"expected KIND/NAME or NAMESPACE/KIND/NAME, got {argument_text!r}")
+    return change_context.qualify_reference(argument_text)
 
 
 def _check_label(label_key: str, label_value: str) -> None:

@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, TypeVar
+from operator import attrgetter
+from typing import TypeVar
 
 from msgspec.structs import replace
 
 from kschedctl.admission.context import SYSTEM_PRIORITY_CLASSES
 from kschedctl.errors import UsageError
-from kschedctl.objects.apps import CronJob
 from kschedctl.objects.core import PriorityClass
-from kschedctl.objects.manifest_spec import ManifestPodSpec
+from kschedctl.objects.manifest_spec import ManifestPodSpec, with_pod_spec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.workloads import WORKLOAD_TYPES
+from kschedctl.workloads.workload import pod_template
 
 _T = TypeVar("_T", bound=TopLevel)
 
@@ -28,16 +29,8 @@ def check_priority(priority: int | str, objects: Iterable[TopLevel]) -> None:
     """
     if isinstance(priority, int):
         return
-    priority_classes = [
-        *SYSTEM_PRIORITY_CLASSES,
-        *(api_object for api_object in objects if isinstance(api_object, PriorityClass)),
-    ]
-    priority_class_names = [
-        priority_class.name
-        for priority_class in sorted(
-            priority_classes, key=lambda priority_class: (priority_class.value, priority_class.name)
-        )
-    ]
+    priority_classes = [*SYSTEM_PRIORITY_CLASSES, *(obj for obj in objects if isinstance(obj, PriorityClass))]
+    priority_class_names = [each.name for each in sorted(priority_classes, key=attrgetter("value", "name"))]
     if priority not in priority_class_names:
         raise UsageError(
             f"PriorityClass {priority} not found",
@@ -51,21 +44,10 @@ def with_priority(api_object: _T, priority: int | str) -> _T:
     Raises:
         UsageError: The object is neither a pod nor a workload.
     """
-    match api_object:
-        case Pod():
-            return replace(api_object, spec=_with_spec_priority(api_object.spec, priority))
-        case CronJob():
-            job_template = replace(
-                api_object.spec.job_template, spec=_with_template_priority(api_object.spec.job_template.spec, priority)
-            )
-            return replace(api_object, spec=replace(api_object.spec, job_template=job_template))
-        case _ if isinstance(api_object, WORKLOAD_TYPES):
-            return replace(api_object, spec=_with_template_priority(api_object.spec, priority))
+    if isinstance(api_object, (Pod, *WORKLOAD_TYPES)):
+        spec = api_object.spec if isinstance(api_object, Pod) else pod_template(api_object).spec
+        return with_pod_spec(api_object, _with_spec_priority(spec, priority))
     raise UsageError(f"cannot set the priority of {api_object.name}: not a pod or workload")
-
-
-def _with_template_priority(spec: Any, priority: int | str) -> Any:
-    return replace(spec, template=replace(spec.template, spec=_with_spec_priority(spec.template.spec, priority)))
 
 
 def _with_spec_priority(spec: PodSpec, priority: int | str) -> PodSpec:

@@ -101,14 +101,11 @@ class FailureTolerance(Struct, frozen=True):
         simulator.api_state.commit_claims()  # once, not in every fork
         simulator.sync()
         has_fatal_failure = False
-        for failure_unit, simultaneous_failures in ((FailureUnit.ZONES, self.zones), (FailureUnit.NODES, self.nodes)):
-            for failure in (
-                self._simulate_failures(simulator, failure_unit, simultaneous_failures, observer, workers, on_survived)
-                if simultaneous_failures and not has_fatal_failure
-                else ()
-            ):
-                has_fatal_failure = True
-                yield failure
+        for failure_unit, count in ((FailureUnit.ZONES, self.zones), (FailureUnit.NODES, self.nodes)):
+            if count and not has_fatal_failure:
+                for failure in self._simulate_failures(simulator, failure_unit, count, observer, workers, on_survived):
+                    has_fatal_failure = True
+                    yield failure
 
     def explain_failure(self, simulator: Simulator, failure: FatalFailure) -> FatalFailure:
         """Repeat a failure to record its pods' reasons, which the search skips for speed."""

@@ -43,22 +43,13 @@ def find_pending_until_node_removal(drain_result: DrainSimulation) -> list[Pendi
     if not pending_pods:
         return []
     with drain_result.simulator.fork() as forked_simulator:
-        forked_pods = {
-            pending_pod.key: forked_simulator.api_state.tracked_by_key[pending_pod.key]
-            for pending_pod in pending_pods
-            if pending_pod.key in forked_simulator.api_state.tracked_by_key
-        }
-        forked_simulator.api_state.watch.created, forked_simulator.make_loop = (
-            list(forked_pods.values()),
-            SinglePassLoop,
-        )
-        for pod in forked_simulator.api_state.pods_on(drain_result.nodes):
-            forked_simulator.api_state.delete_pod(pod)
-        drained_nodes = set(drain_result.nodes)
-        remove_nodes(
-            forked_simulator.api_state,
-            [node for node in forked_simulator.api_state.nodes if node.name in drained_nodes],
-        )
+        api_state, drained_nodes = forked_simulator.api_state, set(drain_result.nodes)
+        tracked_by_key = api_state.tracked_by_key
+        forked_pods = {pod.key: tracked_by_key[pod.key] for pod in pending_pods if pod.key in tracked_by_key}
+        api_state.watch.created, forked_simulator.make_loop = list(forked_pods.values()), SinglePassLoop
+        for pod in api_state.pods_on(drain_result.nodes):
+            api_state.delete_pod(pod)
+        remove_nodes(api_state, [node for node in api_state.nodes if node.name in drained_nodes])
         forked_simulator.settle()
     fits_by_class: dict[int, bool] = {}
     unblocked_pods = []
@@ -79,15 +70,9 @@ def find_pending_until_node_removal(drain_result: DrainSimulation) -> list[Pendi
     return unblocked_pods
 
 
-def _required_spread_keys(pod: Pod | None) -> tuple[str, ...]:
-    spread_constraints = () if pod is None else pod.spec.topology_spread_constraints
-    return tuple(
-        dict.fromkeys(
-            spread_constraint.topology_key
-            for spread_constraint in spread_constraints
-            if spread_constraint.when_unsatisfiable == DO_NOT_SCHEDULE
-        )
-    )
+def _required_spread_keys(pod: Pod) -> tuple[str, ...]:
+    constraints = pod.spec.topology_spread_constraints
+    return tuple(dict.fromkeys(c.topology_key for c in constraints if c.when_unsatisfiable == DO_NOT_SCHEDULE))
 
 
 def _fits_when_honoring_taints(session: Session, pod_record: PodRecord) -> bool:

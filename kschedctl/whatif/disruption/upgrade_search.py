@@ -82,10 +82,8 @@ class UpgradeTrials(Struct, frozen=True):
         while not (trial_upgrade := run(surge_count)).succeeds:
             if surge_count >= surge_limit or (not upgrade_result.succeeds and _fails_with_any_surge(trial_upgrade)):
                 return None
-            failed_surge, surge_count = (
-                surge_count,
-                min(surge_count + 1 if surge_count < _MAX_CONSECUTIVE else surge_count * 2, surge_limit),
-            )
+            failed_surge = surge_count
+            surge_count = min(surge_count + 1 if surge_count < _MAX_CONSECUTIVE else surge_count * 2, surge_limit)
         while surge_count - failed_surge > 1:
             midpoint_surge = (failed_surge + surge_count) // 2
             failed_surge, surge_count = (

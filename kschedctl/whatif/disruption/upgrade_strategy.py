@@ -129,14 +129,8 @@ def _default_surge(strategy: UpgradeStrategy, nodes: Sequence[Node], max_unavail
 def _resolve_count(count_or_percent: int | str | None, pool_size: int) -> int | None:
     if count_or_percent is None:
         return None
-    return min(
-        scaled_value(
-            count_or_percent if str(count_or_percent).endswith("%") else int(count_or_percent),
-            pool_size,
-            round_up=True,
-        ),
-        pool_size,
-    )
+    value = count_or_percent if str(count_or_percent).endswith("%") else int(count_or_percent)
+    return min(scaled_value(value, pool_size, round_up=True), pool_size)
 
 
 def _node_size(node: Node) -> list[int]:

@@ -272,12 +272,9 @@ def one_per_daemon_set(pod_candidates: PodCandidates, session: Session) -> PodCa
     kept_candidates: list[PodCandidate] = []
     for _, workload_candidates in groupby(pod_candidates.candidates, key=lambda candidate: id(candidate.workload)):
         pods = list(workload_candidates)
-        is_daemon_set = isinstance(pods[0].workload, DaemonSet)
-        kept_candidates += (
-            [next((pod_candidate for pod_candidate in pods if not _fits(session, pod_candidate.pod)), pods[0])]
-            if is_daemon_set
-            else pods
-        )
+        if isinstance(pods[0].workload, DaemonSet):
+            pods = [next((pod_candidate for pod_candidate in pods if not _fits(session, pod_candidate.pod)), pods[0])]
+        kept_candidates += pods
     return replace(pod_candidates, candidates=tuple(kept_candidates))
 
 

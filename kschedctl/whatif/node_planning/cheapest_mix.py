@@ -409,13 +409,8 @@ class _MixSearch:
     def _remove_nodes(self) -> bool:
         """Try without one node of each column, most expensive first, and return whether any could go."""
         columns = sorted(np.flatnonzero(self._best_mix), key=lambda column: -self._price_by_column[column])
-        return (
-            sum(
-                self._try_next_mix([self._best_mix - (np.arange(len(self._best_mix)) == column_index)])
-                for column_index in columns
-            )
-            > 0
-        )
+        removals = [self._try_next_mix([self._best_mix - (np.arange(len(self._best_mix)) == c)]) for c in columns]
+        return any(removals)
 
     @property
     def _variable_cost(self) -> float:

@@ -6,6 +6,7 @@ The search starts from a lower bound, empties nodes in forks, and verifies the r
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from itertools import chain
 from typing import Final
 
 from msgspec import Struct
@@ -72,16 +73,10 @@ class NodeTypeMatcher:
         """Return a node's type, or None if no type matches."""
         instance_type, zone = (node.metadata.first_label(INSTANCE_TYPE_LABELS), node.metadata.first_label(ZONE_KEYS))
         resources = _priced_resources(node)
-        offered_in_zone = [
-            known_type for known_type in self._known_types if not known_type[0].zones or zone in known_type[0].zones
-        ]
-        matching_node_types = [
-            node_type for node_type, instance_type_names, _ in offered_in_zone if instance_type in instance_type_names
-        ]
-        matching_node_types += [
-            node_type for node_type, _, offered_resources in offered_in_zone if offered_resources == resources
-        ]
-        return matching_node_types[0] if matching_node_types else None
+        offered = [known for known in self._known_types if not known[0].zones or zone in known[0].zones]
+        by_name = (node_type for node_type, names, _ in offered if instance_type in names)
+        by_size = (node_type for node_type, _, offered_resources in offered if offered_resources == resources)
+        return next(chain(by_name, by_size), None)
 
 
 def _priced_resources(node: Node) -> dict[str, Quantity]:

@@ -90,11 +90,8 @@ class EvolutionarySearch:
             for mix_columns, (cost, pending_counts) in self._cost_and_pending_by_mix.items()
             if not pending_counts and cost < max_cost
         )
-        if not (
-            finalist_mixes := [
-                node_columns for _, node_columns in working_mixes[: population_size // _RECHECK_COUNT + 1]
-            ]
-        ):
+        finalist_mixes = [node_columns for _, node_columns in working_mixes[: population_size // _RECHECK_COUNT + 1]]
+        if not finalist_mixes:
             return []
         # Among thousands of mixes, some work only because ties fell their way.
         pending_counts = self._forecast.estimate_pending(
@@ -155,34 +152,17 @@ class EvolutionarySearch:
             candidate_columns = rng.choices(self._candidate_columns, cum_weights=self._cumulative_weights, k=4)
             if parent_mix and rng.random() < _SAME_TYPE_CHANCE:
                 candidate_columns.insert(0, rng.choice(parent_mix))
-            column = next(
-                (
-                    column_index
-                    for column_index in candidate_columns
-                    if self._price_by_column[column_index] <= remaining_budget * budget_share
-                ),
-                candidate_columns[0],
-            )
+            budget = remaining_budget * budget_share
+            column = next((c for c in candidate_columns if self._price_by_column[c] <= budget), candidate_columns[0])
+            node_type, price = self._node_type_by_column[column], self._price_by_column[column]
             zones = rng.choices(self._zone_by_column, k=rng.choice((1, 1, 2, 6)))
-            added_node_count = min(
-                int(remaining_budget * budget_share / self._price_by_column[column]), self._max_nodes
-            )
-            if (node_type_limit := self._problem.limit[self._node_type_by_column[column]]) is not None:
-                added_node_count = min(
-                    added_node_count,
-                    node_type_limit
-                    - sum(
-                        self._node_type_by_column[column_index] == self._node_type_by_column[column]
-                        for column_index in node_columns
-                    ),
-                )
+            added_node_count = min(int(budget / price), self._max_nodes)
+            if (node_type_limit := self._problem.limit[node_type]) is not None:
+                existing_count = sum(self._node_type_by_column[each] == node_type for each in node_columns)
+                added_node_count = min(added_node_count, node_type_limit - existing_count)
             for index in range(added_node_count):
-                node_columns.append(
-                    self._column_by_type_and_zone.get(
-                        (self._node_type_by_column[column], zones[index % len(zones)]), column
-                    )
-                )
-                remaining_budget -= self._price_by_column[column]
+                node_columns.append(self._column_by_type_and_zone.get((node_type, zones[index % len(zones)]), column))
+                remaining_budget -= price
         return tuple(sorted(node_columns))
 
     def _cost(self, node_columns: Iterable[int]) -> float:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 import numpy as np
 from msgspec import Struct
@@ -90,33 +91,19 @@ class MixSimulator:
             *(autoscaled_node.node.name for autoscaled_node in simulation_result.api_state.scale_up.nodes),
         }
         pods_for_new_nodes = [tracked_pod for tracked_pod in pods if tracked_pod.node not in other_node_names]
+        trial_with = partial(MixTrial, pods, pods_for_new_nodes)
         if unscheduled := [tracked_pod for tracked_pod in tracked_pods if not tracked_pod.placed]:
-            return MixTrial(pods, pods_for_new_nodes, unscheduled, unscheduled), simulation_result
+            return trial_with(unscheduled, unscheduled), simulation_result
         if simulation_result.stuck_rollouts and requirements.must_schedule is None:
-            return MixTrial(
-                pods,
-                pods_for_new_nodes,
-                blocker=(
-                    f"the rollout of {simulation_result.stuck_rollouts[0].workload} is "
-                    f"stuck: {simulation_result.stuck_rollouts[0].stuck}"
-                ),
-            ), simulation_result
-        if fatal_failures := list(
-            FailureTolerance(
-                requirements.survive_nodes, requirements.survive_zones, requirements.fail_mode
-            ).fatal_failures(simulation_result.simulator)
-        ):
-            worst_failure = max(fatal_failures, key=lambda failure: len(failure.pending))
+            rollout = simulation_result.stuck_rollouts[0]
+            blocker = f"the rollout of {rollout.workload} is stuck: {rollout.stuck}"
+            return trial_with(blocker=blocker), simulation_result
+        tolerance = FailureTolerance(requirements.survive_nodes, requirements.survive_zones, requirements.fail_mode)
+        if fatal_failures := list(tolerance.fatal_failures(simulation_result.simulator)):
+            first, worst = fatal_failures[0], max(fatal_failures, key=lambda failure: len(failure.pending))
             stranded_pods = [tracked_pod for failure in fatal_failures for tracked_pod in failure.pending]
-            return MixTrial(
-                pods,
-                pods_for_new_nodes,
-                stranded_pods,
-                worst_failure.pending,
-                fatal_failures[0].failed,
-                fatal_failures[0].skip_reason,
-            ), simulation_result
-        return MixTrial(pods, pods_for_new_nodes), simulation_result
+            return trial_with(stranded_pods, worst.pending, first.failed, first.skip_reason), simulation_result
+        return trial_with(), simulation_result
 
     def _ask_questions(self, node_additions: Sequence[Change]) -> tuple[MixTrial, SimulationResult]:
         requirements = self._requirements

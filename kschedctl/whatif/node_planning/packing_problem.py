@@ -203,12 +203,10 @@ class SampleCluster:
         usable_node_masks = [
             self._usable_node_masks(pod_record)[0] for pod_record, _ in self._group_by_template(tracked_pods)
         ]
-        node_rows = (
-            self._existing_node_rows[~np.any(usable_node_masks, axis=0)[self._existing_node_rows]]
-            if usable_node_masks
-            else []
-        )
-        return sorted(self._cluster.nodes.names[row] for row in node_rows)
+        if not usable_node_masks:
+            return []
+        is_usable = np.any(usable_node_masks, axis=0)
+        return sorted(self._cluster.nodes.names[row] for row in self._existing_node_rows if not is_usable[row])
 
     def build_forecast(self, tracked_pods: Sequence[TrackedPod]) -> PendingPodForecast:
         """Return a model of how some pods are scheduled."""

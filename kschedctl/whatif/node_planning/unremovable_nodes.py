@@ -93,18 +93,12 @@ def find_unremovable_nodes(
         waived: The reasons to ignore.
     """
     scale_down_rules = ScaleDownRules(api_state)
-    keep_reason_by_node = {
-        node.name: next(
-            (
-                each
-                for each in _keep_reasons(node, scale_down_rules, nodes_to_keep, unpriced_nodes)
-                if each.code not in waived
-            ),
-            None,
-        )
-        for node in api_state.nodes
-    }
-    return {node_name: reason for node_name, reason in keep_reason_by_node.items() if reason is not None}
+    keep_reason_by_node = {}
+    for node in api_state.nodes:
+        reasons = _keep_reasons(node, scale_down_rules, nodes_to_keep, unpriced_nodes)
+        if reason := next((each for each in reasons if each.code not in waived), None):
+            keep_reason_by_node[node.name] = reason
+    return keep_reason_by_node
 
 
 def _keep_reasons(

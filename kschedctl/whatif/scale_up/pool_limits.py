@@ -52,16 +52,11 @@ def raise_limits(
             break
         lifted_limits = reached_limits | lifted_limits
         unlimited_outcome = rerun(with_limits(settings, lifted_limits.values()))
-    raised_limits = [
-        replace(raised_limit, new_value=_round_up_quantity(needed_amount))
-        for raised_limit in lifted_limits.values()
-        if parse_quantity(raised_limit.limit.maximum)
-        < (
-            needed_amount := raised_limit.existing_usage
-            + _added_amount(unlimited_outcome, raised_limit.pool, raised_limit.limit.resource)
-        )
-        and raised_limit.existing_usage < needed_amount
-    ]
+    raised_limits = []
+    for lifted in lifted_limits.values():
+        needed_amount = lifted.existing_usage + _added_amount(unlimited_outcome, lifted.pool, lifted.limit.resource)
+        if parse_quantity(lifted.limit.maximum) < needed_amount and lifted.existing_usage < needed_amount:
+            raised_limits.append(replace(lifted, new_value=_round_up_quantity(needed_amount)))
     if not raised_limits:
         return None
     verified_outcome = rerun(with_limits(settings, raised_limits))

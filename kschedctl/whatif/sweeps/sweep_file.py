@@ -164,19 +164,15 @@ class SweepFile(Struct, frozen=True):
                     yield AxisValue(label_value, (("fail-domain", f"{axis_spec}={label_value}"),), frozenset(nodes))
             case AxisKind.ADD_NODES:
                 for added_node_count in _expand_range(axis_spec["count"]):
-                    add_node_changes = (
-                        (("add-node", f"{axis_spec['shape']}={added_node_count}"),) if added_node_count else ()
-                    )
-                    yield AxisValue(str(added_node_count), add_node_changes)
+                    change = ("add-node", f"{axis_spec['shape']}={added_node_count}")
+                    yield AxisValue(str(added_node_count), (change,) if added_node_count else ())
             case AxisKind.WEIGHT:
                 for weight in axis_spec["values"]:
                     yield AxisValue(str(weight), weights={axis_spec["plugin"]: weight})
             case AxisKind.SCHEDULERS:
                 for axis_entry in axis_spec:
-                    yield AxisValue(
-                        axis_entry["name"],
-                        scheduler=context.resolve_path(axis_entry["file"]) if "file" in axis_entry else None,
-                    )
+                    path = context.resolve_path(axis_entry["file"]) if "file" in axis_entry else None
+                    yield AxisValue(axis_entry["name"], scheduler=path)
             case AxisKind.VERSIONS:
                 for version in axis_spec:
                     yield AxisValue(version, version=version)

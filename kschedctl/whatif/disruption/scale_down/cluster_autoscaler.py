@@ -109,15 +109,8 @@ class ClusterAutoscalerRules:
         if node.name in self._group_by_node:
             return self._group_by_node[node.name]
         node_groups = self._autoscaler.groups.values()
-        return (
-            ""
-            if not node_groups
-            or any(
-                node_group.instances_without_node and not self._nodes_by_group[node_group.name]
-                for node_group in node_groups
-            )
-            else None
-        )
+        has_unknown_members = any(g.instances_without_node and not self._nodes_by_group[g.name] for g in node_groups)
+        return "" if not node_groups or has_unknown_members else None
 
     def allowed_by(self, node: Node) -> str:
         """Name the settings under which a node without blockers is removed."""
@@ -157,15 +150,9 @@ class ClusterAutoscalerRules:
                     BlockerCode.MINIMUM_SIZE, f"node group {node_group.name}", "minSize", str(group_size), minimum_text
                 )
         for cluster_limit in self._minimum_cluster_limits:
-            removed_nodes = (
-                removed_node
-                for node_name in removed_node_names
-                if (removed_node := self._api_state.find(Node, node_name))
-            )
-            remaining_total, resource = (
-                cluster_limit.used - sum(map(cluster_limit.node_amount, removed_nodes)),
-                cluster_limit.resource,
-            )
+            removed_nodes = filter(None, (self._api_state.find(Node, node_name) for node_name in removed_node_names))
+            remaining_total = cluster_limit.used - sum(map(cluster_limit.node_amount, removed_nodes))
+            resource = cluster_limit.resource
             if remaining_total - cluster_limit.node_amount(node) < cluster_limit.minimum:
                 minimum_text = amount_phrase(resource, cluster_limit.minimum)
                 yield ScaleDownBlocker(
@@ -213,11 +200,9 @@ class ClusterAutoscalerRules:
         requested, allocatable = 0, node_allocatable(node).get(resource, 0)
         for pod_index in cluster.usage.pods[cluster.nodes.row_of[node.name]]:
             pod_record = cluster.pods.records[pod_index]
-            request_amount = (
-                0
-                if is_expendable(pod_record.pod, autoscaler_flags)
-                else pod_record.pod_class.requests.get(resource, 0)
-            )
+            if is_expendable(pod_record.pod, autoscaler_flags):
+                continue
+            request_amount = pod_record.pod_class.requests.get(resource, 0)
             if (autoscaler_flags.ignore_daemonsets_utilization and counts_as_daemon_set_pod(pod_record.pod)) or (
                 autoscaler_flags.ignore_mirror_pods_utilization and is_static_pod(pod_record.pod)
             ):

@@ -134,14 +134,11 @@ class KarpenterRules:
             allowed_disruptions = self._allowed_disruptions(node_pool, disruption_budget)
             if allowed_disruptions > disrupted_node_count or not self._applies(disruption_budget, disruption_reason):
                 continue
-            condition_phrases = (
-                [f"with {plural(disrupted_node_count, 'node')} deleting or not ready"] if allowed_disruptions else []
-            )
-            condition_phrases += (
-                [f'for {disruption_budget.duration} from "{disruption_budget.schedule}" UTC']
-                if disruption_budget.schedule
-                else []
-            )
+            condition_phrases = []
+            if allowed_disruptions:
+                condition_phrases.append(f"with {plural(disrupted_node_count, 'node')} deleting or not ready")
+            if disruption_budget.schedule:
+                condition_phrases.append(f'for {disruption_budget.duration} from "{disruption_budget.schedule}" UTC')
             yield ScaleDownBlocker(
                 BlockerCode.NODE_POOL_BUDGET,
                 f"NodePool {node_pool.name}",

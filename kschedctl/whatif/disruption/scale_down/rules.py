@@ -141,15 +141,10 @@ class ScaleDownRules:
         return not any(autoscaler_rules.minimum_blockers(node, removed_node_names))
 
     def _rules_for(self, node: Node) -> AutoscalerRules | None:
-        all_rules = self._karpenter, self._cluster_autoscaler
-        return next(
-            (
-                autoscaler_rules
-                for autoscaler_rules in all_rules
-                if autoscaler_rules and autoscaler_rules.node_pool_name(node) is not None
-            ),
-            None,
-        )
+        for autoscaler_rules in (self._karpenter, self._cluster_autoscaler):
+            if autoscaler_rules and autoscaler_rules.node_pool_name(node) is not None:
+                return autoscaler_rules
+        return None
 
     def _blockers(self, autoscaler_rules: AutoscalerRules, node: Node) -> Iterator[ScaleDownBlocker]:
         yield from autoscaler_rules.node_blockers(node)
