@@ -128,15 +128,7 @@ def stateful_set_of(context: FixContext) -> StatefulSet | None:
 
 def claim_from_stateful_set(context: FixContext, claim: str) -> PersistentVolumeClaim | None:
     """Build a PVC from its volumeClaimTemplate, if that is in the input."""
-    stateful_set = stateful_set_of(context)
-    claims = (
-        expand_stateful_set(stateful_set, [pod_ordinal(context.pod.name)]).others if stateful_set is not None else ()
-    )
-    return next(
-        (
-            generated_object
-            for generated_object in claims
-            if isinstance(generated_object, PersistentVolumeClaim) and generated_object.name == claim
-        ),
-        None,
-    )
+    if (stateful_set := stateful_set_of(context)) is None:
+        return None
+    generated = expand_stateful_set(stateful_set, [pod_ordinal(context.pod.name)]).others
+    return next((obj for obj in generated if isinstance(obj, PersistentVolumeClaim) and obj.name == claim), None)

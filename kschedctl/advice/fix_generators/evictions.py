@@ -92,19 +92,14 @@ class _RemovalTrial:
             return
         *_, trial_rows = self._remove_stepwise(self._node_rows, terminating_by_row)
         for index in np.flatnonzero(self._pod_fits_rows(trial_rows))[:2].tolist():
-            if terminating_by_row[index]:
-                node = self._cluster.nodes.names[int(self._node_rows[index])]
-                pod_names_text = format_names(
-                    [self._pod_records[pod_id].full_name for pod_id in terminating_by_row[index]], 2
-                )
+            if pod_records := [self._pod_records[pod_id] for pod_id in terminating_by_row[index]]:
+                row = int(self._node_rows[index])
+                pod_names_text = format_names([pod_record.full_name for pod_record in pod_records], 2)
                 yield FixStep(
                     "wait",
-                    f"Wait for {pod_names_text} to terminate on {node}",
-                    tuple(
-                        _pod_eviction(self._pod_records[pod_id], will_be_recreated=False)
-                        for pod_id in terminating_by_row[index]
-                    ),
-                    node_row=int(self._node_rows[index]),
+                    f"Wait for {pod_names_text} to terminate on {self._cluster.nodes.names[row]}",
+                    tuple(_pod_eviction(pod_record, will_be_recreated=False) for pod_record in pod_records),
+                    node_row=row,
                 )
 
     def single_evictions(self, group_key_of: Callable[[PodRecord], object]) -> Iterator[FixStep]:

@@ -66,11 +66,8 @@ def _is_released(context: FixContext, volume: PersistentVolume) -> bool:
 def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> FixStep:
     volume_reference, operation = (Reference("PersistentVolume", "", volume.name), remove_op("spec", "claimRef"))
     mark_available_op = add_with_parents(to_document(volume), "Available", "status", "phase")
-    previous_claim_ref = volume.spec.claim_ref
-    is_same_claim = previous_claim_ref is not None and (previous_claim_ref.namespace, previous_claim_ref.name) == (
-        claim.namespace,
-        claim.name,
-    )
+    claim_ref = volume.spec.claim_ref
+    is_same_claim = claim_ref is not None and claim_ref.namespace == claim.namespace and claim_ref.name == claim.name
     return FixStep(
         "claim",
         f"Clear the claimRef of released PersistentVolume {volume.name}",

@@ -114,11 +114,8 @@ def _add_nodes_step(
             if source_node.metadata.labels.get(label_key) != label_value
         }
         additions.append(AddNode(node_count, source_node.name, labels=changed_labels, first=True))
-        if (
-            location := labels.get(ZONE)
-            if ZONE in changed_labels or not changed_labels
-            else _labels_text(changed_labels)
-        ):
+        location = labels.get(ZONE) if ZONE in changed_labels or not changed_labels else _labels_text(changed_labels)
+        if location:
             locations.append(location if node_count == new_node_count else f"{location} ({node_count})")
     fix_text = add_nodes_text(templates[0][1], new_node_count) + (
         f" in {', '.join(locations)}" if is_zonal and locations else ""
@@ -209,16 +206,8 @@ def _distinct_node_types(context: FixContext, node_rows: list[int]) -> list[int]
     for row in node_rows:
         node = context.cluster.nodes.objects[row]
         allocatable_amounts = tuple(sorted(node.status.allocatable.items(), key=str))
-        type_rows.setdefault(
-            (
-                allocatable_amounts,
-                spreads_over_zones and _zone(node),
-                affinity_mismatch[row],
-                volume_conflict[row],
-                spread_conflict[row],
-            ),
-            row,
-        )
+        conflicts = (affinity_mismatch[row], volume_conflict[row], spread_conflict[row])
+        type_rows.setdefault((allocatable_amounts, spreads_over_zones and _zone(node), conflicts), row)
     allocatable_cpu = context.allocatable("cpu")
     ordered_rows = sorted(
         type_rows.values(), key=lambda row: (volume_conflict[row], spread_conflict[row], allocatable_cpu[row])

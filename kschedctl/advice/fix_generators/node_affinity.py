@@ -83,28 +83,24 @@ def is_managed_label(label_key: str) -> bool:
 def selects_pool(spec: PodSpec) -> bool:
     """Return whether a pod selects nodes by more than their platform and location."""
     return any(
-        not label_key.endswith(_PLATFORM_LABELS + _LOCATION_SUFFIXES) for label_key, _, _ in _required_labels(spec)
+        not label_key.endswith(_PLATFORM_LABELS + _LOCATION_SUFFIXES) for label_key, _ in _required_labels(spec)
     )
 
 
 def selects_value(spec: PodSpec, value: str) -> bool:
     """Return whether a pod requires a label with this value, as one that selects arm64 for taint arch=arm64 does."""
-    return any(value in values for _, values, _ in _required_labels(spec))
+    return any(value in values for _, values in _required_labels(spec))
 
 
-def _required_labels(spec: PodSpec) -> Iterator[tuple[str, Sequence[str], tuple[str | int, ...]]]:
-    """Yield each required label's key, values and affinity path. The path is empty for a nodeSelector."""
+def _required_labels(spec: PodSpec) -> Iterator[tuple[str, Sequence[str]]]:
+    """Yield the key and values of each label that the nodeSelector or the node affinity requires."""
     for label_key, label_value in (spec.node_selector or {}).items():
-        yield label_key, (label_value,), ()
+        yield label_key, (label_value,)
     required_affinity = _required_affinity(spec)
-    for term_index, term in enumerate(required_affinity.node_selector_terms if required_affinity else ()):
-        for index, requirement in enumerate(term.match_expressions):
+    for term in required_affinity.node_selector_terms if required_affinity else ():
+        for requirement in term.match_expressions:
             if requirement.operator in ("In", "Exists"):
-                yield (
-                    requirement.key,
-                    requirement.values,
-                    ("spec", *_TERMS_PATH, term_index, "matchExpressions", index),
-                )
+                yield requirement.key, requirement.values
 
 
 def _pod_spec_fixes(context: FixContext, node: Node) -> Iterator[FixSteps]:
@@ -160,23 +156,10 @@ def _term_fixes(
         )
     elif len(required_affinity.node_selector_terms) == 1:
         patch = PodPatch((remove_op("spec", *_TERMS_PATH[:3]),))
-        yield (
-            FixStep(
-                "selector-drop",
-                f"Remove {_affinity_text(term)}",
-                (patch,),
-                cost_factor=max(1, len(unmatched_requirements)),
-            ),
-        )
-    relaxed_steps = tuple(
-        filter(
-            None,
-            (
-                _relax_requirement(term_index, term_field, requirement_index, requirement, node)
-                for term_field, requirement_index, requirement in unmatched_requirements
-            ),
-        )
-    )
+        cost_factor = max(1, len(unmatched_requirements))
+        yield (FixStep("selector-drop", f"Remove {_affinity_text(term)}", (patch,), cost_factor=cost_factor),)
+    relaxed = (_relax_requirement(term_index, *unmatched, node) for unmatched in unmatched_requirements)
+    relaxed_steps = tuple(filter(None, relaxed))
     if relaxed_steps and len(relaxed_steps) == len(unmatched_requirements):
         yield relaxed_steps
 

@@ -109,17 +109,9 @@ def best_domains(context: FixContext, group_summary: GroupSummary) -> list[tuple
     feasible_mask = np.ones(node_count, bool)
     for mask in context.rejected_by_plugin.values():
         feasible_mask &= ~mask
-    ranked_domains = sorted(
-        rows_by_domain,
-        key=lambda domain_value: (
-            -int(feasible_mask[rows_by_domain[domain_value]].sum()),
-            -len(rows_by_domain[domain_value]),
-            domain_value,
-        ),
-    )
+    ranked = sorted((-int(feasible_mask[rows].sum()), -len(rows), value) for value, rows in rows_by_domain.items())
     return [
-        (f"{topology_key}={domain_value}", np.array(rows_by_domain[domain_value], np.int64))
-        for domain_value in ranked_domains[:_MAX_DOMAINS]
+        (f"{topology_key}={value}", np.array(rows_by_domain[value], np.int64)) for *_, value in ranked[:_MAX_DOMAINS]
     ]
 
 

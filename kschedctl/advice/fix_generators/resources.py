@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -11,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_kinds import Risk, risk_of_reduction
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
-from kschedctl.objects.containers import ResourceRequirements
+from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, apply_patch
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import is_pod_level_resource, pod_requests, to_resource_units
@@ -26,35 +27,23 @@ def resource_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
     """Change node settings, or lower each set of insufficient requests to fit the closest node."""
     yield from _node_setting_fixes(context, node_rows)
     for short_resources, node_row in _best_rows(context, node_rows):
-        max_request_by_resource = {
-            resource_name: int(_max_suggested_request(context, resource_name)[node_row])
-            for resource_name in short_resources
-        }
-        steps = [
-            lower_request_step(context, resource_name, max_request)
-            for resource_name, max_request in max_request_by_resource.items()
-        ]
-        valid_steps = tuple(step for step in steps if step is not None)
-        if valid_steps and len(valid_steps) == len(steps):
-            yield tuple(
-                replace(step, note=f"{step.note}; leaves 10% of the node for system pods")
-                if max_request < context.free(resource_name)[node_row]
-                else step
-                for step, (resource_name, max_request) in zip(
-                    valid_steps, max_request_by_resource.items(), strict=True
-                )
-            )
+        steps = []
+        for resource_name in short_resources:
+            max_request = int(_max_suggested_request(context, resource_name)[node_row])
+            step = lower_request_step(context, resource_name, max_request)
+            if step is not None and max_request < context.free(resource_name)[node_row]:
+                step = replace(step, note=f"{step.note}; leaves 10% of the node for system pods")
+            steps.append(step)
+        if all(steps):
+            yield tuple(filter(None, steps))
 
 
 def _max_suggested_request(context: FixContext, resource_name: str) -> Ints:
     """Return the largest request to suggest for each node. One pod must leave 10% of it to system pods."""
     allocatable_amounts = context.allocatable(resource_name)
-    return context.free(resource_name).clip(
-        0,
-        allocatable_amounts
-        if _request_must_equal_limit(resource_name)
-        else allocatable_amounts + allocatable_amounts // -10,
-    )
+    if not _request_must_equal_limit(resource_name):
+        allocatable_amounts = allocatable_amounts + allocatable_amounts // -10
+    return context.free(resource_name).clip(0, allocatable_amounts)
 
 
 def lower_request_step(context: FixContext, resource_name: str, max_request: int) -> FixStep | None:
@@ -63,28 +52,16 @@ def lower_request_step(context: FixContext, resource_name: str, max_request: int
         max_request -= max_request % 2**20
     spec, request = context.spec, context.requests[resource_name]
     new_spec = (_with_lower_request(spec, resource_name, max_request) if max_request else None) or spec
-    if _changes_injected_container(spec, new_spec, context.document):
-        return None
+    changed_containers = list(_changed_containers(spec, new_spec))
+    if any(_container_index(context.document, field, old.name) is None for field, old, _ in changed_containers):
+        return None  # a webhook injects that container
     operations = tuple(_resource_patch_operations(spec, new_spec, context.document, resource_name))
     if not operations or any(operation["value"] == "0" for operation in operations):
         return None
-    container_pairs = zip(
-        (*spec.containers, *spec.init_containers), (*new_spec.containers, *new_spec.init_containers), strict=True
-    )
-    request_cuts = [
-        (old.name, _requested_amount(resource_name, old.resources), _requested_amount(resource_name, new.resources))
-        for old, new in container_pairs
-        if old != new
-    ]
+    amount = partial(_requested_amount, resource_name)
+    request_cuts = [(old.name, amount(old.resources), amount(new.resources)) for _, old, new in changed_containers]
     if spec.resources and new_spec.resources and spec.resources != new_spec.resources:
-        request_cuts.insert(
-            0,
-            (
-                "the pod",
-                _requested_amount(resource_name, spec.resources),
-                _requested_amount(resource_name, new_spec.resources),
-            ),
-        )
+        request_cuts.insert(0, ("the pod", amount(spec.resources), amount(new_spec.resources)))
     name_containers = len(request_cuts) > 1 or len(spec.containers) + len(spec.init_containers) > 1
     new_requests_text = " and ".join(
         quantity_text(resource_name, new) + (f" for {owner}" if name_containers else "")
@@ -110,12 +87,8 @@ def _node_setting_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSte
     nodes = context.cluster.nodes
 
     def allocatable(node_row: int, resource_name: str, amount: int) -> tuple[ObjectPatch]:
-        return (
-            ObjectPatch(
-                Reference("Node", "", nodes.names[node_row]),
-                (add_op(str(amount), "status", "allocatable", resource_name),),
-            ),
-        )
+        operation = add_op(str(amount), "status", "allocatable", resource_name)
+        return (ObjectPatch(Reference("Node", "", nodes.names[node_row]), (operation,)),)
 
     full_node_rows = node_rows[context.rows.pod_count[node_rows] >= nodes.allowed_pods[node_rows]]
     for node_row in context.closest_rows(full_node_rows[nodes.allowed_pods[full_node_rows] > 0], 1).tolist():
@@ -246,14 +219,11 @@ def _container_index(document: dict[str, Any], json_field: str, name: str) -> in
     return names.index(name) if name in names else None
 
 
-def _changes_injected_container(old_spec: PodSpec, new_spec: PodSpec, document: dict[str, Any]) -> bool:
-    return any(
-        old_container != new_container and _container_index(document, json_field, old_container.name) is None
-        for attribute, json_field in (("containers", "containers"), ("init_containers", "initContainers"))
-        for old_container, new_container in zip(
-            getattr(old_spec, attribute), getattr(new_spec, attribute), strict=True
-        )
-    )
+def _changed_containers(old_spec: PodSpec, new_spec: PodSpec) -> Iterator[tuple[str, Container, Container]]:
+    """Yield the manifest field and both versions of each container that differs."""
+    for attribute, json_field in (("containers", "containers"), ("init_containers", "initContainers")):
+        container_pairs = zip(getattr(old_spec, attribute), getattr(new_spec, attribute), strict=True)
+        yield from ((json_field, old, new) for old, new in container_pairs if old != new)
 
 
 def _resource_patch_operations(
@@ -264,15 +234,13 @@ def _resource_patch_operations(
         yield add_with_parents(
             document, new_spec.resources.requests[resource_name], "spec", "resources", "requests", resource_name
         )
-    for spec_attribute, json_field in (("containers", "containers"), ("init_containers", "initContainers")):
-        container_pairs = zip(getattr(old_spec, spec_attribute), getattr(new_spec, spec_attribute), strict=True)
-        for old_container, new_container in container_pairs:
-            if (index := _container_index(document, json_field, old_container.name)) is None:
-                continue
-            path = ("spec", json_field, index, "resources")
-            for resources_field in ("requests", "limits"):
-                amount = getattr(new_container.resources, resources_field).get(resource_name)
-                if amount != getattr(old_container.resources, resources_field).get(resource_name):
-                    operation = add_with_parents(document, amount, *path, resources_field, resource_name)
-                    document = apply_patch(document, [operation])
-                    yield operation
+    for json_field, old_container, new_container in _changed_containers(old_spec, new_spec):
+        index = _container_index(document, json_field, old_container.name)
+        assert index is not None
+        for resources_field in ("requests", "limits"):
+            amount = getattr(new_container.resources, resources_field).get(resource_name)
+            if amount != getattr(old_container.resources, resources_field).get(resource_name):
+                path = ("spec", json_field, index, "resources", resources_field, resource_name)
+                operation = add_with_parents(document, amount, *path)
+                document = apply_patch(document, [operation])
+                yield operation

@@ -32,23 +32,17 @@ def spread_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
     if not constraints:
         yield from _override_defaults(context)
         return
-    constraint_indexes = [
-        constraint_index
-        for constraint_index, constraint in enumerate(constraints)
-        if constraint.when_unsatisfiable == DO_NOT_SCHEDULE
-    ]
-    rejecting_constraints = [
-        (constraint_index, constraint_counts)
-        for constraint_index, constraint_counts in zip(constraint_indexes, hard_constraint_counts, strict=True)
-        if _constraint_rejects_any(constraint_counts, context, node_rows)
-    ]
-    for constraint_index, constraint_counts in rejecting_constraints:
-        yield from _relax_constraint(
-            context, constraints[constraint_index], constraint_index, constraint_counts, node_rows
-        )
-    if len(rejecting_constraints) > 1:
-        yield _schedule_anyway(context, [constraint_index for constraint_index, _ in rejecting_constraints])
-    yield from _label_fixes(context, [constraint_counts for _, constraint_counts in rejecting_constraints], node_rows)
+    hard_indexes = [index for index, each in enumerate(constraints) if each.when_unsatisfiable == DO_NOT_SCHEDULE]
+    rejecting_counts = {
+        index: counts
+        for index, counts in zip(hard_indexes, hard_constraint_counts, strict=True)
+        if _constraint_rejects_any(counts, context, node_rows)
+    }
+    for index, counts in rejecting_counts.items():
+        yield from _relax_constraint(context, constraints[index], index, counts, node_rows)
+    if len(rejecting_counts) > 1:
+        yield _schedule_anyway(context, list(rejecting_counts))
+    yield from _label_fixes(context, list(rejecting_counts.values()), node_rows)
 
 
 def _constraint_rejects_any(constraint_counts: HardConstraintCounts, context: FixContext, node_rows: Ints) -> bool:
