@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 import numpy as np
@@ -17,7 +17,7 @@ from kschedctl.reports.explain.rejection_reasons import group_reasons
 from kschedctl.reports.summaries import with_caveats
 from kschedctl.simulation.bulk.pod_limit import max_pods_to_create
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
-from kschedctl.whatif.changes.utilization import Utilization
+from kschedctl.whatif.changes.utilization import ResourceUsage, Utilization
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod
@@ -205,20 +205,8 @@ def _resource_balance(final_utilization: Utilization) -> list[Balance]:
                 resource=resource_name,
                 used=round(cluster_usage[resource_name].requested_fraction, 4),
                 deviation=round(float(np.std(requested_amounts[has_resource] / allocatable[has_resource])), 4),
-                zones=_min_and_max(
-                    {
-                        zone: usage[resource_name].requested_fraction
-                        for zone, usage in usage_by_zone.items()
-                        if usage[resource_name].allocatable
-                    }
-                ),
-                pools=_min_and_max(
-                    {
-                        pool: usage[resource_name].requested_fraction
-                        for pool, usage in usage_by_pool.items()
-                        if usage[resource_name].allocatable
-                    }
-                ),
+                zones=_min_and_max(usage[resource_name] for usage in usage_by_zone.values()),
+                pools=_min_and_max(usage[resource_name] for usage in usage_by_pool.values()),
                 largest_free=largest_free_amount,
                 largest_free_text=format_resource_amount(resource_name, largest_free_amount),
             )
@@ -226,12 +214,9 @@ def _resource_balance(final_utilization: Utilization) -> list[Balance]:
     return resource_balances
 
 
-def _min_and_max(requested_fractions: Mapping[str, float]) -> list[float]:
-    return (
-        [round(min(requested_fractions.values()), 4), round(max(requested_fractions.values()), 4)]
-        if requested_fractions
-        else []
-    )
+def _min_and_max(usages: Iterable[ResourceUsage]) -> list[float]:
+    fractions = [round(usage.requested_fraction, 4) for usage in usages if usage.allocatable]
+    return [min(fractions), max(fractions)] if fractions else []
 
 
 def paired_balances(sides: Sequence[Side]) -> Iterator[tuple[Balance | None, Balance | None]]:

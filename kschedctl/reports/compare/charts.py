@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-
 from kschedctl.reports.charts import Chart, NodeGrid, NodeGroup, StackedBars
 from kschedctl.reports.compare.model import SideBySide
 from kschedctl.reports.explain.rejection_reasons import natural_key
@@ -16,49 +14,16 @@ def build_charts(report: SideBySide) -> list[Chart]:
     charts: list[Chart] = [
         StackedBars("Pods by side", ["scheduled", "not scheduled"], pod_count_bars, [Tone.YES, Tone.NO])
     ]
-    gained_pods_by_node, lost_pods_by_node = (_exclusive_pods_by_node(report, side) for side in (1, 0))
-    gain_and_lose = [node_name for node_name in gained_pods_by_node if node_name in lost_pods_by_node]
+    gains, losses = _changes_by_node(report, 1, "gains"), _changes_by_node(report, 0, "loses")
     change_groups = [
-        (
-            "gains pods",
-            True,
-            {
-                node_name: _gains_text(gained_pods_by_node[node_name])
-                for node_name in gained_pods_by_node
-                if node_name not in lost_pods_by_node
-            },
-        ),
-        (
-            "gains and loses",
-            True,
-            {
-                node_name: (
-                    f"{_gains_text(gained_pods_by_node[node_name])}; {_losses_text(lost_pods_by_node[node_name])}"
-                )
-                for node_name in gain_and_lose
-            },
-        ),
-        (
-            "loses pods",
-            False,
-            {
-                node_name: _losses_text(lost_pods_by_node[node_name])
-                for node_name in lost_pods_by_node
-                if node_name not in gained_pods_by_node
-            },
-        ),
+        ("gains pods", True, {node: text for node, text in gains.items() if node not in losses}),
+        ("gains and loses", True, {node: f"{text}; {losses[node]}" for node, text in gains.items() if node in losses}),
+        ("loses pods", False, {node: text for node, text in losses.items() if node not in gains}),
     ]
     node_groups = [
-        NodeGroup(
-            label,
-            is_desirable,
-            [
-                (node_name, description_by_node[node_name])
-                for node_name in sorted(description_by_node, key=natural_key)
-            ],
-        )
-        for label, is_desirable, description_by_node in change_groups
-        if description_by_node
+        NodeGroup(label, is_desirable, [(node, texts[node]) for node in sorted(texts, key=natural_key)])
+        for label, is_desirable, texts in change_groups
+        if texts
     ]
     if node_groups:
         first_label, second_label = (side.label for side in report.sides)
@@ -66,19 +31,11 @@ def build_charts(report: SideBySide) -> list[Chart]:
     return charts
 
 
-def _exclusive_pods_by_node(report: SideBySide, side: int) -> Mapping[str, Sequence[str]]:
-    """Map each node to the pods that it runs only on this side."""
+def _changes_by_node(report: SideBySide, side: int, verb: str) -> dict[str, str]:
+    """Name the pods that each node runs only on this side."""
     pods_by_node: dict[str, list[str]] = {}
     for pod in report.moved:
         node = pod.nodes[side]
         if node is not None and node != pod.nodes[1 - side]:
             pods_by_node.setdefault(node, []).append(pod.pod)
-    return pods_by_node
-
-
-def _gains_text(pods: Sequence[str]) -> str:
-    return f"gains {', '.join(pods)}"
-
-
-def _losses_text(pods: Sequence[str]) -> str:
-    return f"loses {', '.join(pods)}"
+    return {node: f"{verb} {', '.join(pods)}" for node, pods in pods_by_node.items()}

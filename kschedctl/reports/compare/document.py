@@ -164,33 +164,16 @@ def _placement_reason_text(reason: WhyThere, moved_pod: MovedPod, registry: Regi
     scores_text = ", ".join(
         f"{registry.score_title(plugin)} {score_difference:+}" for plugin, score_difference in top_plugins
     )
-    if not reason.ahead:
-        return f"tied with {other_node}" + (f" ({scores_text})" if scores_text else "")
-    return (
-        f"scores {reason.ahead:+} over {other_node} ({scores_text})"
-        if scores_text
-        else f"scores {reason.ahead:+} over {other_node}"
-    )
+    lead_text = f"scores {reason.ahead:+} over {other_node}" if reason.ahead else f"tied with {other_node}"
+    return f"{lead_text} ({scores_text})" if scores_text else lead_text
 
 
 def _totals_table(report: SideBySide) -> Table:
     first_side, second_side = report.sides
     rows = [
-        Row(
-            [
-                "pods scheduled",
-                f"{first_side.placed} of {first_side.wanted}",
-                f"{second_side.placed} of {second_side.wanted}",
-            ]
-        ),
-        Row(["preempted", str(first_side.evicted), str(second_side.evicted)]),
-        Row(
-            [
-                "nodes in use",
-                f"{first_side.nodes_used} of {first_side.nodes}",
-                f"{second_side.nodes_used} of {second_side.nodes}",
-            ]
-        ),
+        Row(["pods scheduled", *(f"{side.placed} of {side.wanted}" for side in report.sides)]),
+        Row(["preempted", *(str(side.evicted) for side in report.sides)]),
+        Row(["nodes in use", *(f"{side.nodes_used} of {side.nodes}" for side in report.sides)]),
     ]
     if first_side.scale_up and second_side.scale_up:
         rows.append(Row(["new nodes", str(first_side.scale_up.count), str(second_side.scale_up.count)]))

@@ -8,7 +8,6 @@ from itertools import accumulate
 
 from kschedctl.admission.defaults import default_node
 from kschedctl.objects.node_pools import pool_or_instance_type
-from kschedctl.objects.quantity import parse_quantity
 from kschedctl.reports.consolidation.model import Consolidation, RemovedNode, StayingNodes
 from kschedctl.reports.drain.scale_down import ScaleDownReport
 from kschedctl.reports.explain.build import ReportHeader
@@ -17,9 +16,11 @@ from kschedctl.reports.explain.node_rejections import group_node_rejections
 from kschedctl.reports.explain.rejection_reasons import natural_key
 from kschedctl.reports.free_capacity.build import node_capacities_before_after
 from kschedctl.reports.free_capacity.fragmentation import measure_fragmentation
+from kschedctl.reports.grouping import grouped
 from kschedctl.reports.lower_bound import round_lower_bound
 from kschedctl.reports.simulate.build import not_created_groups, pending_groups
 from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
+from kschedctl.scheduler.cache.node_table import node_allocatable
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS
 from kschedctl.whatif.node_planning.consolidation import ConsolidationRequirements, ConsolidationResult, NodeRemoval
@@ -113,21 +114,16 @@ def _removed_node_report(removal: NodeRemoval, cumulative_savings: float) -> Rem
 
 
 def _kept_node_groups(consolidation: ConsolidationResult) -> list[StayingNodes]:
-    reasons_by_code_and_text: dict[tuple[str, str], list[tuple[str, KeepReason]]] = {}
-    for node_name, entry in sorted(
-        consolidation.keep_reasons.items(), key=lambda node_and_reason: natural_key(node_and_reason[0])
-    ):
-        reasons_by_code_and_text.setdefault((entry.code.value, _keep_reason_text(entry, node_name)), []).append(
-            (node_name, entry)
-        )
+    reasons = consolidation.keep_reasons
+    texts = {node: _keep_reason_text(reason, node) for node, reason in reasons.items()}
     kept_groups = [
         StayingNodes(
-            hold=entry[0][1].code.value,
-            text=reason_text,
-            nodes=[node_name for node_name, _ in entry],
-            pods=[pod for _, reason in entry for pod in reason.pods],
+            hold=reasons[nodes[0]].code.value,
+            text=texts[nodes[0]],
+            nodes=nodes,
+            pods=[pod for node in nodes for pod in reasons[node].pods],
         )
-        for (_, reason_text), entry in reasons_by_code_and_text.items()
+        for nodes in grouped(sorted(reasons, key=natural_key), lambda node: (reasons[node].code, texts[node]))
     ]
     return sorted(kept_groups, key=lambda group: -len(group.nodes))
 
@@ -166,11 +162,5 @@ def _filter_reasons(failures: Sequence[Failure]) -> Iterator[str]:
 def _freed_resources(consolidation: ConsolidationResult) -> dict[str, int]:
     freed_by_resource: Counter[str] = Counter()
     for removal in consolidation.removals:
-        for resource_name, raw_quantity in default_node(removal.node).status.allocatable.items():
-            if resource_name != PODS:
-                freed_by_resource[resource_name] += (
-                    parse_quantity(raw_quantity).milli_value()
-                    if resource_name == "cpu"
-                    else parse_quantity(raw_quantity).value()
-                )
-    return {resource_name: freed_amount for resource_name, freed_amount in freed_by_resource.items() if freed_amount}
+        freed_by_resource.update(node_allocatable(default_node(removal.node)))
+    return {resource: amount for resource, amount in freed_by_resource.items() if amount and resource != PODS}

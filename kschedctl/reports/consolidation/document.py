@@ -33,6 +33,7 @@ from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_t
 from kschedctl.reports.next_steps import failure_command
 from kschedctl.reports.node_names import failure_phrase
 from kschedctl.reports.output_media import OutputMedium
+from kschedctl.reports.plan.document import requirement_rows
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.causes import pending_fixes, quota_fixes
@@ -41,7 +42,6 @@ from kschedctl.reports.simulate.utilization_tables import utilization_blocks
 from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
-from kschedctl.simulation.modes import FailMode
 
 _NARROW_MEDIA = frozenset({OutputMedium.TABLE})
 
@@ -247,21 +247,7 @@ def _note_rows(report: Consolidation) -> Iterator[tuple[str, str]]:
         delaying_pdbs = {pdb_name for node in report.nodes for pdb_name in node.waited_for}
         if delaying_pdbs:
             yield "PDBs", f"Some evictions wait for {join_names(sorted(delaying_pdbs), 4)}"
-    tolerated_failures = [
-        plural(failure_count, domain_kind.removesuffix("s"))
-        for domain_kind, failure_count in report.survives.items()
-        if failure_count
-    ]
-    if tolerated_failures and report.possible:
-        yield (
-            "survives",
-            (
-                f"the loss of any {' or '.join(tolerated_failures)} "
-                f"({FailMode(report.fail_mode).assumption}) after the removals"
-            ),
-        )
-    if report.headroom:
-        yield "headroom", f"{', '.join(report.headroom)} stays free on every node"
+    yield from requirement_rows(report, " after the removals")
     if report.pending:
         pending_count = sum(group.count for group in report.pending)
         yield "note", f"Ignored {plural(pending_count, 'pod')} that cannot be scheduled even with all nodes"

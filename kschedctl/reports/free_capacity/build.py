@@ -30,43 +30,26 @@ def node_capacities_before_after(
 def _build_node_capacities(
     utilization_before: Utilization | None, utilization_after: Utilization, largest_pod_names: Sequence[list[str]]
 ) -> list[NodeRoom]:
-    usage_before = (
-        {}
-        if utilization_before is None
-        else dict(
-            zip(
-                (earlier_node.name for earlier_node in utilization_before.nodes),
-                _usage_per_node(utilization_before),
-                strict=True,
-            )
-        )
-    )
+    earlier_nodes = utilization_before.nodes if utilization_before else ()
+    earlier_usages = _usage_per_node(utilization_before) if utilization_before else []
+    usage_before = {node.name: usage for node, usage in zip(earlier_nodes, earlier_usages, strict=True)}
     node_capacities = [
         _build_node_capacity(node, allocatable, usage_before.pop(node.name, (None, None))[1], requested, pods)
         for node, (allocatable, requested), pods in zip(
             utilization_after.nodes, _usage_per_node(utilization_after), largest_pod_names, strict=True
         )
     ]
-    removed_nodes = [
-        node for node in (() if utilization_before is None else utilization_before.nodes) if node.name in usage_before
-    ]
-    return node_capacities + [
-        _build_node_capacity(node, usage_before[node.name][0], usage_before[node.name][1], None, [])
-        for node in removed_nodes
-    ]
+    removed_nodes = [node for node in earlier_nodes if node.name in usage_before]
+    return node_capacities + [_build_node_capacity(node, *usage_before[node.name], None, []) for node in removed_nodes]
 
 
 def _usage_per_node(utilization: Utilization) -> list[tuple[dict[str, int], dict[str, int]]]:
     """Collect each node's allocatable and requests, for the resources that it has."""
     node_usages = []
     for allocatable, requested in zip(utilization.allocatable.tolist(), utilization.requested.tolist(), strict=True):
-        present_columns = [i for i, amount in enumerate(allocatable) if amount]
-        resource_names = [utilization.resources[i] for i in present_columns]
+        columns = [(resource, i) for i, resource in enumerate(utilization.resources) if allocatable[i]]
         node_usages.append(
-            (
-                dict(zip(resource_names, (allocatable[i] for i in present_columns), strict=True)),
-                dict(zip(resource_names, (requested[i] for i in present_columns), strict=True)),
-            )
+            ({name: allocatable[i] for name, i in columns}, {name: requested[i] for name, i in columns})
         )
     return node_usages
 

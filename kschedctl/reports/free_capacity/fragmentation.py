@@ -159,7 +159,6 @@ def _group_capacity(
     resource_names = dict.fromkeys(
         resource for node_capacity in node_capacities for resource in node_capacity.allocatable
     )
-    nearly_full, nearly_full_before = (nearly_full_nodes(schedulable_nodes), nearly_full_nodes(schedulable_before))
     return GroupRoom(
         by=group_by,
         name=group_name,
@@ -168,17 +167,14 @@ def _group_capacity(
         allocatable_before=_sum_by_resource(node_capacity.allocatable for node_capacity in schedulable_before),
         before=_sum_by_resource(node_capacity.after or {} for node_capacity in schedulable_before),
         after=_sum_by_resource(node_capacity.after or {} for node_capacity in schedulable_nodes),
-        stranded_before={
-            resource_name: amount
-            for resource_name in resource_names
-            if (amount := stranded_capacity(resource_name, nearly_full_before)[0])
-        },
-        stranded={
-            resource_name: amount
-            for resource_name in resource_names
-            if (amount := stranded_capacity(resource_name, nearly_full)[0])
-        },
+        stranded_before=_stranded_by_resource(resource_names, schedulable_before),
+        stranded=_stranded_by_resource(resource_names, schedulable_nodes),
     )
+
+
+def _stranded_by_resource(resource_names: Iterable[str], node_capacities: Sequence[NodeRoom]) -> dict[str, int]:
+    nearly_full = nearly_full_nodes(node_capacities)
+    return {name: amount for name in resource_names if (amount := stranded_capacity(name, nearly_full)[0])}
 
 
 def _sum_by_resource(amounts: Iterable[Mapping[str, int]]) -> dict[str, int]:

@@ -60,15 +60,7 @@ def _node_sizes_table(groups: Sequence[GroupRoom]) -> Table:
     ]
 
     def node_size_row(group: GroupRoom) -> Row:
-        before_texts = [
-            _percent_text(group.before, group.allocatable_before, resource_name) for resource_name in resource_names
-        ]
-        after_texts = [
-            _percent_text(group.after, group.allocatable, resource_name) for resource_name in resource_names
-        ]
-        change_texts = [
-            f"{before_text} -> {after_text}" for before_text, after_text in zip(before_texts, after_texts, strict=True)
-        ]
+        change_texts = (_change_text(group, group.before, group.after, name) for name in resource_names)
         return Row([group.name, group.nodes, *change_texts])
 
     return Table(columns, [node_size_row(group) for group in groups], row_noun="node size", limits=UNLIMITED)
@@ -85,22 +77,14 @@ def _stranded_table(groups: Sequence[GroupRoom]) -> Table:
         Column("stranded", CellKind.NAME_CUT),
         *(Column(resource_name, CellKind.NAME) for resource_name in resource_names),
     ]
-    rows = [
-        Row(
-            [
-                _ALL_NODES_LABEL
-                if group.by == "cluster"
-                else f"{'size' if group.by == 'shape' else group.by} {group.name}",
-                *(
-                    f"{_percent_text(group.stranded_before, group.allocatable_before, resource_name)} -> "
-                    f"{_percent_text(group.stranded, group.allocatable, resource_name)}"
-                    for resource_name in resource_names
-                ),
-            ]
+
+    def stranded_row(group: GroupRoom) -> Row:
+        label = {"cluster": _ALL_NODES_LABEL, "shape": f"size {group.name}"}.get(group.by, f"{group.by} {group.name}")
+        return Row(
+            [label, *(_change_text(group, group.stranded_before, group.stranded, name) for name in resource_names)]
         )
-        for group in groups
-        if {*group.stranded, *group.stranded_before} - {PODS}
-    ]
+
+    rows = [stranded_row(group) for group in groups if {*group.stranded, *group.stranded_before} - {PODS}]
     table_note = "Stranded: free on nodes that are at least 95% full on cpu, memory or pods."
     return Table(columns, rows, row_noun="group", limits=UNLIMITED, notes=[table_note])
 
@@ -135,9 +119,9 @@ def _pod_sizes_table(pod_sizes: Sequence[SizeRoom]) -> Table:
     )
 
 
-def _percent_text(partial_amounts: Mapping[str, int], total_amounts: Mapping[str, int], resource_name: str) -> str:
-    return (
-        f"{partial_amounts.get(resource_name, 0) / total_amounts[resource_name] * 100:.0f}%"
-        if total_amounts.get(resource_name)
-        else "-"
+def _change_text(group: GroupRoom, before: Mapping[str, int], after: Mapping[str, int], resource_name: str) -> str:
+    """Format two amounts as percentages of what a group had allocatable at each time."""
+    return " -> ".join(
+        f"{amounts.get(resource_name, 0) / totals[resource_name] * 100:.0f}%" if totals.get(resource_name) else "-"
+        for amounts, totals in ((before, group.allocatable_before), (after, group.allocatable))
     )

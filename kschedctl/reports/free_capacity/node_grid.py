@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+
+from msgspec.structs import replace
 
 from kschedctl.objects.units import format_distinct_amounts
 from kschedctl.reports.charts import Chart, NodeGrid, NodeGroup, NodePartition, NodeShading
@@ -17,25 +19,18 @@ def capacity_grid(
 ) -> NodeGrid:
     """Build a node grid and add each node's capacity to its description."""
     description_by_node = {node_capacity.name: node_capacity_text(node_capacity) for node_capacity in node_capacities}
+
+    def describe(group: NodeGroup, node_name: str, text: str) -> tuple[str, str]:
+        return node_name, "; ".join(filter(None, (text or group.label, description_by_node.get(node_name))))
+
     return NodeGrid(
         title,
-        [
-            NodeGroup(
-                group.label,
-                group.is_desirable,
-                [
-                    (node_name, _join_texts(text or group.label, description_by_node.get(node_name, "")))
-                    for node_name, text in group.nodes
-                ],
-                group.is_neutral,
-            )
-            for group in groups
-        ],
+        [replace(group, nodes=[describe(group, *node) for node in group.nodes]) for group in groups],
         grouped_by,
         shadings=[
             _free_capacity_shading(resource, node_capacities) for resource in charted_resources(node_capacities)
         ],
-        partitions=list(_partitions(node_capacities)),
+        partitions=_partitions(node_capacities),
     )
 
 
@@ -56,10 +51,6 @@ def node_capacity_text(node_capacity: NodeRoom) -> str:
     return ", ".join(node_facts)
 
 
-def _join_texts(*texts: str) -> str:
-    return "; ".join(text for text in texts if text)
-
-
 def _free_capacity_shading(resource: str, node_capacities: Sequence[NodeRoom]) -> NodeShading:
     requested_fractions = ((node_capacity.name, node_capacity.share(resource)) for node_capacity in node_capacities)
     return NodeShading(
@@ -74,15 +65,9 @@ def _free_capacity_shading(resource: str, node_capacities: Sequence[NodeRoom]) -
 
 def _partitions(node_capacities: Sequence[NodeRoom]) -> list[NodePartition]:
     """Group nodes by zone, pool and rack, skipping labels that have only one value."""
-    partition_keys: list[tuple[str, Callable[[NodeRoom], str | None]]] = [
-        ("zone", lambda node_capacity: node_capacity.zone),
-        ("pool", lambda node_capacity: node_capacity.pool),
-        ("rack", lambda node_capacity: node_capacity.rack),
-    ]
     partitions = []
-    for label, group_key in partition_keys:
-        node_group_pairs = [(node_capacity.name, group_key(node_capacity)) for node_capacity in node_capacities]
-        group_by_node = {node_name: group_name for node_name, group_name in node_group_pairs if group_name is not None}
+    for label in ("zone", "pool", "rack"):
+        group_by_node = {node.name: group for node in node_capacities if (group := getattr(node, label)) is not None}
         if len(set(group_by_node.values())) > 1:
             partitions.append(NodePartition(label, group_by_node))
     return partitions

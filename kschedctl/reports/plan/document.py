@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.charts import Chart
+from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.document import (
     CAUSE_LABEL,
     Block,
@@ -23,7 +24,7 @@ from kschedctl.reports.key_figures import plan_key_figures
 from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_text
 from kschedctl.reports.next_steps import failure_command
 from kschedctl.reports.node_names import failure_phrase, nodes_phrase
-from kschedctl.reports.plan.model import BoughtNodes, NodePlan
+from kschedctl.reports.plan.model import BoughtNodes, NodePlan, UselessShape
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.sentences import join_names
@@ -186,16 +187,10 @@ def _catalog_advice(report: NodePlan, unplaceable_groups: Iterable[PendingGroup]
 
 def _catalog_type_rows(report: NodePlan) -> Iterator[tuple[str, str]]:
     """List the catalog's node types with their zones, to compare with the pods' reasons."""
-    type_zone_pairs = [(node_type_offer.shape, node_type_offer.zone) for node_type_offer in report.nodes] + [
-        (node_type_offer.shape, node_type_offer.zone) for node_type_offer in report.not_bought
-    ]
-    if offer_texts := [
-        f"{node_type_name} in zone {zone}" if zone else node_type_name for node_type_name, zone in type_zone_pairs
-    ]:
-        yield (
-            "node types",
-            f"The {'catalog only offers' if report.catalogue else 'cluster only has'} {join_names(offer_texts, 6)}",
-        )
+    offers: list[BoughtNodes | UselessShape] = [*report.nodes, *report.not_bought]
+    if offer_texts := [f"{offer.shape} in zone {offer.zone}" if offer.zone else offer.shape for offer in offers]:
+        source_text = "catalog only offers" if report.catalogue else "cluster only has"
+        yield "node types", f"The {source_text} {join_names(offer_texts, 6)}"
 
 
 def _only_already_pending(report: NodePlan) -> bool:
@@ -219,23 +214,12 @@ def _added_nodes_table(report: NodePlan) -> Table:
     ]
 
     def added_nodes_row(added_nodes: BoughtNodes) -> Row:
-        unused_fractions = sorted(
-            added_nodes.stranded.items(), key=lambda resource_and_fraction: -resource_and_fraction[1]
-        )
-        unused_fractions = [
-            (resource_name, unused_fraction)
-            for resource_name, unused_fraction in unused_fractions
-            if resource_name != "pods"
-        ]
+        unused = sorted(added_nodes.stranded.items(), key=lambda resource_and_fraction: -resource_and_fraction[1])
+        unused_text = ", ".join(f"{resource} {fraction:.0%}" for resource, fraction in unused if resource != "pods")
         cells: list[str | int] = [added_nodes.count, added_nodes.shape]
         cells += [added_nodes.zone] if has_zones else []
         cells += [format_price(added_nodes.cost)] if report.priced else []
-        cells += [
-            added_nodes.pods,
-            ", ".join(added_nodes.full),
-            ", ".join(f"{resource_name} {unused_fraction:.0%}" for resource_name, unused_fraction in unused_fractions),
-        ]
-        return Row(cells)
+        return Row([*cells, added_nodes.pods, ", ".join(added_nodes.full), unused_text])
 
     return Table(
         columns,
@@ -245,19 +229,17 @@ def _added_nodes_table(report: NodePlan) -> Table:
     )
 
 
-def _note_rows(report: NodePlan) -> Iterator[tuple[str, str]]:
-    tolerated_failures = [
-        plural(failure_count, domain_kind.removesuffix("s"))
-        for domain_kind, failure_count in report.survives.items()
-        if failure_count
-    ]
-    if tolerated_failures and report.possible:
-        yield (
-            "survives",
-            f"the loss of any {' or '.join(tolerated_failures)} ({FailMode(report.fail_mode).assumption})",
-        )
+def requirement_rows(report: NodePlan | Consolidation, suffix: str = "") -> Iterator[tuple[str, str]]:
+    """Yield the failures that a plan survives, followed by `suffix`, and the headroom that it keeps."""
+    failures = [plural(count, kind.removesuffix("s")) for kind, count in report.survives.items() if count]
+    if failures and report.possible:
+        yield "survives", f"the loss of any {' or '.join(failures)} ({FailMode(report.fail_mode).assumption}){suffix}"
     if report.headroom:
         yield "headroom", f"{', '.join(report.headroom)} stays free on every node"
+
+
+def _note_rows(report: NodePlan) -> Iterator[tuple[str, str]]:
+    yield from requirement_rows(report)
     if not report.all_tried:
         trials_text = plural(report.trials, "node combination")
         yield "search", f"{trials_text} simulated; stopped at the --trials limit, so a better one may exist"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import accumulate
 from types import MappingProxyType
 from typing import Final
 
@@ -51,15 +52,9 @@ def timeline_charts(events: Sequence[TimelineEvent], seconds: float) -> list[Tim
             "Timeline of pending and preempted pods", seconds, _STATES, delayed_lanes[:_MAX_LANES], omitted_note
         )
     ]
-    queue_series = [
-        (_STATES[state][0], _count_in_state(lanes.values(), state)) for state in (_UNSCHEDULABLE, _IN_BACKOFF, _GATED)
-    ]
-    curves = [
-        Curve(label, curve_points)
-        for label, curve_points in queue_series
-        if any(pod_count for _, pod_count in curve_points)
-    ]
-    return [*charts, *([CurveChart("Pods in the scheduling queue", "seconds", seconds, curves)] if curves else [])]
+    states = (_UNSCHEDULABLE, _IN_BACKOFF, _GATED)
+    points_by_queue = {_STATES[state][0]: _count_in_state(lanes.values(), state) for state in states}
+    return [*charts, *_queue_charts(points_by_queue, seconds)]
 
 
 def queue_length_charts(report: QueueReport) -> list[CurveChart]:
@@ -69,12 +64,12 @@ def queue_length_charts(report: QueueReport) -> list[CurveChart]:
         "in backoff": [(sample.at, float(sample.backoff)) for sample in report.lengths],
         "gated": [(sample.at, float(sample.gated)) for sample in report.lengths],
     }
-    curves = [
-        Curve(label, curve_points)
-        for label, curve_points in points_by_queue.items()
-        if any(pod_count for _, pod_count in curve_points)
-    ]
-    return [CurveChart("Pods in the scheduling queue", "seconds", report.seconds, curves)] if curves else []
+    return _queue_charts(points_by_queue, report.seconds)
+
+
+def _queue_charts(points_by_queue: Mapping[str, Sequence[tuple[float, float]]], seconds: float) -> list[CurveChart]:
+    curves = [Curve(label, points) for label, points in points_by_queue.items() if any(count for _, count in points)]
+    return [CurveChart("Pods in the scheduling queue", "seconds", seconds, curves)] if curves else []
 
 
 def _pod_lane(
@@ -162,8 +157,5 @@ def _count_in_state(lanes: Iterable[TimeLane], state: int) -> list[tuple[float, 
                 delta_by_time[span.start] = delta_by_time.get(span.start, 0) + 1
                 if span.end < last_end_time:
                     delta_by_time[span.end] = delta_by_time.get(span.end, 0) - 1
-    curve_points, running_count = [], 0
-    for change_time, count_delta in sorted(delta_by_time.items()):
-        running_count += count_delta
-        curve_points.append((change_time, float(running_count)))
-    return curve_points
+    times = sorted(delta_by_time)
+    return list(zip(times, accumulate(float(delta_by_time[time]) for time in times), strict=True))

@@ -64,14 +64,11 @@ def _content_blocks(report: SnapshotInfo) -> Iterator[Block]:
         rows = [
             Row(
                 [
-                    resource_total.resource,
-                    *(
-                        _amount_text(resource_total.resource, quantity)
-                        for quantity in (resource_total.allocatable, resource_total.requested)
-                    ),
+                    total.resource,
+                    *(_amount_text(total.resource, each) for each in (total.allocatable, total.requested)),
                 ]
             )
-            for resource_total in report.resources
+            for total in report.resources
         ]
         yield Table(columns, rows, limits=UNLIMITED)
     if self_check := report.self_check:

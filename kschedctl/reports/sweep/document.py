@@ -299,23 +299,12 @@ def _choose_map_axes(report: SweepReport) -> tuple[int, int] | None:
         (axis_index for axis_index in varying_axis_indexes if axis_index not in requested_axis_indexes),
         key=lambda axis_index: -len(report.axes[axis_index].values),
     )
-    row_axis_index, column_axis_index = requested_axis_indexes
-    if row_axis_index is not None and column_axis_index is not None:
-        return row_axis_index, column_axis_index
-    if row_axis_index is not None or column_axis_index is not None:
-        if not unassigned_axis_indexes:
-            return None
-        return (
-            (row_axis_index, unassigned_axis_indexes[0])
-            if row_axis_index is not None
-            else (unassigned_axis_indexes[0], column_axis_index or 0)
-        )
-    if len(unassigned_axis_indexes) < 2:
-        return None
-    axes_by_label_width = sorted(
-        unassigned_axis_indexes[:2], key=lambda axis_index: _label_width(report.axes[axis_index])
-    )
-    return axes_by_label_width[1], axes_by_label_width[0]
+    if requested_axis_indexes == [None, None]:
+        longest_axes = sorted(unassigned_axis_indexes[:2], key=lambda index: _label_width(report.axes[index]))
+        return (longest_axes[1], longest_axes[0]) if len(longest_axes) == 2 else None
+    longest_axis = next(iter(unassigned_axis_indexes), None)
+    rows, columns = (longest_axis if index is None else index for index in requested_axis_indexes)
+    return None if rows is None or columns is None else (rows, columns)
 
 
 def _label_width(axis: SweepAxis) -> int:

@@ -7,15 +7,15 @@ from typing import Any
 
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.validation.disabled_fields import dropped_fields
-from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.pod import Pod
 from kschedctl.reports.versions.model import ApiChange
 from kschedctl.scheduler.framework.versions import FeatureGates
 from kschedctl.scheduler.framework.versions.served_apis import unserved_api_error
+from kschedctl.workloads.workload import WORKLOAD_TYPES, pod_template
 
 _MAX_NAMES = 4
 
@@ -50,15 +50,8 @@ def _rejected_or_dropped(objects: Sequence[TopLevel], gates: FeatureGates) -> It
 
 def _raw_pod_spec(api_object: TopLevel) -> dict[str, Any]:
     """Return an object's pod spec as written, or an empty dict if it has none."""
-    spec: PodSpec | None = None
-    match api_object:
-        case Pod():
-            spec = api_object.spec
-        case CronJob():
-            spec = api_object.spec.job_template.spec.template.spec
-        case Deployment() | StatefulSet() | DaemonSet() | ReplicaSet() | ReplicationController() | Job():
-            spec = None if api_object.spec.template is None else api_object.spec.template.spec
-        case _:
-            pass
+    if not isinstance(api_object, (Pod, *WORKLOAD_TYPES)):
+        return {}
+    spec = api_object.spec if isinstance(api_object, Pod) else pod_template(api_object).spec
     raw_spec = spec.written.get("spec") if isinstance(spec, ManifestPodSpec) else None
     return dict(raw_spec) if isinstance(raw_spec, Mapping) else {}

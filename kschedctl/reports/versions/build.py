@@ -89,16 +89,13 @@ def _differing_nodes(first_report: Explanation, second_report: Explanation) -> I
         second_version_node = nodes_after.get(node.name)
         if second_version_node is None:
             continue
-        verdicts, total_scores = (
-            [_filter_reasons_text(node), _filter_reasons_text(second_version_node)],
-            [node.total, second_version_node.total],
-        )
-        differing_scores = {
-            plugin_name: scores
-            for plugin_name in {**node.scores, **second_version_node.scores}
-            if (scores := [_weighted_score(node, plugin_name), _weighted_score(second_version_node, plugin_name)])[0]
-            != scores[1]
+        versions = node, second_version_node
+        verdicts, total_scores = [_filter_reasons_text(each) for each in versions], [each.total for each in versions]
+        plugin_names = {**node.scores, **second_version_node.scores}
+        scores = {
+            plugin_name: [_weighted_score(each, plugin_name) for each in versions] for plugin_name in plugin_names
         }
+        differing_scores = {plugin_name: pair for plugin_name, pair in scores.items() if pair[0] != pair[1]}
         if verdicts[0] != verdicts[1] or total_scores[0] != total_scores[1] or differing_scores:
             yield VersionNode(node=node.name, verdicts=verdicts, totals=total_scores, plugins=differing_scores)
 

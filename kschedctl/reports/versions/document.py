@@ -198,20 +198,13 @@ def _cause_rows(report: SimulationVersions) -> Iterator[tuple[str, str]]:
 
 def _simulation_headline(report: SimulationVersions) -> str:
     first_version, second_version = report.versions
-    placed_count_texts = [f"{placed} of {wanted}" for wanted, placed in zip(report.wanted, report.placed, strict=True)]
+    first, second = (f"{placed} of {wanted}" for wanted, placed in zip(report.wanted, report.placed, strict=True))
     if report.same:
-        return (
-            f"{placed_count_texts[0]} pods scheduled, with no difference between {first_version} and {second_version}"
-        )
+        return f"{first} pods scheduled, with no difference between {first_version} and {second_version}"
     difference_text = f"the result differs for {plural(len(report.pods), 'pod')}"
-    if placed_count_texts[0] == placed_count_texts[1]:
-        return (
-            f"{placed_count_texts[0]} pods scheduled in both {first_version} and {second_version}; {difference_text}"
-        )
-    return (
-        f"{placed_count_texts[0]} pods scheduled in {first_version}, {placed_count_texts[1]} "
-        f"in {second_version}; {difference_text}"
-    )
+    if first == second:
+        return f"{first} pods scheduled in both {first_version} and {second_version}; {difference_text}"
+    return f"{first} pods scheduled in {first_version}, {second} in {second_version}; {difference_text}"
 
 
 def _tone(success_per_version: Sequence[bool], *, is_same: bool) -> Tone:

@@ -73,10 +73,7 @@ class ExplanationVersions(DiagnosedReport, frozen=True, kw_only=True):
 
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
-        failed_reports = (
-            version_report for version_report in self.answers if version_report.simulated_answer() == "no"
-        )
-        return (finding for version_report in failed_reports for finding in version_report.failures())
+        return _failures(self.answers)
 
 
 class PodVersions(ReportObject, frozen=True, kw_only=True):
@@ -115,7 +112,8 @@ class SimulationVersions(DiagnosedReport, frozen=True, kw_only=True):
 
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
-        failed_reports = (
-            version_report for version_report in self.answers if version_report.simulated_answer() == "no"
-        )
-        return (finding for version_report in failed_reports for finding in version_report.failures())
+        return _failures(self.answers)
+
+
+def _failures(reports: Iterable[Explanation | Simulation]) -> Iterable[Caveat]:
+    return (finding for report in reports if report.simulated_answer() == "no" for finding in report.failures())
