@@ -74,24 +74,13 @@ def _matching_nodes(node_selection: NodeDetailSelection, decision: Decision) -> 
 
 
 def _full_name(name: str, decision: Decision) -> str:
-    from kschedctl.objects.node_selection import match_node_name
+    from kschedctl.objects.node_selection import did_you_mean, match_node_name
 
     row_by_name = decision.cluster.nodes.row_of
     if (node_name := match_node_name(row_by_name, name)) is None:
-        raise _node_not_found_error(name, row_by_name)
+        hint = did_you_mean(name, list(row_by_name)) or f"Nodes: {format_names(sorted(row_by_name), 3)}."
+        raise UsageError(f"node {name!r} not found", hint=hint)
     return node_name
-
-
-def _node_not_found_error(node_name: str, row_by_name: Mapping[str, int]) -> UsageError:
-    from difflib import get_close_matches
-
-    close_matches = get_close_matches(node_name, row_by_name, 3)
-    hint = (
-        f"Did you mean {' or '.join(close_matches)}?"
-        if close_matches
-        else f"Nodes: {format_names(sorted(row_by_name), 3)}."
-    )
-    return UsageError(f"node {node_name!r} not found", hint=hint)
 
 
 @best_effort

@@ -88,12 +88,9 @@ class WrittenScheduler(Struct, frozen=True):
     def with_exposed(self, platform: Platform, objects: Sequence[TopLevel]) -> WrittenScheduler:
         """Use the configuration in the cluster's objects, unless the user supplied a file or plugins."""
         is_custom = self.document is not None or set(self.registry) != set(IN_TREE)
-        exposed_configuration = None if is_custom else find_platform_configuration(platform, objects)
-        return (
-            self
-            if exposed_configuration is None
-            else replace(self, path=exposed_configuration[0], document=exposed_configuration[1])
-        )
+        if is_custom or (exposed_configuration := find_platform_configuration(platform, objects)) is None:
+            return self
+        return replace(self, path=exposed_configuration[0], document=exposed_configuration[1])
 
     def plugin_annotations(self) -> tuple[str, ...]:
         """Return patterns for the annotations that custom plugins may read, which a live read must keep."""
@@ -238,12 +235,8 @@ def _with_score_weights(
         )
     profiles = []
     for profile in configuration.profiles:
-        weight_overrides = {
-            plugin_name: weight_by_plugin[plugin_name]
-            for plugin_name in profile.score_weights
-            if plugin_name in weight_by_plugin
-        }
-        profiles.append(replace(profile, score_weights={**profile.score_weights, **weight_overrides}))
+        weights = {name: weight_by_plugin.get(name, weight) for name, weight in profile.score_weights.items()}
+        profiles.append(replace(profile, score_weights=weights))
     return replace(configuration, profiles=tuple(profiles))
 
 

@@ -9,7 +9,6 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.pod_selection import PodEvaluationRequest
@@ -39,12 +38,8 @@ def _policy_notes(evaluation_request: PodEvaluationRequest, pod: Pod) -> Iterato
             policy_value = getattr(constraint, policy_attribute)
             if policy_value in (None, default_policy):
                 continue
-            default_policy_pod = _with_constraint(
-                pod,
-                constraint_index,
-                replace(constraint, **{policy_attribute: default_policy}),
-                policy_field_name,
-                default_policy,
+            default_policy_pod = _with_policy(
+                pod, constraint_index, policy_attribute, policy_field_name, default_policy
             )
             with evaluate_pod(evaluation_request.cluster.session, default_policy_pod) as decision:
                 fits_with_default = (
@@ -58,12 +53,10 @@ def _policy_notes(evaluation_request: PodEvaluationRequest, pod: Pod) -> Iterato
                 )
 
 
-def _with_constraint(
-    pod: Pod, constraint_index: int, constraint: TopologySpreadConstraint, policy_field_name: str, policy_value: str
-) -> Pod:
-    """Return the pod with one constraint replaced, in both its spec and its source document."""
+def _with_policy(pod: Pod, constraint_index: int, attribute: str, policy_field_name: str, policy_value: str) -> Pod:
+    """Return the pod with one policy of a constraint replaced, in both its spec and its source document."""
     constraints = list(pod.spec.topology_spread_constraints)
-    constraints[constraint_index] = constraint
+    constraints[constraint_index] = replace(constraints[constraint_index], **{attribute: policy_value})
     spec = replace(pod.spec, topology_spread_constraints=tuple(constraints))
     if isinstance(spec, ManifestPodSpec):
         raw_pod = msgspec.json.decode(msgspec.json.encode(spec.written))

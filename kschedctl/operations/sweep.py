@@ -245,13 +245,9 @@ class _TrialBuilder:
             self._parse_changes(base_scenario.changes, base_scenario.context),
         )
         for axis_value in axis_values:
-            change_source, context = (
-                (axis_value.scenario, axis_value.scenario.context)
-                if axis_value.scenario
-                else (axis_value, base_scenario.context)
-            )
+            change_source = axis_value.scenario or axis_value
             manifests += change_source.manifests
-            changes += self._parse_changes(change_source.changes, context)
+            changes += self._parse_changes(change_source.changes, (axis_value.scenario or base_scenario).context)
         question = SimulationQuestion.of(
             scenario,
             manifests=(),
@@ -261,15 +257,10 @@ class _TrialBuilder:
             ignore_pending=scenario.ignore_pending or base_scenario.ignore_pending,
         )
         manifest_set_index = self._manifest_set_index(tuple(manifests), namespace, cluster_index)
-        expectations = next(
-            (
-                given_expectations
-                for given_expectations in (scenario.expectations, base_scenario.expectations)
-                if given_expectations != Expectations()
-            ),
-            None,
-        )
-        if expectations is not None:
+        expectations = base_scenario.expectations if scenario.expectations == Expectations() else scenario.expectations
+        if expectations == Expectations():
+            expectations = _ALL_PODS_SCHEDULABLE
+        else:
             expectations = self._memoize(repr(expectations), partial(with_files_loaded, expectations))
         seed = next((axis_value.seed for axis_value in axis_values if axis_value.seed is not None), None)
         return Trial(
@@ -278,7 +269,7 @@ class _TrialBuilder:
             cluster_index,
             manifest_set_index,
             question,
-            expectations or _ALL_PODS_SCHEDULABLE,
+            expectations,
             seed,
             allowed_caveats=allowed_by(scenario),
         )
@@ -340,14 +331,13 @@ class _TrialBuilder:
         return self._memoize((paths, namespace, cluster_index if paths else None), compute_value)
 
     def _parse_changes(self, changes: Sequence[RawChange], context: ChangeContext) -> list[Change]:
-        def parse_one_change(change_kind: str, change_argument: str) -> list[Change]:
-            return parse_entry(change_kind, change_argument, context)
 
         parsed_changes: list[Change] = []
         for change_kind, change_argument in changes:
             if isinstance(change_argument, str):
                 parsed_changes += self._memoize(
-                    (change_kind, change_argument, context), partial(parse_one_change, change_kind, change_argument)
+                    (change_kind, change_argument, context),
+                    partial(parse_entry, change_kind, change_argument, context),
                 )
             else:
                 parsed_changes += parse_entry(change_kind, change_argument, context)

@@ -6,6 +6,7 @@ The results are the models in `kschedctl.reports.versions.model`, which `-o json
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from io import BytesIO
 
 from kschedctl.observer import SILENT, Observer
@@ -63,18 +64,11 @@ def explain_in_versions(
         requests: The pods for each version, in the same order.
         api_differences: Manifest content that one version does not accept. It is reported with the first pod.
     """
-    unreported_changes: Sequence[ApiChange] = api_differences
-    version_reports = []
-    for old_version_request, new_version_request in zip(*requests, strict=True):
-        version_reports.append(
-            compare_explanations(
-                explain_request(old_version_request, with_node_capacities=False),
-                explain_request(new_version_request, with_node_capacities=False),
-                unreported_changes,
-            )
-        )
-        unreported_changes = ()
-    return version_reports
+    explain = partial(explain_request, with_node_capacities=False)
+    return [
+        compare_explanations(explain(first_request), explain(second_request), () if index else api_differences)
+        for index, (first_request, second_request) in enumerate(zip(*requests, strict=True))
+    ]
 
 
 def simulate_in_versions(
