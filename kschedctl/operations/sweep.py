@@ -240,10 +240,8 @@ class _TrialBuilder:
             scenario.cluster or base_scenario.cluster, axis_values, scenario.autoscaling, tuple(allowed_by(scenario))
         )
         namespace = scenario.namespace or base_scenario.namespace
-        manifests, changes = (
-            list(base_scenario.manifests),
-            self._parse_changes(base_scenario.changes, base_scenario.context),
-        )
+        manifests = list(base_scenario.manifests)
+        changes = self._parse_changes(base_scenario.changes, base_scenario.context)
         for axis_value in axis_values:
             change_source = axis_value.scenario or axis_value
             manifests += change_source.manifests
@@ -361,10 +359,8 @@ def _extender_costs(shared_inputs: SharedInputs, trials: Sequence[Trial]) -> lis
     estimates_cache: dict[object, dict[str, int]] = {}
     requests_by_url: dict[str, int] = {}
     for trial in trials:
-        cluster, manifest_set = (
-            shared_inputs.clusters[trial.cluster],
-            shared_inputs.manifest_sets[trial.manifest_set_index],
-        )
+        cluster = shared_inputs.clusters[trial.cluster]
+        manifest_set = shared_inputs.manifest_sets[trial.manifest_set_index]
         cache_key = (trial.cluster, trial.manifest_set_index, repr(trial.question.changes))
         if cache_key not in estimates_cache:
             try:

@@ -101,11 +101,9 @@ class SimulationResult:
         self.simulator, self.spec, self._base_session = simulator, spec, base_session
         self.session, self.api_state, self.effects = simulator.session, api_state, spec.model
         self.tasks, self.evictions, self.lost_pods = simulator.tasks, api_state.evictions, api_state.lost_pods
-        self.passes, self.seconds, self.event_log = (
-            scheduling_loop.passes,
-            scheduling_loop.seconds,
-            scheduling_loop.events,
-        )
+        self.passes = scheduling_loop.passes
+        self.seconds = scheduling_loop.seconds
+        self.event_log = scheduling_loop.events
         self.group_messages = scheduling_loop.group_messages
         workload_controllers = [
             simulation_controller

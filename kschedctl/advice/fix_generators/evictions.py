@@ -140,11 +140,9 @@ class _RemovalTrial:
             return
         pod_record, node_row_by_pod = self._context.record, self._cluster.pods.node
         pods_elsewhere = np.flatnonzero((node_row_by_pod >= 0) & ~np.isin(node_row_by_pod, self._node_rows)).tolist()
-        namespace, labels, has_claims = (
-            pod_record.namespace,
-            pod_record.pod.labels,
-            bool(pod_record.pod.spec.resource_claims),
-        )
+        namespace = pod_record.namespace
+        labels = pod_record.pod.labels
+        has_claims = bool(pod_record.pod.spec.resource_claims)
         for other_pod in map(self._pod_records.__getitem__, pods_elsewhere):
             if (
                 other_pod.pod_class.terms.required_anti

@@ -183,10 +183,8 @@ def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
     if faults := shared_faults(nodes):
         suitable_mask &= np.array([node.name not in faults for node in nodes], bool)
     constraint_masks = [mask for name, mask in context.rejected_by_plugin.items() if name != "NodeResourcesFit"]
-    node_rows, distance_from_fit = (
-        node_rows[suitable_mask[node_rows]],
-        sum(constraint_masks) + context.shortfall() / 2,
-    )
+    node_rows = node_rows[suitable_mask[node_rows]]
+    distance_from_fit = sum(constraint_masks) + context.shortfall() / 2
     return [
         row
         for row in node_rows[distance_from_fit[node_rows].argsort(kind="stable")].tolist()
@@ -197,10 +195,8 @@ def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
 
 def _distinct_node_types(context: FixContext, node_rows: list[int]) -> list[int]:
     """Return one row per node type: first those in a suitable location, then the smallest."""
-    volume_conflict, affinity_mismatch = (
-        _rejected_mask(context, *_STORAGE_PLUGINS),
-        _rejected_mask(context, "NodeAffinity"),
-    )
+    volume_conflict = _rejected_mask(context, *_STORAGE_PLUGINS)
+    affinity_mismatch = _rejected_mask(context, "NodeAffinity")
     spread_conflict = _rejected_mask(context, "PodTopologySpread", "InterPodAffinity")
     spreads_over_zones, type_rows = _spreads_over_zones(context), dict[object, int]()
     for row in node_rows:

@@ -186,10 +186,8 @@ def _relax_requirement(
                 note="the rule starts to match nodes, as Gt and Lt only accept integers",
             )
     elif requirement.operator == "In":
-        fix_text, operation = (
-            f"Allow {requirement.key}={label_value} in the node affinity",
-            add_op(label_value, *path, "-"),
-        )
+        fix_text = f"Allow {requirement.key}={label_value} in the node affinity"
+        operation = add_op(label_value, *path, "-")
     elif requirement.operator == "NotIn" and label_value in requirement.values and len(requirement.values) > 1:
         fix_text = f"Stop excluding {requirement.key}={label_value} in the node affinity"
         operation = remove_op(*path, requirement.values.index(label_value))

@@ -41,10 +41,8 @@ def missing_claim_fixes(context: FixContext, claim_use: ClaimUse, catalog: Stora
             dedup_key=f"claim {claim.name}",
         )
     if not provisioning_classes(catalog) and "standard" not in catalog.classes:
-        step, claim = (
-            create_storage_class_step("standard", catalog),
-            new_claim(claim_use.key.namespace, claim_use.key.name, "standard", None),
-        )
+        step = create_storage_class_step("standard", catalog)
+        claim = new_claim(claim_use.key.namespace, claim_use.key.name, "standard", None)
         fix_text = f"If the cluster has no PVC {claim.name}, create it and a StorageClass for it"
         edits, note = ((*step.edits, ObjectCreation((claim,))), "the volume starts empty")
         yield replace(step, text=fix_text, edits=edits, note=note, risk=Risk.TRADE_OFF)

@@ -133,10 +133,8 @@ def _placement_reasons(tracked_pod_pair: Sequence[TrackedPod | None]) -> Iterato
         if not isinstance(explanation, Explanation) or tracked_pod is None or tracked_pod.node is None:
             continue
         nodes_by_name = {node.name: node for node in explanation.nodes}
-        own_node, other_node = (
-            nodes_by_name.get(tracked_pod.node),
-            nodes_by_name.get(other_side_pod.node or "") if other_side_pod else None,
-        )
+        own_node = nodes_by_name.get(tracked_pod.node)
+        other_node = nodes_by_name.get(other_side_pod.node or "") if other_side_pod else None
         if own_node is None or other_node is None:
             continue
         if not other_node.feasible:
@@ -185,17 +183,13 @@ def _side_report(side: ComparedSide, side_label: str) -> Side:
 
 
 def _resource_balance(final_utilization: Utilization) -> list[Balance]:
-    cluster_usage, usage_by_zone, usage_by_pool = (
-        final_utilization.total(),
-        final_utilization.by_zone(),
-        final_utilization.by_pool(),
-    )
+    cluster_usage = final_utilization.total()
+    usage_by_zone = final_utilization.by_zone()
+    usage_by_pool = final_utilization.by_pool()
     resource_balances = []
     for resource_column, resource_name in enumerate(final_utilization.resources):
-        allocatable, requested_amounts = (
-            final_utilization.allocatable[final_utilization.is_schedulable, resource_column],
-            final_utilization.requested[final_utilization.is_schedulable, resource_column],
-        )
+        allocatable = final_utilization.allocatable[final_utilization.is_schedulable, resource_column]
+        requested_amounts = final_utilization.requested[final_utilization.is_schedulable, resource_column]
         has_resource = allocatable > 0
         if not has_resource.any() or not requested_amounts.any():
             continue

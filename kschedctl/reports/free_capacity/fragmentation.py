@@ -88,10 +88,10 @@ def measure_fragmentation(
         for node_capacity in node_capacities
         if node_capacity.before is not None
     }
-    free_amounts_before, free_amounts_after = (
-        _free_amount_lookup([node_capacity for node_capacity in capacity_before.values() if node_capacity.is_open]),
-        _free_amount_lookup(schedulable_nodes),
+    free_amounts_before = _free_amount_lookup(
+        [node_capacity for node_capacity in capacity_before.values() if node_capacity.is_open]
     )
+    free_amounts_after = _free_amount_lookup(schedulable_nodes)
     return Fragmentation(
         sizes=[
             _size_capacity(

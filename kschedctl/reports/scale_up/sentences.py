@@ -23,9 +23,9 @@ def scale_up_clause(report: ScaleUpReport) -> str:
     """Say in a few words how many nodes are added, and whether that is enough."""
     autoscaler_names = {group.autoscaler for group in report.new_nodes}
     autoscaler_names = autoscaler_names or {reason.autoscaler for group in report.no_node for reason in group.reasons}
-    autoscaler_name, node_count_text = (
-        min(autoscaler_names) if len(autoscaler_names) == 1 else "autoscaling",
-        "{} to {} nodes".format(*report.count_range) if report.count_range else plural(report.count, "node"),
+    autoscaler_name = min(autoscaler_names) if len(autoscaler_names) == 1 else "autoscaling"
+    node_count_text = (
+        "{} to {} nodes".format(*report.count_range) if report.count_range else plural(report.count, "node")
     )
     if not report.count:
         return (

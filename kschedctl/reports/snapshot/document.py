@@ -138,10 +138,8 @@ def _age_text(taken_at: str, now: datetime) -> str:
 def _missing_kind_row(missing_kind: Gap) -> tuple[str, str]:
     gap_text = f"{missing_kind.resource} ({missing_kind.reason}): {missing_kind.weakens}"
     if missing_kind.rule:
-        api_groups_text, verbs = (
-            ", ".join(f'"{group}"' for group in missing_kind.rule.api_groups),
-            ", ".join(missing_kind.rule.verbs),
-        )
+        api_groups_text = ", ".join(f'"{group}"' for group in missing_kind.rule.api_groups)
+        verbs = ", ".join(missing_kind.rule.verbs)
         resources = ", ".join(missing_kind.rule.resources)
         gap_text += f"; requires apiGroups [{api_groups_text}], resources [{resources}], verbs [{verbs}]"
         if missing_kind.rule.resource_names:

@@ -126,10 +126,8 @@ def _differing_pods(first_report: Simulation, second_report: Simulation) -> Iter
             differences_by_owner.setdefault(owner_key, []).append((pod_name, outcome_node_pairs))
     for pods in differences_by_owner.values():
         result_counts = [Counter(outcome_node_pairs[i] for _, outcome_node_pairs in pods) for i in (0, 1)]
-        only_before, only_after = (
-            result_counts[0] - result_counts[1],
-            iter((result_counts[1] - result_counts[0]).elements()),
-        )
+        only_before = result_counts[0] - result_counts[1]
+        only_after = iter((result_counts[1] - result_counts[0]).elements())
         for pod_name, outcome_node_pairs in pods:
             if only_before[outcome_node_pairs[0]]:
                 only_before[outcome_node_pairs[0]] -= 1

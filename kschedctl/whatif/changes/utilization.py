@@ -157,10 +157,8 @@ class Utilization(Struct, frozen=True):
         if resource not in self.resources:
             return {}
         resource_index = self.resources.index(resource)
-        requested, allocatable = (
-            self.requested[:, resource_index].tolist(),
-            self.allocatable[:, resource_index].tolist(),
-        )
+        requested = self.requested[:, resource_index].tolist()
+        allocatable = self.allocatable[:, resource_index].tolist()
         return {
             node.name: requested[node_row] / allocatable[node_row]
             for node_row, node in enumerate(self.nodes)

@@ -146,10 +146,8 @@ class UpgradeSimulation(DrainSimulation):
             if strategy.in_place:
                 take_nodes_down, finish_replacement = (partial(_shut_down, node_batch), partial(_reimage, node_batch))
             else:
-                take_nodes_down, finish_replacement = (
-                    partial(_replace_nodes, node_batch, ()),
-                    partial(_replace_nodes, node_batch, node_batch[early_replacements:]),
-                )
+                take_nodes_down = partial(_replace_nodes, node_batch, ())
+                finish_replacement = partial(_replace_nodes, node_batch, node_batch[early_replacements:])
             if not self._complete_step(take_nodes_down, finish_replacement):
                 return False
         _cordon(self.api_state, surge_nodes)

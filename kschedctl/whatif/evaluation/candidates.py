@@ -287,15 +287,11 @@ def api_version_errors(manifest_set: ManifestSet) -> list[KschedError]:
     """Return kubectl's error for wrong or removed apiVersions, so that those objects are not silently skipped."""
     version_errors: list[KschedError] = []
     for skipped_object in manifest_set.skipped_objects:
-        kind, removed_api = (
-            _POD_KINDS.get(skipped_object.kind),
-            OLDER_VERSIONS.get((skipped_object.api_version, skipped_object.kind)),
-        )
+        kind = _POD_KINDS.get(skipped_object.kind)
+        removed_api = OLDER_VERSIONS.get((skipped_object.api_version, skipped_object.kind))
         if removed_api is not None:
-            current_version, removal_note = (
-                removed_api.current_version,
-                f" Kubernetes {removed_api.removed_in} removed {skipped_object.api_version}.",
-            )
+            current_version = removed_api.current_version
+            removal_note = f" Kubernetes {removed_api.removed_in} removed {skipped_object.api_version}."
         elif kind is not None and is_upstream_group(skipped_object.api_version):
             current_version, removal_note = kind.api_versions[0], ""
         else:

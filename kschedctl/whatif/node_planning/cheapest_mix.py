@@ -183,19 +183,15 @@ class _MixSearch:
     def run(self) -> NodePlanResult:
         solvers = () if self._requirements.questions else (pattern_lower_bound, cost_lower_bound)
         lower_bounds = [bound for solver in solvers if (bound := solver(self._full_problem))]
-        cost_bound, search_finished = (
-            max((cost_bound.cost for cost_bound in lower_bounds if not self._autoscales), default=None),
-            True,
-        )
+        cost_bound = max((cost_bound.cost for cost_bound in lower_bounds if not self._autoscales), default=None)
+        search_finished = True
         try:
             self._search(lower_bounds[0].nodes if lower_bounds else self._best_mix, cost_bound or 0.0)
         except _OutOfTrialsError:
             search_finished = False
-        mix_trial, simulation_result, cost = (
-            self._cached_trial(self._best_mix),
-            self._best_simulation,
-            float(self._full_problem.price @ self._best_mix),
-        )
+        mix_trial = self._cached_trial(self._best_mix)
+        simulation_result = self._best_simulation
+        cost = float(self._full_problem.price @ self._best_mix)
         has_unplaceable_pods = any(
             self._key(tracked_pod) in self._unplaceable_keys for tracked_pod in mix_trial.unscheduled
         )

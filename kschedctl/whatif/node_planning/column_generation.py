@@ -106,10 +106,8 @@ class _MasterProblem:
         self._classes_on_existing = np.flatnonzero(packing_problem.at_home).tolist()
         for pod_class in self._classes_on_existing:
             resources_used = np.flatnonzero(class_requests[pod_class])
-            constraint_rows, coefficients = (
-                [pod_class, *(class_count + resources_used).tolist()],
-                [1.0, *class_requests[pod_class, resources_used].tolist()],
-            )
+            constraint_rows = [pod_class, *(class_count + resources_used).tolist()]
+            coefficients = [1.0, *class_requests[pod_class, resources_used].tolist()]
             add_column(solver, 0.0, constraint_rows, coefficients, float(packing_problem.at_home[pod_class]))
 
     def add_pattern(self, column: int, pods_per_class: Ints) -> None:

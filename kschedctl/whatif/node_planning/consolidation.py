@@ -206,10 +206,8 @@ def consolidate(
     make_inspector = None if decision_inspector is None else lambda _: decision_inspector
     keep_inspector = keep_inspector or decision_inspector
     initial_simulation = simulate(base_session, options, requirements.spec_with_headroom, inspector=make_inspector)
-    api_state, session = (
-        build_api_state(base_session.objects, requirements.spec),
-        settled_session(initial_simulation),
-    )
+    api_state = build_api_state(base_session.objects, requirements.spec)
+    session = settled_session(initial_simulation)
     nodes = {node.name: node for node in api_state.nodes}  # before headroom is subtracted
     node_types = dict(
         zip(nodes, map(NodeTypeMatcher(requirements.shapes, api_state).match, nodes.values()), strict=True)
@@ -221,10 +219,8 @@ def consolidate(
     unpriced_nodes = {
         node_name for node_name, node_type in node_types.items() if requirements.shapes and node_type is None
     }
-    unscheduled_pods, fatal_failure = (
-        initial_simulation.simulator.newly_unscheduled,
-        next(requirements.survival.fatal_failures(initial_simulation.simulator), None),
-    )
+    unscheduled_pods = initial_simulation.simulator.newly_unscheduled
+    fatal_failure = next(requirements.survival.fatal_failures(initial_simulation.simulator), None)
     keep_reasons, drains, node_removals = (dict[str, KeepReason](), list[DrainSimulation](), list[NodeRemoval]())
     lower_bound, orders_tried, search_finished = None, 0, True
     while not (unscheduled_pods or fatal_failure):
@@ -247,20 +243,18 @@ def consolidate(
             lower_bound = max(removal_search.lower_bound.cost, minimums_cost) + sum(
                 price_by_node.get(node_name, 0) for node_name in keep_reasons
             )
-        pods_by_removable_node, undrainable_nodes = (
-            {node_name: list[PodOnDrainedNode]() for node_name in removal_search.nodes(keep_inspector)},
-            set[str](),
-        )
+        pods_by_removable_node = {
+            node_name: list[PodOnDrainedNode]() for node_name in removal_search.nodes(keep_inspector)
+        }
+        undrainable_nodes = set[str]()
         while pods_by_removable_node:
             drain_result = drain(session, options, list(pods_by_removable_node), one_by_one=True)
             if (node_name := _first_undrainable_node(drain_result, requirements.survival)) is None:
                 break
             undrainable_nodes.add(node_name)
             del pods_by_removable_node[node_name]
-        orders_tried, search_finished = (
-            removal_search.orders_tried,
-            search_finished and removal_search.has_trials_left,
-        )
+        orders_tried = removal_search.orders_tried
+        search_finished = search_finished and removal_search.has_trials_left
         if not pods_by_removable_node:
             keep_reasons |= removal_search.keep_reasons(undrainable_nodes, keep_inspector)
             break

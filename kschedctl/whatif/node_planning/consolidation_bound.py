@@ -55,21 +55,19 @@ def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) 
     # A running pod may stay on its node even if it could not be scheduled there now.
     class_fits_node |= running_pod_counts > 0
     usable_node_capacity = np.maximum(capacity, running_pod_counts.T @ class_requests)
-    max_pods_per_node, pods_per_class = (
+    max_pods_per_node = (
         np.maximum(pods_per_node(class_samples, class_requests, usable_node_capacity), running_pod_counts)
-        * class_fits_node,
-        running_pod_counts.sum(axis=1),
+        * class_fits_node
     )
+    pods_per_class = running_pod_counts.sum(axis=1)
     rows_by_node_kind: dict[tuple[float, bytes, bytes], list[int]] = {}
     for row in candidate_rows.tolist():
         rows_by_node_kind.setdefault(
             (price_by_row[row], usable_node_capacity[row].tobytes(), max_pods_per_node[:, row].tobytes()), []
         ).append(row)
     equivalent_node_rows = list(rows_by_node_kind.values())
-    representative_rows, unremovable_rows = (
-        [node_kind_rows[0] for node_kind_rows in equivalent_node_rows],
-        np.setdiff1d(np.arange(cluster.nodes.count), candidate_rows),
-    )
+    representative_rows = [node_kind_rows[0] for node_kind_rows in equivalent_node_rows]
+    unremovable_rows = np.setdiff1d(np.arange(cluster.nodes.count), candidate_rows)
     problem = PackingProblem(
         price=np.array([price_by_row[row] for row in representative_rows]),
         shape=np.arange(len(representative_rows)),

@@ -65,14 +65,10 @@ class PackingProblem(Struct, frozen=True):
         The pods fit a mix only if `coverage @ mix >= 1` in every row. There is a row for each pod class, and one
         for each resource of the classes that are confined to the same columns.
         """
-        max_pods_per_node, fits_on_existing = (
-            np.minimum(self.most, self.count[:, None]),
-            np.minimum(self.at_home, self.count),
-        )
-        supply_rows, demand_rows = (
-            [self.most, self.room.T],
-            [self.count - fits_on_existing, self.count @ self.request - self.free],
-        )
+        max_pods_per_node = np.minimum(self.most, self.count[:, None])
+        fits_on_existing = np.minimum(self.at_home, self.count)
+        supply_rows = [self.most, self.room.T]
+        demand_rows = [self.count - fits_on_existing, self.count @ self.request - self.free]
         class_fits_column = max_pods_per_node > 0
         for columns in {row.tobytes(): row for row in (*class_fits_column, class_fits_column.any(axis=0))}.values():
             confined_classes = ~class_fits_column[:, ~columns].any(axis=1)
@@ -96,10 +92,8 @@ class PackingProblem(Struct, frozen=True):
     def undominated_columns(self, columns: Ints) -> Ints:
         """Drop each of some columns that another without a limit matches in price and capacity."""
         capacities = np.vstack([self.room.T[self.request.any(axis=0)], self.most]).T
-        remaining_columns, kept_columns = (
-            columns[np.lexsort((-capacities[columns].sum(axis=1), self.price[columns]))],
-            [],
-        )
+        remaining_columns = columns[np.lexsort((-capacities[columns].sum(axis=1), self.price[columns]))]
+        kept_columns = []
         while len(remaining_columns):
             cheapest_column, remaining_columns = remaining_columns[0], remaining_columns[1:]
             kept_columns.append(cheapest_column)

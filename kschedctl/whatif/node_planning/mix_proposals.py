@@ -85,10 +85,8 @@ def single_type_mixes(problem: PackingProblem) -> Iterator[Ints]:
     """Yield the mixes of one column that cover a problem, cheapest first."""
     columns = problem.undominated_columns(np.arange(len(problem.price)))
     min_coverage_share = problem.coverage()[:, columns].min(axis=0, initial=1)
-    columns, node_counts = (
-        columns[min_coverage_share > 0],
-        np.ceil(1 / min_coverage_share[min_coverage_share > 0] - _EPSILON),
-    )
+    columns = columns[min_coverage_share > 0]
+    node_counts = np.ceil(1 / min_coverage_share[min_coverage_share > 0] - _EPSILON)
     for index in np.argsort(node_counts * problem.price[columns], kind="stable"):
         node_mix = np.zeros(len(problem.price), np.int64)
         node_mix[columns[index]] = node_counts[index]
@@ -114,10 +112,8 @@ def cheaper_mixes(
     """
     in_zone = zone_by_column == np.unique(zone_by_column)[:, None]
     columns = np.concatenate([problem.undominated_columns(np.flatnonzero(mask)) for mask in in_zone])
-    coverage_shares, price = (
-        with_fragmentation_waste(problem).coverage(),
-        np.maximum(problem.price[columns], _EPSILON),
-    )
+    coverage_shares = with_fragmentation_waste(problem).coverage()
+    price = np.maximum(problem.price[columns], _EPSILON)
     # The relaxation knows no topology spread, so count it as a risk to take capacity out of a zone.
     zone_shares = in_zone * problem.price / max(float(problem.price @ base_mixes[0]), _EPSILON)
     ranked_proposals = []

@@ -87,11 +87,9 @@ class SampleCluster:
         node_types: Sequence[NodeType],
         final_changes: Sequence[Change],
     ) -> None:
-        self.columns, self._node_types, self.must_reschedule_victims = (
-            node_types_by_zone(node_types),
-            node_types,
-            True,
-        )
+        self.columns = node_types_by_zone(node_types)
+        self._node_types = node_types
+        self.must_reschedule_victims = True
         manifests = [obj for obj in spec.manifests if not (is_hook(obj) and isinstance(obj, (Pod, *WORKLOAD_TYPES)))]
         api_state = build_api_state(
             base_session.objects,
@@ -210,10 +208,8 @@ class SampleCluster:
 
     def build_forecast(self, tracked_pods: Sequence[TrackedPod]) -> PendingPodForecast:
         """Return a model of how some pods are scheduled."""
-        cluster, class_samples = (
-            self._cluster,
-            [pod_record for pod_record, _ in self._group_by_template(tracked_pods)],
-        )
+        cluster = self._cluster
+        class_samples = [pod_record for pod_record, _ in self._group_by_template(tracked_pods)]
         problem, _ = self.packing_problem(tracked_pods, use_existing_nodes=False)
         free_capacity, preemptible_capacity, victims = self._reclaimable_capacity(class_samples)
         free_capacity[self._new_node_rows] = problem.room

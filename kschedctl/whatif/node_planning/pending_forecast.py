@@ -156,16 +156,12 @@ class PendingPodForecast(Struct, frozen=True):
             )
         )
         node_allocatable = np.maximum(self.allocatable.T[[CPU, MEMORY]], 1).take(nodes, axis=1)
-        used_fraction, pod_fraction = (
-            1 - free_capacity[[CPU, MEMORY]] / node_allocatable,
-            pod_batch.request[[CPU, MEMORY], None, None] / node_allocatable,
-        )
+        used_fraction = 1 - free_capacity[[CPU, MEMORY]] / node_allocatable
+        pod_fraction = pod_batch.request[[CPU, MEMORY], None, None] / node_allocatable
         node_scores = (_resource_score(preferences, used_fraction, pod_fraction) + tie_break_noise).astype(np.float32)
         pods_on_node, pods_in_zone = np.zeros((2, *nodes.shape), np.float32)
-        pod_counts_by_key, exclusion_penalty = (
-            {HOSTNAME: pods_on_node, ZONE: pods_in_zone},
-            ~allowed_nodes * np.float32(_EXCLUSION_PENALTY),
-        )
+        pod_counts_by_key = {HOSTNAME: pods_on_node, ZONE: pods_in_zone}
+        exclusion_penalty = ~allowed_nodes * np.float32(_EXCLUSION_PENALTY)
         usable_zone_counts = sum(
             ((zone == zone_index) & (free_pod_slots > 0)).any(axis=0) for zone_index in np.unique(self.zone)
         )

@@ -41,10 +41,8 @@ class ScaleUpOutcome(Struct, frozen=True):
     @classmethod
     def from_simulation(cls, simulation_result: SimulationResult) -> ScaleUpOutcome:
         """Read a settled simulation."""
-        scheduled_pods, unscheduled_pods = (
-            [tracked_pod for tracked_pod in simulation_result.tasks if tracked_pod.placed],
-            simulation_result.unscheduled,
-        )
+        scheduled_pods = [tracked_pod for tracked_pod in simulation_result.tasks if tracked_pod.placed]
+        unscheduled_pods = simulation_result.unscheduled
         return cls(simulation_result.api_state.scale_up, scheduled_pods, unscheduled_pods, simulation_result.succeeds)
 
 

@@ -303,10 +303,8 @@ class Transaction(NodeChanges):
 
     def _get_or_create_pending(self, pod: PodLike) -> TrackedPod:
         """Return the task of an unbound pod, creating the pod if it is new or was removed."""
-        api_state, new_pod = (
-            self._simulator.api_state,
-            None if isinstance(pod, str | Removed) else pod_from_manifest(pod),
-        )
+        api_state = self._simulator.api_state
+        new_pod = None if isinstance(pod, str | Removed) else pod_from_manifest(pod)
         name = new_pod.full_name if new_pod else pod.pod if isinstance(pod, Removed) else str(pod)
         stored_pod = self._find_pod(name)
         if stored_pod is not None and (node := self.node_of(name)) is not None:

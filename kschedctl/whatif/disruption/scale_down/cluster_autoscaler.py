@@ -310,10 +310,8 @@ class ClusterAutoscalerRules:
         owner_reference = pod.metadata.controller
         if owner_reference is None or owner_reference.kind not in self._loaded_controller_kinds:
             return
-        controller_name, min_replica_count = (
-            f"{owner_reference.kind}/{owner_reference.name}",
-            self.flags.min_replica_count,
-        )
+        controller_name = f"{owner_reference.kind}/{owner_reference.name}"
+        min_replica_count = self.flags.min_replica_count
         match self._api_state.find(_CONTROLLERS[owner_reference.kind], owner_reference.name, pod.namespace):
             case None if self._api_state.original.find(Pod, pod.name, pod.namespace):
                 yield ScaleDownBlocker(BlockerCode.MISSING_CONTROLLER, controller_name, "metadata.ownerReferences")
