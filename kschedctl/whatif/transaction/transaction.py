@@ -9,15 +9,18 @@ from itertools import count
 from types import TracebackType
 from typing import Any, Self
 
+import numpy as np
 from msgspec.structs import replace
 
+from kschedctl.admission.defaults import default_node
 from kschedctl.errors import UsageError
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod, PodStatus
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
-from kschedctl.simulation.nodes import remove_nodes
+from kschedctl.simulation.node_edits import with_cordon, with_label, with_taint, without_taint
+from kschedctl.simulation.nodes import add_nodes, remove_nodes
 from kschedctl.simulation.replacement import replacement_pod
 from kschedctl.simulation.scheduler.immediate import record_cycle
 from kschedctl.simulation.scheduling_cycle import CycleResult, decide, run_cycle
@@ -26,16 +29,15 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.transaction.arguments import pod_from_manifest
+from kschedctl.whatif.transaction.arguments import check_quantities, pod_from_manifest
 from kschedctl.whatif.transaction.diagnosis import Diagnosis, diagnosis_from_decision
-from kschedctl.whatif.transaction.node_changes import NodeChanges
 from kschedctl.whatif.transaction.results import Filled, PlacementAnswer, Removed
 
 PodLike = Pod | Removed | str | Mapping[str, Any]
 """A `Pod`, a manifest, a removed pod, or the `NAMESPACE/NAME` of a pending pod."""
 
 
-class Transaction(NodeChanges):
+class Transaction:
     """Cluster changes that are undone at the end, unless `keep` passes them to an enclosing transaction.
 
     Use it as a context manager, or call `undo` when done. Only the innermost open transaction can be used.
@@ -58,7 +60,7 @@ class Transaction(NodeChanges):
         self._open_transactions: list[Transaction] = [] if inside is None else inside._open_transactions
         self._removed_pods: dict[Key, Pod] = {} if inside is None else inside._removed_pods
         self._exit_stack = ExitStack()
-        self._simulator = self._exit_stack.enter_context(
+        self._simulator: Simulator = self._exit_stack.enter_context(
             (inside._simulator if inside else Simulator.attach(session)).fork()
         )
         if inside is None:
@@ -254,6 +256,80 @@ class Transaction(NodeChanges):
 
     # Nodes
 
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        """The node names, in snapshot order."""
+        cluster = self._session.cluster
+        return tuple(cluster.nodes.names[node_row] for node_row in cluster.present.order.tolist())
+
+    def node(self, name: str) -> Node:
+        """Return the current version of a node."""
+        return self._session.cluster.nodes.objects[self._node_row(name)]
+
+    def change_node(self, name: str, change: Callable[[Node], Node]) -> None:
+        """Replace a node with `change(node)`.
+
+        Its pods stay, even if it gains a NoExecute taint. Use `remove` to delete them.
+
+        Raises:
+            UsageError: The node was not found, or the result has another name or an invalid quantity.
+        """
+        self._check_open()
+        updated_node = default_node(change(self.node(name)))
+        if updated_node.name != name:
+            raise UsageError(f"cannot rename node {name} to {updated_node.name}", hint="Remove it and add another.")
+        check_quantities(updated_node)
+        self._simulator.api_state.put(updated_node)
+        self._simulator.informer.sync()
+
+    def cordon(self, name: str, cordoned: bool = True) -> None:
+        """Cordon or uncordon a node."""
+        self.change_node(name, lambda node: with_cordon(node, cordoned))
+
+    def taint(self, name: str, taint: Taint) -> None:
+        """Add a taint, replacing any with the same key and effect."""
+        self.change_node(name, lambda node: with_taint(node, taint))
+
+    def untaint(self, name: str, key: str, effect: str = "") -> None:
+        """Remove a taint. Without an effect, remove all taints with the key."""
+        self.change_node(name, lambda node: without_taint(node, Taint(key=key, effect=effect)))
+
+    def label(self, name: str, key: str, value: str | None) -> None:
+        """Set a node label, or remove it if the value is None."""
+        self.change_node(name, lambda node: with_label(node, key, value))
+
+    def set_allocatable(self, name: str, amounts: Mapping[str, str]) -> None:
+        """Override some of a node's allocatable resources, for example with `{"cpu": "16"}`."""
+        self.change_node(
+            name,
+            lambda node: replace(
+                node, status=replace(node.status, allocatable={**node.status.allocatable, **amounts})
+            ),
+        )
+
+    def add_node(self, node: Node) -> None:
+        """Add a node after the others, and schedule its DaemonSet pods.
+
+        Raises:
+            UsageError: The name is in use, or a quantity is invalid.
+        """
+        self._check_open()
+        cluster = self._session.cluster
+        if cluster.row_of(node.name) is not None:
+            raise UsageError(f"node {node.name!r} already exists")
+        check_quantities(node)
+        api_state = self._simulator.api_state
+        add_nodes(api_state, default_node(node), 1)
+        daemon_set_pods = list(api_state.watch.created)
+        self._simulator.informer.sync()
+        for tracked_pod in daemon_set_pods:
+            if tracked_pod.record is not None and tracked_pod.pending:
+                record_cycle(
+                    api_state,
+                    tracked_pod,
+                    run_cycle(self._session.scheduler, cluster, tracked_pod.record, preempt=False),
+                )
+
     def remove_node(self, name: str) -> tuple[Removed, ...]:
         """Delete a node and its pods. Return the pods, so that they can be placed elsewhere.
 
@@ -292,6 +368,19 @@ class Transaction(NodeChanges):
             has_ended = self not in self._open_transactions
             message = "the transaction has ended" if has_ended else "a nested transaction is still open"
             raise UsageError(message, hint=None if has_ended else "Keep or undo it first.")
+
+    def _node_row(self, node: str) -> int:
+        node_row = self._session.cluster.row_of(node)
+        if node_row is None:
+            raise UsageError(f"node {node!r} not found")
+        return node_row
+
+    def _node_rows(self, nodes: Iterable[str] | None) -> Ints | None:
+        """Return the rows of some nodes in snapshot order, int64 (n,). None means all nodes."""
+        if nodes is None:
+            return None
+        node_row_order = self._session.cluster.present.order
+        return node_row_order[np.isin(node_row_order, [self._node_row(name) for name in nodes])]
 
     def _find_pod(self, name: str) -> Pod | None:
         namespace, name = _parse_pod_key(name)
