@@ -165,12 +165,8 @@ def _inspector_for_pods(
             # A replacement has a suffix, but is reported under the name of the pod that it replaces.
             if moved_pod_names.isdisjoint((decision.pod.full_name, decision.pod.full_name.rpartition("-")[0])):
                 return None
-            cluster = session.cluster
-            undo_mark = cluster.mark()
-            try:
-                return explain_decision(scheduler.decide(decision.pod, cluster))
-            finally:
-                cluster.undo_to(undo_mark)
+            with session.cluster.fork():
+                return explain_decision(scheduler.decide(decision.pod, session.cluster))
 
         return inspect_decision
 

@@ -69,11 +69,7 @@ def feature_gate_notes(evaluation_request: PodEvaluationRequest, decision: Decis
     if len(gates) * len(evaluation_request.cluster.objects) > _MAX_GATES_TIMES_OBJECTS:
         return [_skipped_check_note(gates)]
     baseline_decision = _DecisionSummary.from_decision(decision)
-    return [
-        gate_note
-        for gate in gates
-        if (gate_note := _toggle_note(evaluation_request, gate, baseline_decision)) is not None
-    ]
+    return list(filter(None, (_toggle_note(evaluation_request, gate, baseline_decision) for gate in gates)))
 
 
 def _skipped_check_note(gates: Sequence[str]) -> str:

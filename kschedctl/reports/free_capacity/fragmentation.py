@@ -76,12 +76,8 @@ def measure_fragmentation(
         _MAX_PENDING_SIZES,
     )
     common_pod_sizes = common_bound_pod_sizes(cluster, _MAX_SIZES)
-    running_count_by_size = {_size_key(pod_size.requests): pod_size.pods for pod_size in common_pod_sizes}
-    pending_count_by_size = {_size_key(pod_size.requests): pod_size.pods for pod_size in pending_sizes}
-    pod_sizes = [
-        *pending_sizes,
-        *(pod_size for pod_size in common_pod_sizes if _size_key(pod_size.requests) not in pending_count_by_size),
-    ]
+    running_count_by_size = {tuple(pod_size.requests.items()): pod_size.pods for pod_size in common_pod_sizes}
+    pending_count_by_size = {tuple(pod_size.requests.items()): pod_size.pods for pod_size in pending_sizes}
     schedulable_nodes = [node_capacity for node_capacity in node_capacities if node_capacity.is_open]
     capacity_before = {
         node_capacity.name: replace(node_capacity, after=node_capacity.before)
@@ -95,13 +91,13 @@ def measure_fragmentation(
     return Fragmentation(
         sizes=[
             _size_capacity(
-                pod_size.requests,
+                dict(size),
                 free_amounts_before,
                 free_amounts_after,
-                running_count_by_size.get(_size_key(pod_size.requests), 0),
-                pending_count_by_size.get(_size_key(pod_size.requests), 0),
+                running_count_by_size.get(size, 0),
+                pending_count_by_size.get(size, 0),
             )
-            for pod_size in pod_sizes
+            for size in pending_count_by_size | running_count_by_size
         ],
         groups=[
             _group_capacity(group_by, group_name, member_nodes, capacity_before)
@@ -130,10 +126,6 @@ _GROUP_KEY_FUNCTIONS: Final[Mapping[_GroupBy, Callable[[NodeRoom], str | None]]]
     "pool": lambda room: room.pool,
     "shape": node_size_text,
 }
-
-
-def _size_key(requests: Mapping[str, int]) -> tuple[tuple[str, int], ...]:
-    return tuple(sorted(requests.items()))
 
 
 def _group_nodes(

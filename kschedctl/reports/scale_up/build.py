@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
+from operator import attrgetter
 
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.results import NewNode, NoScaleUpReason
+from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import (
     ClusterSummary,
     NewNodeGroup,
@@ -47,13 +49,9 @@ def _verdict(scale_up_outcome: ScaleUpOutcome) -> ScaleUpVerdict:
 
 
 def _node_groups(nodes: Sequence[NewNode]) -> Iterator[NewNodeGroup]:
-    nodes_by_pool_and_type: dict[tuple[str, ...], list[NewNode]] = {}
-    for new_node in nodes:
-        nodes_by_pool_and_type.setdefault(
-            (new_node.autoscaler, new_node.pool, new_node.instance_type, new_node.capacity_type, new_node.zone), []
-        ).append(new_node)
-    for node_group_key in sorted(nodes_by_pool_and_type):
-        first_node = nodes_by_pool_and_type[node_group_key][0]
+    group_key = attrgetter("autoscaler", "pool", "instance_type", "capacity_type", "zone")
+    for group_nodes in grouped(sorted(nodes, key=group_key), group_key):
+        first_node = group_nodes[0]
         yield NewNodeGroup(
             autoscaler=first_node.autoscaler.value,
             pool=first_node.pool,
@@ -61,16 +59,14 @@ def _node_groups(nodes: Sequence[NewNode]) -> Iterator[NewNodeGroup]:
             zone=first_node.zone or None,
             capacity_type=first_node.capacity_type or None,
             price_per_hour=first_node.price,
-            nodes=[new_node.node.name for new_node in nodes_by_pool_and_type[node_group_key]],
+            nodes=[new_node.node.name for new_node in group_nodes],
         )
 
 
 def _no_node_groups(tracked_pods: Sequence[TrackedPod]) -> Iterator[NoNodeGroup]:
-    pods_by_reasons: dict[tuple[NoScaleUpReason, ...], list[TrackedPod]] = {}
-    for tracked_pod in sorted(tracked_pods, key=lambda tracked_pod: tracked_pod.was_pending):
-        if tracked_pod.no_scale_up_reasons:
-            pods_by_reasons.setdefault(tracked_pod.no_scale_up_reasons, []).append(tracked_pod)
-    for reasons, member_pods in pods_by_reasons.items():
+    refused_pods = sorted((pod for pod in tracked_pods if pod.no_scale_up_reasons), key=lambda pod: pod.was_pending)
+    for member_pods in grouped(refused_pods, lambda pod: pod.no_scale_up_reasons):
+        reasons = member_pods[0].no_scale_up_reasons
         yield NoNodeGroup(
             workloads=list(dict.fromkeys(str(tracked_pod.workload) for tracked_pod in member_pods)),
             pods=[tracked_pod.name for tracked_pod in member_pods],

@@ -7,7 +7,7 @@ from typing import Annotated, Any, Literal
 
 import msgspec
 
-from kschedctl.objects.kinds import EVENTS, KIND_BY_TYPE, STORED_KINDS, Kind
+from kschedctl.objects.kinds import EVENTS, KIND_BY_TYPE, STORED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod_requests import Resources
 from kschedctl.objects.quantity import ZERO
@@ -115,14 +115,9 @@ def _kind_diffs(old_objects: Sequence[TopLevel], new_objects: Sequence[TopLevel]
 def _index_by_kind(objects: Sequence[TopLevel]) -> dict[type[TopLevel], dict[str, TopLevel]]:
     objects_by_kind: dict[type[TopLevel], dict[str, TopLevel]] = {}
     for api_object in objects:
-        objects_by_kind.setdefault(type(api_object), {})[_object_name(KIND_BY_TYPE[type(api_object)], api_object)] = (
-            reduce_object(api_object)
-        )
+        name = api_object.full_name if KIND_BY_TYPE[type(api_object)].namespaced else api_object.name
+        objects_by_kind.setdefault(type(api_object), {})[name] = reduce_object(api_object)
     return objects_by_kind
-
-
-def _object_name(kind: Kind, api_object: TopLevel) -> str:
-    return api_object.full_name if kind.namespaced else api_object.name
 
 
 def _object_change(object_name: str, old_object: TopLevel, new_object: TopLevel) -> ObjectChange:

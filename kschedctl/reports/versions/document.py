@@ -73,7 +73,7 @@ def _explanation_document(report: ExplanationVersions, registry: Registry) -> Re
         ),
         header_line=_header_line(report.versions, report.cluster),
         nodes=[NamedNode(node.name) for node in report.answers[0].nodes],
-        blocks=[*_pod_blocks(report, registry), *_note_blocks(report.api, report.cluster)],
+        blocks=[*_pod_blocks(report, registry), _notes(report.api, report.cluster)],
     )
 
 
@@ -102,16 +102,9 @@ def _pod_blocks(report: ExplanationVersions, registry: Registry) -> Iterator[Blo
     nodes_with_score_diffs = [node for node in report.nodes if node.plugins]
     if nodes_with_score_diffs:
         yield _scores_table(nodes_with_score_diffs, report, registry)
-    yield FactList.from_pairs(
-        [
-            *((f"event {version}", text) for version, text in zip(report.versions, report.events, strict=False)),
-            *(
-                ("fault", known_bug_text(explanation.fault))
-                for explanation in report.answers
-                if explanation.fault is not None
-            ),
-        ]
-    )
+    event_rows = [(f"event {version}", text) for version, text in zip(report.versions, report.events, strict=False)]
+    fault_rows = [("fault", known_bug_text(each.fault)) for each in report.answers if each.fault is not None]
+    yield FactList.from_pairs([*event_rows, *fault_rows])
 
 
 def _scores_table(nodes: Sequence[VersionNode], report: ExplanationVersions, registry: Registry) -> Table:
@@ -165,7 +158,7 @@ def _simulation_document(report: SimulationVersions) -> ReportDocument:
         header_line=_header_line(report.versions, report.cluster),
         blocks=[
             FactList.from_pairs(_cause_rows(report)),
-            *_note_blocks(report.api, report.cluster, only_already_pending=only_already_pending),
+            _notes(report.api, report.cluster, only_already_pending=only_already_pending),
             *blocks,
         ],
         nodes=[
@@ -217,15 +210,11 @@ def _header_line(versions: Sequence[str], cluster: ClusterSummary) -> str:
     return f"kube-scheduler {' and '.join(versions)}, cluster {', '.join(cluster.source)}"
 
 
-def _note_blocks(
+def _notes(
     api_differences: Sequence[ApiChange], cluster: ClusterSummary, *, only_already_pending: bool = False
-) -> Iterator[Block]:
-    yield FactList.from_pairs(
-        [
-            *((f"API of {change.version}", change.text) for change in api_differences),
-            *cluster_facts(cluster, is_only_cause=only_already_pending),
-        ]
-    )
+) -> FactList:
+    api_rows = [(f"API of {change.version}", change.text) for change in api_differences]
+    return FactList.from_pairs([*api_rows, *cluster_facts(cluster, is_only_cause=only_already_pending)])
 
 
 def _node_or_outcome(outcome: str, node: str | None) -> str:

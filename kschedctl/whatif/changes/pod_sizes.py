@@ -17,7 +17,7 @@ class PodSize(Struct, frozen=True):
     """A pod size.
 
     Attributes:
-        requests: The nonzero requests of one pod, in the scheduler's units.
+        requests: The nonzero requests of one pod, in the scheduler's units, sorted by resource.
         pods: The number of pods of this size.
     """
 

@@ -176,11 +176,8 @@ class FailureTolerance(Struct, frozen=True):
                 if lacks_zone_labels
                 else f"the cluster has only {len(nodes_by_domain)}"
             )
-            yield FatalFailure(
-                (),
-                (),
-                f"cannot simulate the loss of {plural(simultaneous_failures, failure_unit.singular)}: {skip_reason}",
-            )
+            loss_text = plural(simultaneous_failures, failure_unit.singular)
+            yield FatalFailure((), (), f"cannot simulate the loss of {loss_text}: {skip_reason}")
             return
         if combination_count > _MAX_TRIALS:
             raise UsageError(

@@ -77,19 +77,15 @@ def _required_spread_keys(pod: Pod) -> tuple[str, ...]:
 
 def _fits_when_honoring_taints(session: Session, pod_record: PodRecord) -> bool:
     """Return whether a pending pod is schedulable with `nodeTaintsPolicy: Honor` on its spread constraints."""
-    pod, undo_mark = pod_record.pod, session.cluster.mark()
-    spread_constraints = tuple(
-        replace(spread_constraint, node_taints_policy="Honor")
-        for spread_constraint in pod.spec.topology_spread_constraints
-    )
-    remove_existing_pod(session, pod_record)
-    changed_record = session.cluster.add_pod(
-        replace(pod, spec=replace(pod.spec, topology_spread_constraints=spread_constraints))
-    )
-    framework = session.scheduler.framework(pod.spec.scheduler_name)
-    if framework is None or session.scheduler.extenders.is_enabled:
-        fits = session.scheduler.decide(changed_record, session.cluster).outcome is Outcome.SCHEDULED
-    else:  # which node it would get does not matter
-        fits = bool(evaluate_filters(framework, changed_record, session.cluster, None).feasible_mask.any())
-    session.cluster.undo_to(undo_mark)
-    return fits
+    pod = pod_record.pod
+    constraints = tuple(replace(each, node_taints_policy="Honor") for each in pod.spec.topology_spread_constraints)
+    with session.cluster.fork():
+        remove_existing_pod(session, pod_record)
+        changed_record = session.cluster.add_pod(
+            replace(pod, spec=replace(pod.spec, topology_spread_constraints=constraints))
+        )
+        framework = session.scheduler.framework(pod.spec.scheduler_name)
+        if framework is None or session.scheduler.extenders.is_enabled:
+            return session.scheduler.decide(changed_record, session.cluster).outcome is Outcome.SCHEDULED
+        # Which node it would get does not matter.
+        return bool(evaluate_filters(framework, changed_record, session.cluster, None).feasible_mask.any())

@@ -144,7 +144,7 @@ class UpgradeSimulation(DrainSimulation):
                 _cordon(self.api_state, pool.nodes)
             self._drain(pool, added_nodes, node_batch, removes_surge=False)
             if strategy.in_place:
-                take_nodes_down, finish_replacement = (partial(_shut_down, node_batch), partial(_reimage, node_batch))
+                take_nodes_down, finish_replacement = partial(_shut_down, node_batch), partial(_reimage, node_batch)
             else:
                 take_nodes_down = partial(_replace_nodes, node_batch, ())
                 finish_replacement = partial(_replace_nodes, node_batch, node_batch[early_replacements:])

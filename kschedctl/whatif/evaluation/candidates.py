@@ -215,7 +215,7 @@ def candidates_from_manifests(
 
 def _with_unknown_fields(candidates: Sequence[PodCandidate], manifest_set: ManifestSet) -> tuple[PodCandidate, ...]:
     """Attach to each candidate the unknown fields that could affect its result."""
-    fields_by_location: dict[Place, list[UnknownField]] = {}
+    fields_by_location: dict[Place | None, list[UnknownField]] = {}
     shared_fields: list[UnknownField] = []
     for unknown_field in manifest_set.unknown_fields:
         if isinstance(manifest_set.objects[unknown_field.index], (Pod, *WORKLOAD_TYPES)):
@@ -223,14 +223,8 @@ def _with_unknown_fields(candidates: Sequence[PodCandidate], manifest_set: Manif
         else:
             shared_fields.append(unknown_field)
     return tuple(
-        replace(
-            pod_candidate,
-            unknown_fields=(
-                *(fields_by_location.get(pod_candidate.source_location, ()) if pod_candidate.source_location else ()),
-                *shared_fields,
-            ),
-        )
-        for pod_candidate in candidates
+        replace(candidate, unknown_fields=(*fields_by_location.get(candidate.source_location, ()), *shared_fields))
+        for candidate in candidates
     )
 
 

@@ -275,12 +275,8 @@ class _MixSearch:
         """Size fleets of one type for the load of a trial, counting pods again each time that they fail."""
         pods_for_new_nodes = list(self._cached_trial(node_mix).pods_for_new_nodes)
         for _ in range(_MAX_SINGLE_TYPE_TRIALS):
-            candidate_mixes = map(
-                self._spread_over_zones,
-                mix_proposals.single_type_mixes(
-                    mix_proposals.with_fragmentation_waste(self._packing_problem(pods_for_new_nodes))
-                ),
-            )
+            problem = mix_proposals.with_fragmentation_waste(self._packing_problem(pods_for_new_nodes))
+            candidate_mixes = map(self._spread_over_zones, mix_proposals.single_type_mixes(problem))
             untried_mix = next(filter(self._is_untried, candidate_mixes), None)
             if untried_mix is None or self._deficit(untried_mix) == _NO_DEFICIT:
                 return
@@ -300,14 +296,9 @@ class _MixSearch:
         """Add nodes until the mix works, costs more than one that does, or `max_attempts` additions do not help."""
         cost_limit, round_count = self._price_by_column @ self._best_mix if self._is_solved else inf, 0
         while self._price_by_column @ node_mix < cost_limit and (deficit := self._deficit(node_mix)) != _NO_DEFICIT:
-            larger_mixes = (
-                larger_mix
-                for larger_mix in islice(self._larger_mixes(node_mix, 1 + round_count // 3), max_attempts)
-                if self._price_by_column @ larger_mix < cost_limit
-            )
-            improved_mix = next(
-                (larger_mix for larger_mix in larger_mixes if self._deficit(larger_mix) < deficit), None
-            )
+            larger_mixes = islice(self._larger_mixes(node_mix, 1 + round_count // 3), max_attempts)
+            affordable_mixes = (mix for mix in larger_mixes if self._price_by_column @ mix < cost_limit)
+            improved_mix = next((mix for mix in affordable_mixes if self._deficit(mix) < deficit), None)
             if improved_mix is None:
                 return
             node_mix, round_count = improved_mix, round_count + 1
@@ -335,11 +326,8 @@ class _MixSearch:
         pod_specs_json = msgspec.json.encode(
             [tracked_pod.pod.spec for tracked_pod in mix_trial.worst_case_unscheduled]
         ).decode()
-        referenced_labels = {
-            label_key
-            for label_key in {k for n in self._sample_cluster.nodes for k in n.metadata.labels}
-            if f'"{label_key}"' in pod_specs_json
-        }
+        label_keys = {key for node in self._sample_cluster.nodes for key in node.metadata.labels}
+        referenced_labels = {key for key in label_keys if f'"{key}"' in pod_specs_json}
         column_by_kind, available_counts = ({}, mix_proposals.remaining_node_allowance(packing_problem, node_mix))
         for column in np.lexsort((-self._price_by_column, packing_problem.most.sum(axis=0))):
             if available_counts[column] and (mix_trial.blocker or packing_problem.most[:, column].any()):
@@ -487,9 +475,9 @@ class _MixSearch:
             self._trials_by_mix[node_mix.tobytes()], simulation_result = self._mixes.simulate(node_mix)
             if self._deficit(node_mix) != _NO_DEFICIT:
                 self._failed_mixes.append(node_mix)
-            if (self._deficit(node_mix), self._cost_sort_key(node_mix)) < (
-                self._deficit(self._best_mix),
-                self._cost_sort_key(self._best_mix),
-            ):
+            new_rank, best_rank = (
+                (self._deficit(mix), self._cost_sort_key(mix)) for mix in (node_mix, self._best_mix)
+            )
+            if new_rank < best_rank:
                 self._best_mix, self._best_simulation = node_mix, simulation_result
         return self._trials_by_mix[node_mix.tobytes()]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import combinations
+from itertools import chain, combinations
 from typing import Final
 
 import numpy as np
@@ -117,12 +117,9 @@ def cheaper_mixes(
     # The relaxation knows no topology spread, so count it as a risk to take capacity out of a zone.
     zone_shares = in_zone * problem.price / max(float(problem.price @ base_mixes[0]), _EPSILON)
     ranked_proposals = []
-    for reduced_mix in (
-        reduced_mix
-        for base_mix in base_mixes
-        for reduced_mix in _mixes_with_fewer_nodes(base_mix)
-        if problem.price @ reduced_mix <= max_cost
-    ):
+    for reduced_mix in chain.from_iterable(map(_mixes_with_fewer_nodes, base_mixes)):
+        if problem.price @ reduced_mix > max_cost:
+            continue
         node_counts = np.minimum(
             (max_cost - problem.price @ reduced_mix) // price, remaining_node_allowance(problem, reduced_mix)[columns]
         )
@@ -141,9 +138,8 @@ def cheaper_mixes(
             (proposal_risk[i], reduced_mix, columns[i], int(node_counts[i]))
             for i in np.flatnonzero(meets_requirements(coverage))
         ]
-    for _, reduced_mix, column, node_count in sorted(ranked_proposals, key=lambda proposal: proposal[0])[
-        :_MAX_PROPOSALS
-    ]:
+    ranked_proposals.sort(key=lambda proposal: proposal[0])
+    for _, reduced_mix, column, node_count in ranked_proposals[:_MAX_PROPOSALS]:
         node_mix = reduced_mix.copy()
         node_mix[column] += node_count
         yield node_mix if reduced_mix.any() else spread_over_zones(problem, node_mix, zone_by_column, 0)

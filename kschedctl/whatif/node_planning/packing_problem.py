@@ -55,15 +55,6 @@ class NodeTypeInZone(Struct, frozen=True):
     zone: str
 
 
-def node_types_by_zone(node_types: Sequence[NodeType]) -> list[NodeTypeInZone]:
-    """Return every node type in each of its zones, in catalogue order."""
-    return [
-        NodeTypeInZone(type_index, zone)
-        for type_index, node_type in enumerate(node_types)
-        for zone in node_type.zones or ("",)
-    ]
-
-
 class SampleCluster:
     """A cluster with one new node per column, for testing where pods could fit. Nothing is scheduled in it.
 
@@ -75,6 +66,7 @@ class SampleCluster:
         final_changes: Changes to apply after adding the nodes.
 
     Attributes:
+        columns: Every node type in each of its zones, in catalogue order.
         nodes: The new node of each column.
         must_reschedule_victims: Whether the replacements of preempted pods must be scheduled.
     """
@@ -87,7 +79,11 @@ class SampleCluster:
         node_types: Sequence[NodeType],
         final_changes: Sequence[Change],
     ) -> None:
-        self.columns = node_types_by_zone(node_types)
+        self.columns = [
+            NodeTypeInZone(type_index, zone)
+            for type_index, node_type in enumerate(node_types)
+            for zone in node_type.zones or ("",)
+        ]
         self._node_types = node_types
         self.must_reschedule_victims = True
         manifests = [obj for obj in spec.manifests if not (is_hook(obj) and isinstance(obj, (Pod, *WORKLOAD_TYPES)))]

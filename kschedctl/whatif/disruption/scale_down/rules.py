@@ -82,16 +82,15 @@ class ScaleDownRules:
 
     def _with_joint_removal(self, results: list[NodeScaleDown]) -> list[NodeScaleDown]:
         """Mark the nodes that Cluster Autoscaler could remove alone, but not with the others."""
-        rules = self._cluster_autoscaler
+        if (rules := self._cluster_autoscaler) is None:
+            return results
         nodes = [
             node
             for result in results
-            if rules
-            and result.autoscaler == rules.name
-            and not (result.blockers or NOT_SIMULATED in result.assumptions)
+            if result.autoscaler == rules.name and not (result.blockers or NOT_SIMULATED in result.assumptions)
             if (node := self._api_state.find(Node, result.node))
         ]
-        reasons = rules.needed_after_others(nodes) if rules and nodes[1:] else {}
+        reasons = rules.needed_after_others(nodes) if nodes[1:] else {}
         return [replace(result, needed_after_others=reasons.get(result.node, "")) for result in results]
 
     def _unmanaged(self, node: Node) -> NodeScaleDown | None:
