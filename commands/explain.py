@@ -37,7 +37,6 @@ if TYPE_CHECKING:
 
     from .pod_selection import SelectedPods
 
-_MAX_SMALL_CLUSTER_NODES = 1000
 
 WRITERS = REPORT_KINDS["Explanation"].writers
 
@@ -203,32 +202,21 @@ def explain(
             explain_headline,
             report,
             has_details=has_details,
-            shorten=partial(_shorten, selected_pods, costs),
+            shorten=partial(_shorten, selected_pods),
             save_fix=save_fix,
         )
 
 
-def _shorten(
-    selection: SelectedPods, costs: Mapping[str, float], reports: list[Explanation]
-) -> Explanation | ReportDocument:
-    """Return the only report that the others follow from, or else a summary with fixes for its first causes."""
-    from kschedctl.operations.explain import explain_request
+def _shorten(selection: SelectedPods, reports: list[Explanation]) -> Explanation | ReportDocument:
+    """Return the only report that the others follow from, or else a summary with a fix for all of them."""
+    from kschedctl.operations.shortfalls import fixes_for_selection
     from kschedctl.reports.explain.pending_overview import explain_headline
     from kschedctl.reports.explain.several import root_report, summary_document
 
     if (root := root_report(reports)) is not None:
         return root
-    request_by_pod = {request.pod.full_name: request for request in selection.requests}
-    searches = iter(range(6 if reports[0].cluster.nodes <= _MAX_SMALL_CLUSTER_NODES else 2))
-
-    def with_fixes(report: Explanation) -> Explanation:
-        request = request_by_pod.get(report.pod.full_name)
-        if report.searched or report.scheduled or request is None or next(searches, None) is None:
-            return report
-        return explain_request(request, fix_costs=costs, with_node_capacities=False)
-
-    if selection.stuck is None or not selection.stuck.has_several_causes:
-        return summary_document(reports, with_fixes)
-    return selection.stuck.overview_document(
-        explain_headline, has_details=False, reports=reports, with_fixes=with_fixes
-    )
+    if selection.stuck is not None and selection.stuck.has_several_causes:
+        return selection.stuck.overview_document(explain_headline, reports, has_details=False)
+    has_failure = any(report.verdict == "no" for report in reports)
+    fixes = fixes_for_selection(selection.requests, selection.stuck) if has_failure else []
+    return summary_document(reports, [each.remedy for each in fixes])

@@ -53,5 +53,5 @@ def shortener_for(reports: Sequence[Any]) -> Callable[[list[Any]], Any] | None:
     if {report.kind for report in reports} == {"Explanation"}:
         from kschedctl.reports.explain.several import root_report, summary_document
 
-        return lambda reports: root_report(reports) or summary_document(reports, lambda report: report)
+        return lambda reports: root_report(reports) or summary_document(reports)
     return None

@@ -77,7 +77,7 @@ class SelectedPods(Struct, frozen=True):
         """Search for the fixes with which all of them pass."""
         from kschedctl.operations.shortfalls import fixes_for_selection
 
-        return fixes_for_selection(self.requests, self.stuck)
+        return [each.fix for each in fixes_for_selection(self.requests, self.stuck)]
 
     def evaluate(self, evaluate_pod: Callable[[PodEvaluationRequest], A]) -> Iterable[A]:
         """Evaluate the pods. Pending pods can number thousands, so they are evaluated lazily."""
@@ -331,7 +331,12 @@ def print_pod_results(
         hints = [selection.hint] if selection.hint else []
         leading_documents = [ReportDocument(Headline(Tone.YES, f"No pending pods in {scope}"), lead_lines=hints)]
     elif stuck is not None and stuck.has_several_causes:
-        leading_documents = [] if is_default else [stuck.overview_document(headline, has_details=True)]
+        if report.output in (Format.WIDE, Format.MARKDOWN, Format.HTML) or (
+            has_details and report.output is Format.TABLE
+        ):
+            leading_documents = [stuck.overview_document(headline, has_details=True)]
+        elif not is_default:
+            overview_of(selection.requests)  # raises any error before output starts
     elif selection.pending and selection.requests[1:]:
         # Building the overview raises any error before output starts.
         overview = overview_of(selection.requests)
@@ -353,7 +358,7 @@ def print_pod_results(
     reports = [each if index < MAX_REPORTS else each.outline() for index, each in enumerate(report_list)]
     if shows_reports and stuck is not None and stuck.has_several_causes:
         explanations = cast("list[Explanation]", reports)
-        leading_documents = [stuck.overview_document(headline, has_details=True, reports=explanations)]
+        leading_documents = [stuck.overview_document(headline, explanations, has_details=True)]
         if len({each.kueue.cause if each.kueue else index for index, each in enumerate(explanations)}) == 1:
             # One queue holds them all for one reason, so the first report stands for the others.
             held = [each.kueue.workload for each in explanations if each.kueue]

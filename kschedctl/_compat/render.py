@@ -8,7 +8,7 @@ from itertools import chain
 from pkgutil import resolve_name
 from typing import Any, Final, TypeVar
 
-from kschedctl.reports.model import ReportObject
+from kschedctl.objects.report_object import ReportObject
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.report_kinds import REPORT_KINDS
 

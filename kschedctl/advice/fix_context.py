@@ -11,6 +11,7 @@ import numpy.typing as npt
 from msgspec.structs import replace
 
 from kschedctl.advice.fix_step import FixStep, FixSteps, PodPatch
+from kschedctl.causes.facts import index_workloads
 from kschedctl.causes.near_misses import Vocabulary, near_misses
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.pod import Pod, PodSpec
@@ -25,7 +26,7 @@ from kschedctl.scheduler.framework.runtime import PreFilterPhase
 from kschedctl.scheduler.plugins.node_unschedulable import NodeUnschedulable
 from kschedctl.scheduler.plugins.taint_toleration import TaintToleration
 from kschedctl.simulation.session import Session
-from kschedctl.workloads import WORKLOAD_TYPES, Ownership, WorkloadKey
+from kschedctl.workloads import Ownership, WorkloadKey
 
 _UNSCHEDULABLE_PLUGIN, _TAINT_PLUGIN = NodeUnschedulable.spec.name, TaintToleration.spec.name
 
@@ -226,8 +227,3 @@ def as_unbound_pod(pod: Pod | PodRecord) -> Pod:
     return (
         replace(source_pod, spec=replace(source_pod.spec, node_name="")) if source_pod.spec.node_name else source_pod
     )
-
-
-def index_workloads(session: Session) -> Ownership:
-    """Index the cluster's workloads."""
-    return Ownership(obj for kind in WORKLOAD_TYPES for obj in session.cluster.objects.all(kind).values())

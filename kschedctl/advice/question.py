@@ -9,9 +9,9 @@ from msgspec import Struct
 
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.change_step import ChangeStep, Steps
-from kschedctl.advice.lost_groups import failed_zones
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.screen import Screen, Suggestion
+from kschedctl.causes.lost_groups import failed_zones
 from kschedctl.causes.what_changed import WhatChanged
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node

@@ -15,11 +15,11 @@ from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.confirmation import without_surge
 from kschedctl.advice.fix_kinds import HOST_PORT_MOVES, Risk
 from kschedctl.advice.fix_step import Reference
-from kschedctl.advice.lost_groups import retired_pools
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
 from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.autoscaling.settings import AutoscalingSettings
+from kschedctl.causes.lost_groups import retired_pools
 from kschedctl.objects.apps import DaemonSet, Deployment
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.karpenter_labels import NODE_POOL

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from decimal import Decimal
 from enum import StrEnum
 
 from msgspec import Struct, field
@@ -81,6 +82,17 @@ class PoolLimit(Struct, frozen=True):
     maximum: str
     used: str
     cluster_wide: bool = False
+
+    @property
+    def plain_maximum(self) -> str:
+        """The limit as a flag has it, with cpu in cores."""
+        return in_cores(self.resource, self.maximum)
+
+
+def in_cores(resource: str, amount_text: str) -> str:
+    """Convert millicores to the plain number of cores."""
+    is_millicores = resource == "cpu" and amount_text.endswith("m")
+    return f"{Decimal(amount_text[:-1]) / 1000:f}" if is_millicores else amount_text
 
 
 class NoScaleUpReason(Struct, frozen=True):

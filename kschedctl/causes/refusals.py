@@ -17,6 +17,7 @@ class Refusal(NamedTuple):
         kind: The kind of the object at fault. Empty for the pod.
         path: The field at fault.
         next_step: Advice for when no fix is verified.
+        lacks_resources: Whether the pod sets no request or limit that a quota demands.
     """
 
     pattern: re.Pattern[str]
@@ -24,6 +25,7 @@ class Refusal(NamedTuple):
     kind: str
     path: str
     next_step: str = ""
+    lacks_resources: bool = False
 
     def culprit(self, message: str, namespace: str) -> WorkloadKey | None:
         """Return the object at fault, unless that is the pod or the message does not name it."""
@@ -41,6 +43,13 @@ _REFUSALS: Final = (
         "/spec/priorityClassName",
         "No quota is exceeded, but this cluster admits that PriorityClass only under one. Create a ResourceQuota in "
         "the namespace whose scopeSelector selects it, or use another PriorityClass",
+    ),
+    Refusal(
+        re.compile(r"failed quota: (?P<name>[\w.-]{1,253}): must specify"),
+        "quota-exceeded",
+        "ResourceQuota",
+        "/spec/hard",
+        lacks_resources=True,
     ),
     Refusal(
         re.compile(r"(?:exceeded|failed) quota: (?P<name>[\w.-]{1,253})"),
@@ -94,3 +103,9 @@ _REFUSALS: Final = (
 def find_refusal(message: str) -> Refusal | None:
     """Return the kind of refusal that a message quotes."""
     return next((each for each in _REFUSALS if each.pattern.search(message)), None)
+
+
+def exceeds_quota(message: str) -> bool:
+    """Return whether a message quotes a ResourceQuota whose limit is too low."""
+    refusal = find_refusal(message)
+    return refusal is not None and refusal.kind == "ResourceQuota" and not refusal.lacks_resources

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Literal
 
-from kschedctl.reports.model import API_VERSION, ReportObject, doc
+from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.reports.model import API_VERSION
 
 _Pods = Annotated[int, doc("All pods.")]
 _Agreeing = Annotated[int, doc("Pods that are equal in every field.")]

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from itertools import accumulate
 from typing import Final
 
 _MAX_NAMES: Final = 5
+_MAX_LIST_WIDTH: Final = 20
+_MAX_NAMES_WIDTH: Final = 120
 
 
 def plural(count: int, noun: str) -> str:
@@ -15,7 +18,14 @@ def plural(count: int, noun: str) -> str:
 
 def format_names(names: Sequence[str], max_names: int = _MAX_NAMES) -> str:
     """Join the first `max_names` names and count the rest: `a, b and 3 more`."""
-    return join_with_remainder(names[:max_names], len(names))
+    return join_with_remainder(names[: readable_count(names, max_names)], len(names))
+
+
+def readable_count(names: Sequence[str], max_names: int) -> int:
+    """Return how many names a sentence can hold: two, and more only if they are short. A higher limit is meant."""
+    widths = accumulate(len(name) + 2 for name in names[:max_names])
+    fitting = sum(width <= _MAX_NAMES_WIDTH for width in widths)
+    return max_names if max_names > _MAX_NAMES + 1 else max(min(max_names, 2), fitting)
 
 
 def join_with_remainder(names: Sequence[str], total_count: int) -> str:
@@ -41,3 +51,17 @@ def format_devices(devices: Sequence[str], nodes: Collection[str]) -> str:
         devices, location_suffix = [device.rpartition("/")[2] for device in devices], f" on {pool}"
     device_names = format_names([f'"{device}"' for device in devices], 4)
     return f"{'devices' if devices[1:] else 'device'} {device_names}{location_suffix}"
+
+
+def nodes_phrase(node_names: Sequence[str]) -> str:
+    """Name one node or a few short ones, and otherwise count them: `n1 and n2`, `14 nodes`."""
+    if len(node_names) == 1:
+        return node_names[0]
+    if node_names and len(", ".join(node_names)) <= _MAX_LIST_WIDTH:
+        return f"{', '.join(node_names[:-1])} and {node_names[-1]}"
+    return plural(len(node_names), "node")
+
+
+def lower_first(text: str) -> str:
+    """Continue a sentence with an instruction."""
+    return text[:1].lower() + text[1:]

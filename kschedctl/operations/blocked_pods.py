@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -11,23 +11,22 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.costs import COSTS
-from kschedctl.advice.fix_context import as_unbound_pod, index_workloads
+from kschedctl.advice.fix_context import as_unbound_pod
 from kschedctl.advice.fix_kinds import Risk
-from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectCreation, ObjectPatch, Reference
+from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectCreation, ObjectPatch, PodEviction, Reference
 from kschedctl.advice.patch_target import PatchTarget, patch_target_for_pods
 from kschedctl.advice.question import PodToFix
 from kschedctl.advice.screen import Allows, Suggestion, any_steps, pod_screen
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.advice.verifier import Verification
+from kschedctl.causes.base import BlockCause, FixCandidate
+from kschedctl.causes.facts import index_workloads
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.inspectors import newly_unschedulable_nodes, owner_cause_at_end
-from kschedctl.operations.owner_causes import OwnerCause
-from kschedctl.reports.cause.evidence import workarounds
-from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.cause.of_pods import cause_of_pods
+from kschedctl.operations.inspectors import newly_unschedulable_nodes
+from kschedctl.reports.simulate.pending_inspection import cause_of_pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.simulation.pod_groups import waits_for_group
@@ -53,14 +52,14 @@ class CandidateFinder(Struct, frozen=True):
         session: Session,
         pod: Pod | PodRecord,
         decision: Decision | AdmissionRejection,
-        cause: RootCause | None,
-        owner: OwnerCause | None,
+        cause: BlockCause | None,
     ) -> PodToFix:
         """Return the candidates for one pod. The cluster must stay as it was for the `decision`."""
         blocked = self._blocked(session, pod, [as_unbound_pod(pod)])
-        if owner is not None and owner.fixes is not None:
-            return replace(blocked, candidates=owner.fixes)
-        kinds = workarounds(cause)
+        own = [_as_suggestion(each, session) for each in cause.candidates()] if cause else []
+        if cause is not None and cause.has_all_fixes:
+            return replace(blocked, candidates=own)
+        kinds = cause.rules_out if cause else frozenset()
 
         def allows(steps: FixSteps) -> bool:
             return kinds.isdisjoint(step.kind for step in steps) and self.allows(steps)
@@ -68,7 +67,7 @@ class CandidateFinder(Struct, frozen=True):
         screen = pod_screen(
             session, pod, decision, limits=self.limits, costs=self.costs, closed_nodes=self.closed_nodes, allows=allows
         )
-        return replace(blocked, screen=screen, candidates=list(_own_step(cause)))
+        return replace(blocked, screen=screen, candidates=own)
 
     def for_group(self, session: Session, pod: Pod | PodRecord, new_members: Sequence[Pod] = ()) -> PodToFix:
         """Return the candidates that schedule a pod with its pod group."""
@@ -95,11 +94,12 @@ class CandidateFinder(Struct, frozen=True):
         return replace(target, file=self.definitions.file_of(target.target))
 
 
-def _own_step(cause: RootCause | None) -> Iterator[Suggestion]:
-    """Yield the advice of a cause as a candidate, if it is a patch."""
-    if cause is not None and cause.patch and (owner := cause.object) is not None:
-        patch = ObjectPatch(Reference(owner.kind, owner.namespace or "", owner.name), tuple(cause.patch))
-        yield Suggestion((FixStep("setting", cause.next_step, (patch,)),), 0, Verification("", ()), Risk.SAFE)
+def _as_suggestion(candidate: FixCandidate, session: Session) -> Suggestion:
+    target = Reference(candidate.target.kind, candidate.target.namespace or "", candidate.target.name)
+    step = FixStep("setting", candidate.text, (ObjectPatch(target, candidate.patch),), note=candidate.note)
+    if not candidate.patch and (record := session.find(target.namespace, target.name)):
+        step = replace(step, kind="move", edits=(PodEviction(record.id, target, is_recreated=True),), risk=Risk.SAFE)
+    return Suggestion((step,), 0, Verification(candidate.node, (candidate.node,) * bool(candidate.node)), Risk.SAFE)
 
 
 def blocked_at_end(
@@ -117,7 +117,7 @@ def blocked_at_end(
     if not isinstance(result, UpgradeSimulation):  # an upgrade brings its nodes back
         candidates = replace(candidates, allows=_keeps_question(result, closed))
     decision = session.scheduler.decide(record, session.cluster)
-    return candidates.for_pod(session, record, decision, cause_of_pods([pod]), owner_cause_at_end(result, pod))
+    return candidates.for_pod(session, record, decision, cause_of_pod(pod))
 
 
 def _keeps_question(result: SimulationResult, closed_nodes: Collection[str]) -> Allows:

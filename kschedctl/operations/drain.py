@@ -160,7 +160,7 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
     fixes = order_fixes(repeated, drain_result, prepared_simulation.release, report.verdict)
     report, scale_up = replace(report, fixes=fixes), None
     if drain_result.pending and drain_result.session.has_autoscaler:
-        from kschedctl.operations.scale_up import with_autoscaler_preview
+        from kschedctl.operations.autoscaler_preview import with_autoscaler_preview
 
         report, scale_up = with_autoscaler_preview(
             report, drain_result, cluster, lambda session: run_drain(session)[0]

@@ -16,13 +16,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import nullcontext
-from typing import BinaryIO
+from typing import TYPE_CHECKING, BinaryIO
 
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.costs import COSTS
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, FULL_LIMITS, SearchLimits
+from kschedctl.causes.base import BlockCause
 from kschedctl.errors import Place
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
@@ -36,9 +37,13 @@ from kschedctl.operations.pod_selection import (
     requests_from_manifests,
 )
 from kschedctl.operations.spread_policies import spread_policy_notes
-from kschedctl.reports.cause.evidence import with_pool_reasons, with_records
-from kschedctl.reports.explain.blocked_rollout import predecessors_report
-from kschedctl.reports.explain.build import ReportHeader, bound_explanation, build_explanation, invalid_pod_explanation
+from kschedctl.reports.cause.build import cause_report
+from kschedctl.reports.explain.build import (
+    ReportHeader,
+    bound_explanation,
+    explanation_and_symptom,
+    invalid_pod_explanation,
+)
 from kschedctl.reports.explain.model import Explanation, RecordReport
 from kschedctl.reports.explain.not_started import is_not_started, not_started_report
 from kschedctl.reports.explain.queue_state import queue_state, under_other_configuration
@@ -48,6 +53,9 @@ from kschedctl.scheduler.cycle.node_search import num_feasible_nodes_to_find
 from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
 from kschedctl.whatif.evaluation.evaluate_pod import current_node_name, evaluate_pod
+
+if TYPE_CHECKING:
+    from kschedctl.operations.scale_up import PodScaleUp
 
 _MAX_RECORDS = 3
 
@@ -175,15 +183,11 @@ def explain_request(
         return explain_bound(evaluation_request.cluster, [evaluation_request.pod])[0]
     kueue, scale_up = evaluation_request.kueue_decision(), evaluation_request.simulate_scale_up()
     with scale_up.new_nodes_applied() if scale_up else nullcontext():
-        report = _explain(
-            evaluation_request,
-            fix_costs,
-            detail_nodes,
-            with_node_capacities=with_node_capacities,
-            has_new_nodes=scale_up is not None and scale_up.adds_nodes,
+        report, cause = _explain(
+            evaluation_request, fix_costs, detail_nodes, scale_up, with_node_capacities=with_node_capacities
         )
     summary = scale_up.summarize(report.cluster) if scale_up else report.cluster
-    report = _with_evidence(replace(report, cluster=summary, kueue=kueue))
+    report = replace(report, cluster=summary, kueue=kueue)
     # No change to the nodes helps a workload that Kueue holds, and removing its gate would bypass the quota.
     is_held = kueue is not None and not kueue.admitted
     if search_limits is None or is_held or not evaluation_request.cluster.options.fixes:
@@ -196,7 +200,7 @@ def explain_request(
 
     announce_failure(evaluation_request.cluster, observer)
     preview = scale_up.preview if scale_up else None
-    for advice in advice_for_pod(evaluation_request, report, preview, search_limits, fix_costs):
+    for advice in advice_for_pod(evaluation_request, report, cause, preview, search_limits, fix_costs):
         report = replace(report, suggestions=advice.suggestions, fixes=advice.fixes)
     return report
 
@@ -212,24 +216,42 @@ def _wants_fixes(report: Explanation, request: PodEvaluationRequest) -> bool:
     return next(members, pod) == pod
 
 
-def _with_evidence(report: Explanation) -> Explanation:
-    """Sharpen the cause with the autoscalers' reasons and the records."""
-    if report.cause is None or report.needs_preemption:
-        return report
-    no_node = report.cluster.scale_up.no_node if report.cluster.scale_up else []
-    reasons = [reason for group in no_node[:1] for reason in group.reasons]
-    cause = with_records(with_pool_reasons(report.cause, reasons), report.records, reasons)
-    return replace(report, cause=cause)
+def _with_cause(
+    report: Explanation,
+    symptom: BlockCause,
+    request: PodEvaluationRequest,
+    pod: PodRecord,
+    scale_up: PodScaleUp | None,
+) -> tuple[Explanation, BlockCause]:
+    from kschedctl.causes.diagnose import diagnose  # only a failure needs these
+    from kschedctl.causes.facts import PodFacts
+    from kschedctl.reports.explain.blocked_rollout import predecessors_report
+
+    cluster, source = request.cluster, pod.pod.source
+    is_pending = isinstance(request.pod, PodRecord) and not request.pod.pod.node_name
+    unscheduled = scale_up.preview.unscheduled if scale_up and scale_up.preview else ()
+    facts = PodFacts(
+        cluster.session,
+        pod,
+        report.reasons,
+        symptom,
+        pool_reasons=next((each.no_scale_up_reasons for each in unscheduled if each.no_scale_up_reasons), ()),
+        records=cluster.records.of_unbound_pod(source) if source and is_pending else (),
+        is_extra_replica=request.is_from_cluster and not is_pending,
+    )
+    cause = diagnose(facts)
+    return replace(report, cause=cause_report(cause), predecessors=predecessors_report(cause)), cause
 
 
 def _explain(
     evaluation_request: PodEvaluationRequest,
     fix_costs: Mapping[str, float],
     detail_nodes: NodeDetailSelection | None,
+    scale_up: PodScaleUp | None,
     *,
     with_node_capacities: bool,
-    has_new_nodes: bool = False,
-) -> Explanation:
+) -> tuple[Explanation, BlockCause | None]:
+    """Return the report, and the cause unless the pod fits or preempts."""
     cluster, cluster_summary = (
         evaluation_request.cluster,
         evaluation_request.cluster_summary,
@@ -242,10 +264,10 @@ def _explain(
             invalid_report = invalid_pod_explanation(
                 decision, report_header, evaluation_request.pod_summary(running_on=current_node)
             )
-            return replace(invalid_report, surprises=feature_gate_notes(evaluation_request, decision))
+            return replace(invalid_report, surprises=feature_gate_notes(evaluation_request, decision)), None
         profile = decision.framework.profile if decision.framework else None
         report_header = ReportHeader(cluster.scheduler_summary(profile), cluster_summary)
-        explanation = build_explanation(
+        explanation, symptom = explanation_and_symptom(
             decision,
             report_header,
             evaluation_request.pod_summary(priority=decision.pod.priority, running_on=current_node),
@@ -253,7 +275,7 @@ def _explain(
         # These notes compare with copies of the cluster, which lack the new nodes.
         notes = (
             []
-            if has_new_nodes
+            if scale_up and scale_up.adds_nodes
             else [
                 *spread_policy_notes(evaluation_request, decision),
                 *feature_gate_notes(evaluation_request, decision),
@@ -264,11 +286,9 @@ def _explain(
             notes += filter(None, [unsampled_note(decision.cluster.nodes.count, percentage_to_score)])
         if notes:
             explanation = replace(explanation, surprises=[*explanation.surprises, *notes])
-        if explanation.cause is not None and not explanation.needs_preemption:
-            from kschedctl.operations.owner_causes import owner_cause
-
-            if owner := owner_cause(cluster.session, decision.pod, explanation.reasons):
-                explanation = replace(explanation, cause=owner.cause)
+        cause = None
+        if symptom is not None and not explanation.needs_preemption:
+            explanation, cause = _with_cause(explanation, symptom, evaluation_request, decision.pod, scale_up)
         if with_node_capacities and explanation.nodes:
             from kschedctl.reports.free_capacity.build import current_node_capacities
 
@@ -289,18 +309,7 @@ def _explain(
             and (event_comparison := evaluation_request.compare_with_recorded(decision)) is not None
         ):
             explanation = replace(explanation, written=event_comparison)
-    if current_node is None and explanation.outcome == "Unschedulable":
-        from kschedctl.advice.rollout_surge import BlockedPod, blocking_old_pods
-
-        blocked_pod = BlockedPod(
-            cluster.session,
-            evaluation_request.pod,
-            evaluation_request.gang_candidates,
-            evaluation_request.is_from_cluster,
-        )
-        if (old_pods := blocking_old_pods(blocked_pod)) is not None:
-            explanation = replace(explanation, predecessors=predecessors_report(old_pods))
-    return explanation
+    return explanation, cause
 
 
 def _percentage_to_score(scheduler: SchedulerConfiguration, profile: Profile) -> int:

@@ -18,8 +18,9 @@ from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.well_known import ZONE
-from kschedctl.reports.model import Caveat, NamedObject, Setting
+from kschedctl.reports.model import Caveat
 from kschedctl.reports.suggest.fixes import Correction, FixChange, FixReport
 from kschedctl.reports.suggest.remedies import RemedyChange, RemedyNodes, RemedyReport
 from kschedctl.simulation.store import Store

@@ -17,11 +17,9 @@ from kschedctl.operations.blocked_pods import blocked_at_end
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.fix_reports import ReportedFix, reported_fix
 from kschedctl.operations.prepared import PreparedSimulation
-from kschedctl.reports.cause.evidence import workarounds
-from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.cause.of_pods import cause_of_pods
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.simulate.model import Simulation
+from kschedctl.reports.simulate.pending_inspection import cause_of_pod
 from kschedctl.reports.suggest.build import mark_verified_for_one_pod, pdb_fix_report, suggestion_reports
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.remedies import RemedyReport, is_complete, is_fixed
@@ -80,7 +78,7 @@ def whole_question(
         misconfigured=frozenset(
             key
             for key, pod in causes.items()
-            if (cause := cause_of_pods([pod])) and cause.decisive and cause.code != "Deadlock"
+            if (cause := cause_of_pod(pod)) and cause.is_decisive and not cause.hint_first
         ),
         closed_nodes=cluster.closed,
     )
@@ -158,8 +156,8 @@ class Advice:
             {f"{pod.pod.namespace}/{pod.pod.spec.pod_group}": pod for pod in reversed(pending.values())},
         )
 
-        def suggestions(pods: Sequence[TrackedPod], cause: RootCause | None = None) -> list[SuggestionReport]:
-            return self._for_workload(pods, cause, scale_up) if pods and next(searches, None) is not None else []
+        def suggestions(pods: Sequence[TrackedPod]) -> list[SuggestionReport]:
+            return self._for_workload(pods, scale_up) if pods and next(searches, None) is not None else []
 
         groups = [
             replace(group, suggestions=suggestions([gangs[group.name]]))
@@ -168,7 +166,7 @@ class Advice:
             for group in report.groups
         ]
         by_position = {
-            index: suggestions(pods, group.cause)
+            index: suggestions(pods)
             for index, group in sorted(enumerate(report.pending), key=lambda pair: pair[1].already_pending)
             if (pods := [pending[name] for name in group.pods if name in pending and self._is_alone(pending[name])])
         }
@@ -182,13 +180,12 @@ class Advice:
         return is_unschedulable and not (pod.record and waits_for_group(self._first.session, pod.record))
 
     @best_effort
-    def _for_workload(
-        self, pods: Sequence[TrackedPod], cause: RootCause | None, scale_up: ScaleUpOutcome | None
-    ) -> list[SuggestionReport]:
+    def _for_workload(self, pods: Sequence[TrackedPod], scale_up: ScaleUpOutcome | None) -> list[SuggestionReport]:
         question = self._trials.question
         if (blocked := question.blocked_pod(self._first, pods[0])) is None:
             return []
-        confirmation, unwanted = Confirmation(self._trials, self._part, blocked), workarounds(cause)
+        confirmation, cause = Confirmation(self._trials, self._part, blocked), cause_of_pod(pods[0])
+        unwanted = cause.rules_out if cause and not blocked.is_in_group else frozenset()
         if blocked.is_in_group and scale_up is not None and scale_up.succeeds:
             unwanted |= {"new-node"}
         fixes = self._search.for_workload(confirmation, scale_up)

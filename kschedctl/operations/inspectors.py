@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.diagnose import diagnose
+from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.pools import with_pool_reasons
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.storage import StorageClass
 from kschedctl.operations.cluster import Cluster
-from kschedctl.reports.cause.evidence import with_records
-from kschedctl.reports.cause.of_pods import cause_of_pods
 from kschedctl.reports.explain.build import ReportHeader
-from kschedctl.reports.explain.model import Explanation
-from kschedctl.reports.explain.shortfalls import record_report
-from kschedctl.reports.scale_up.build import pool_reason_report
 from kschedctl.reports.simulate.build import make_explainer
 from kschedctl.reports.simulate.pending_inspection import Inspection, Inspector
 from kschedctl.scheduler.cache.state import ClusterState
@@ -30,9 +28,6 @@ from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 
-if TYPE_CHECKING:
-    from kschedctl.operations.owner_causes import OwnerCause
-
 _MAX_TRACED: Final = 50
 _MAX_SEARCHES: Final = 5
 
@@ -44,15 +39,16 @@ def inspector(
 
     `suggest` attaches fixes to the first few failures, verified for one pod only.
     """
-    inspect_decision = make_explainer(head) if detail else Inspector(keep_node_results=bool(cluster.gaps)).inspect
+    explain = make_explainer(head) if detail else None
+    inspect_decision = Inspector(keep_node_results=bool(cluster.gaps), explain=explain).inspect
     return lambda session: _inspect_with_fixes(inspect_decision, cluster, session) if suggest else inspect_decision
 
 
 def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, session: Session) -> DecisionInspector:
     from kschedctl.advice.change_commands import Definitions
-    from kschedctl.advice.fix_context import index_workloads
     from kschedctl.advice.patch_target import patch_target_for_pod
     from kschedctl.advice.screen import pod_screen
+    from kschedctl.causes.facts import index_workloads
     from kschedctl.reports.suggest.build import suggestion_reports
 
     searches, definitions = iter(range(_MAX_SEARCHES)), Definitions(ManifestSet(), Store(cluster.objects))
@@ -65,8 +61,7 @@ def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, s
         closed_nodes = newly_unschedulable_nodes(cluster.session.cluster, session.cluster)
         fixes = pod_screen(session, pod, decision, closed_nodes=closed_nodes).run()
         target = patch_target_for_pod(pod, index_workloads(session))
-        inspection = replace(inspection, suggestions=suggestion_reports(fixes, target, definitions))
-        return replace(inspection, searched="briefly") if isinstance(inspection, Explanation) else inspection
+        return replace(inspection, suggestions=suggestion_reports(fixes, target, definitions))
 
     return inspect_and_suggest
 
@@ -75,27 +70,44 @@ def unschedulable_groups(result: SimulationResult) -> list[list[TrackedPod]]:
     """Group the inspected unschedulable pods by owner and message. Those that were already pending come last."""
     groups: dict[tuple[WorkloadKey | int, str], list[TrackedPod]] = {}
     for pod in sorted((pod for pod in result.tasks if pod.pending), key=lambda pod: pod.was_pending):
-        if pod.outcome is Outcome.UNSCHEDULABLE and isinstance(pod.inspected, Explanation | Inspection):
+        if pod.outcome is Outcome.UNSCHEDULABLE and isinstance(pod.inspected, Inspection) and pod.inspected.reasons:
             owner = id(pod.inspected) if pod.workload.kind == "Pod" else pod.workload
             groups.setdefault((owner, pod.message), []).append(pod)
     return list(groups.values())
 
 
-def add_causes(result: SimulationResult, cluster: Cluster) -> None:
-    """Diagnose the pods that are unschedulable at the end of a simulation of a cluster."""
-    for pods in unschedulable_groups(result)[:_MAX_TRACED]:
-        first, owner = pods[0].inspected, owner_cause_at_end(result, pods[0])
-        cause = owner.cause if owner else cause_of_pods(pods[:1])
-        records = list(map(record_report, _current_records(result, pods[0], cluster)))
-        if cause is not None and (owner or records):
-            reasons = list(map(pool_reason_report, pods[0].no_scale_up_reasons))
-            traced = replace(first, cause=with_records(cause, records, reasons), advice=None)
-            for pod in (pod for pod in pods if pod.inspected is first):
-                pod.inspected = traced
+def add_causes(result: SimulationResult, cluster: Cluster, preview: Sequence[TrackedPod] = ()) -> None:
+    """Diagnose the pods that are unschedulable at the end of a simulation of a cluster.
+
+    `preview` are those that stay so with autoscaling, if the simulation had none.
+    """
+    refusals, api_state = {pod.workload: pod.no_scale_up_reasons for pod in preview}, result.api_state
+    for index, (pod, *others) in enumerate(unschedulable_groups(result)):
+        inspection, pool_reasons = pod.inspected, refusals.get(pod.workload, pod.no_scale_up_reasons)
+        if index >= _MAX_TRACED or pod.record is None:
+            cause = with_pool_reasons(inspection.find_symptom(), pool_reasons) if preview else None
+        else:
+            facts = PodFacts(
+                result.session,
+                pod.record,
+                inspection.reasons,
+                inspection.find_symptom(),
+                pool_reasons,
+                list(_current_records(result, pod, cluster)),
+                api_state.release_steps,
+                is_outdated=pod.key in api_state.outdated_pods,
+                is_settled=True,
+            )
+            cause = diagnose(facts)
+        diagnosed = replace(inspection, cause=cause)
+        for each in (each for each in (pod, *others) if each.inspected is inspection):
+            each.inspected = diagnosed
 
 
 def _current_records(result: SimulationResult, pod: TrackedPod, cluster: Cluster) -> Iterator[Record]:
-    """Yield the failures of a pod's PVCs, unless the question changes those or their StorageClass."""
+    """Yield what is recorded about a pod, and about its PVCs unless the question changes those or their class."""
+    if pod.was_pending:
+        yield from (each for each in cluster.records.of_unbound_pod(pod.pod) if each.subject.kind == "Pod")
     api_state = result.api_state
     for claim in cluster.records.pvcs_of(pod.pod) if pod.pod.spec.volumes else ():
         objects = (claim, api_state.loaded.find(StorageClass, claim_class_name(claim)))
@@ -104,18 +116,6 @@ def _current_records(result: SimulationResult, pod: TrackedPod, cluster: Cluster
         )
         if is_unchanged and (record := cluster.records.pvc_failure(claim)):
             yield record
-
-
-def owner_cause_at_end(result: SimulationResult, pod: TrackedPod) -> OwnerCause | None:
-    """Return the cause of an inspected pod, if it lies with its owner."""
-    from kschedctl.operations.owner_causes import owner_cause  # only a failure needs it
-
-    if pod.record is None or not getattr(pod.inspected, "reasons", None):
-        return None
-    later_steps, is_outdated = result.api_state.release_steps, pod.key in result.api_state.outdated_pods
-    return owner_cause(
-        result.session, pod.record, pod.inspected.reasons, later_steps=later_steps, is_outdated=is_outdated
-    )
 
 
 def newly_unschedulable_nodes(cluster_before: ClusterState, cluster_after: ClusterState) -> frozenset[str]:

@@ -17,8 +17,8 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
-from kschedctl.advice.lost_groups import lasting_node_types
 from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
+from kschedctl.causes.lost_groups import lasting_node_types
 from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import Disruptions, PlannedNodes, RepeatedQuestion

@@ -13,12 +13,14 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.best_effort import best_effort, candidate_errors
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.confirmation import Confirmation
-from kschedctl.advice.fix_context import as_unbound_pod, index_workloads
+from kschedctl.advice.fix_context import as_unbound_pod
 from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.question import FailedPart, PodToFix, Review, TrialInputs, WholeQuestion
 from kschedctl.advice.search import FixSearch
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.trials import MIN_RUNS, Trials, trial_options
+from kschedctl.causes.base import BlockCause
+from kschedctl.causes.facts import index_workloads
 from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
@@ -27,7 +29,6 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.fix_reports import ReportedFix, reported_fix
 from kschedctl.operations.fixes import whole_question
 from kschedctl.operations.inspectors import add_causes, inspector
-from kschedctl.operations.owner_causes import owner_cause
 from kschedctl.operations.pod_selection import PodEvaluationRequest
 from kschedctl.operations.prepared import head_of
 from kschedctl.reports.explain.model import Explanation
@@ -153,6 +154,7 @@ def candidates_for(request: PodEvaluationRequest) -> CandidateFinder:
 def advice_for_pod(
     request: PodEvaluationRequest,
     report: Explanation,
+    cause: BlockCause | None,
     scale_up: ScaleUpOutcome | None,
     limits: SearchLimits,
     costs: Mapping[str, float],
@@ -161,10 +163,7 @@ def advice_for_pod(
 
     `scale_up` is a preview of what the autoscalers do.
     """
-    cause, blockers = (
-        None if report.needs_preemption else report.cause,
-        [each for each in report.cluster.caveats if each.blocks],
-    )
+    blockers = [each for each in report.cluster.caveats if each.blocks]
     session, candidates = request.cluster.session, replace(candidates_for(request), limits=limits, costs=costs)
     if waits_for_group(session, request.pod) and not (
         isinstance(request.pod, PodRecord) and request.pod.pod.node_name
@@ -175,12 +174,7 @@ def advice_for_pod(
         is_rejected = isinstance(decision, AdmissionRejection)
         if isinstance(request.pod, PodRecord) and (is_rejected or not request.pod.pod.source):
             return []
-        owner = (
-            None
-            if isinstance(decision, AdmissionRejection) or not cause
-            else owner_cause(session, decision.pod, report.reasons)
-        )
-        blocked = candidates.for_pod(session, request.pod, decision, cause, owner)
+        blocked = candidates.for_pod(session, request.pod, decision, cause)
         return [_confirmed(request, candidates, blocked, scale_up, blockers)]
 
 

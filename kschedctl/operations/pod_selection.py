@@ -15,6 +15,7 @@ from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, Single
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.report_object import NamedObject
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.manifests import read_manifests
@@ -28,7 +29,7 @@ from kschedctl.reports.explain.pending_overview import (
 )
 from kschedctl.reports.explain.recorded_event import compare_with_recorded
 from kschedctl.reports.kueue.model import KueueDecision
-from kschedctl.reports.model import Caveat, ClusterSummary, NamedObject, PodSummary, WorkloadSummary
+from kschedctl.reports.model import Caveat, ClusterSummary, PodSummary, WorkloadSummary
 from kschedctl.reports.summaries import pod_summary, with_caveats, workload_summary
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord

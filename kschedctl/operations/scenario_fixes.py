@@ -26,8 +26,9 @@ from kschedctl.whatif.disruption.failure_tolerance import FatalFailure, simulate
 from kschedctl.whatif.disruption.upgrade_search import simulate_upgrade
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 from kschedctl.whatif.orders import Question
-from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.expectations import check_expectations
+from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import Expectations, PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from functools import cached_property, partial
-from itertools import chain, repeat
-from typing import TYPE_CHECKING, Any
+from functools import cached_property
+from itertools import chain
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from kschedctl.advice.fix_context import as_unbound_pod
+from kschedctl.causes.refusals import exceeds_quota
 from kschedctl.findings.checks.recorded_failures import WORKLOAD_WAITING
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.kueue import KueueWorkload, is_queued
-from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.units import format_distinct_amounts
 from kschedctl.operations.cluster import Cluster
@@ -25,20 +27,13 @@ from kschedctl.reports.explain import pending_overview
 from kschedctl.reports.explain.build import ReportHeader, shortfall_explanation
 from kschedctl.reports.explain.model import Explanation, ShortfallReport
 from kschedctl.reports.explain.not_started import is_not_started
-from kschedctl.reports.explain.pending_overview import EVALUATED_ALONE_NOTE, HeadlineBuilder, PodOutcome
-from kschedctl.reports.explain.several import WithFixes, cause_and_group, first_step
-from kschedctl.reports.explain.shortfalls import (
-    CONSEQUENCES,
-    ShortWorkload,
-    overview_document,
-    record_report,
-    shortfall_report,
-    shortfall_step,
-)
+from kschedctl.reports.explain.pending_overview import EVALUATED_ALONE_NOTE, HeadlineBuilder
+from kschedctl.reports.explain.problems import ShortWorkload, report_problems
+from kschedctl.reports.explain.several import stuck_document
+from kschedctl.reports.explain.shortfalls import CONSEQUENCES, record_report, shortfall_report
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.quota_increases import defaults_remark, recorded_increases
-from kschedctl.reports.suggest.fixes import FixReport
-from kschedctl.reports.suggest.remedies import is_fixed, remedy_rows
+from kschedctl.reports.suggest.remedies import is_fixed
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
 from kschedctl.reports.verdicts import caveat_facts
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -50,7 +45,6 @@ from kschedctl.workloads.workload import pod_template
 if TYPE_CHECKING:
     from kschedctl.operations.fix_reports import ReportedFix
     from kschedctl.operations.queue_decisions import WaitingWorkload
-    from kschedctl.reports.cause.model import RootCause
     from kschedctl.simulation.records import Records
 
 _MAX_REPORTS = 3
@@ -95,7 +89,7 @@ def explain_missing_first(
             yield report
 
 
-def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWorkloads | None) -> list[FixReport]:
+def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWorkloads | None) -> list[ReportedFix]:
     """Return the fixes for several requests together with the pods that their workloads, or the `stuck` ones, lack."""
     from kschedctl.operations.pod_fixes import fixes_for_all  # most reports need no simulation
 
@@ -105,21 +99,37 @@ def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWo
         if (workload := each.workload) is not None and each.base_cluster is not None
     ]
     reports = [report for each in filter(None, [stuck, *named]) for report in each.reports if report.verdict == "no"]
-    shortfalls = [
-        each.shortfall for each in reports if each.shortfall and each.shortfall.blocked_by.code not in CONSEQUENCES
-    ]
-    refused = [each.workload for each in shortfalls if each.blocked_by.stage == "create"]
+    refused, is_simulated = _refused_workloads(reports)
     fixes = fixes_for_all(
         stuck.cluster if stuck else requests[0].loaded_cluster,
         [*(request for each in named for request in each.pending), *requests],
-        list(dict.fromkeys(WorkloadKey(each.kind, each.namespace or "", each.name) for each in refused)),
+        refused,
     )
-    # The simulation does not show why a pod fails to start.
-    is_simulated = len(refused) == len(shortfalls) and all(report.shortfall for report in reports)
     return [
-        each.fix if is_simulated and _holds_for_each_pod(each, stuck) else replace(each.fix, proof="partial")
+        each if is_simulated and _holds_for_each_pod(each, stuck) else _as_partial(each, reports, refused)
         for each in fixes
     ]
+
+
+def _refused_workloads(reports: Sequence[Explanation]) -> tuple[list[WorkloadKey], bool]:
+    """Return the workloads whose pods are refused, and whether that is all. No simulation shows a failure to start."""
+    causes = [
+        each.shortfall for each in reports if each.shortfall and each.shortfall.blocked_by.code not in CONSEQUENCES
+    ]
+    refused = [each.workload for each in causes if each.blocked_by.stage == "create"]
+    keys = dict.fromkeys(WorkloadKey(each.kind, each.namespace or "", each.name) for each in refused)
+    return list(keys), len(refused) == len(causes) and all(report.shortfall for report in reports)
+
+
+def _as_partial(found: ReportedFix, reports: Sequence[Explanation], refused: Sequence[WorkloadKey]) -> ReportedFix:
+    left = (
+        WorkloadKey(each.workload.kind, each.workload.namespace or "", each.workload.name)
+        for report in reports
+        if (each := report.shortfall) and each.blocked_by.code not in CONSEQUENCES
+    )
+    remaining = list(dict.fromkeys([*found.remedy.remaining, *(str(key) for key in left if key not in refused)]))
+    remedy = replace(found.remedy, complete=False, remaining=remaining)
+    return replace(found, fix=replace(found.fix, proof="partial"), remedy=remedy)
 
 
 def _holds_for_each_pod(found: ReportedFix, stuck: StuckWorkloads | None) -> bool:
@@ -212,7 +222,7 @@ class StuckWorkloads:
         report = shortfall_report(shortfalls[0], count, *self.pod_counts(workload))
         if report.blocked_by.stage != "create" or report.blocked_by.code in CONSEQUENCES:
             return report
-        if "exceeded quota" not in text:
+        if not exceeds_quota(text):
             return replace(report, remedies=[each.remedy for each in self._refusal_fixes(workload, [workload])])
         # Workloads compete for a quota, so a limit that covers only one of them may admit another's pods instead.
         rivals = self._shortfalls
@@ -221,7 +231,7 @@ class StuckWorkloads:
         rivals = [
             each
             for each in rivals
-            if each.workload.namespace == workload.namespace and "exceeded quota" in each.reason.text
+            if each.workload.namespace == workload.namespace and exceeds_quota(each.reason.text)
         ]
         increases = recorded_increases(text, workload.namespace, ((each.reason.text, each.count) for each in rivals))
         remedies = [each.remedy for each in self._refusal_fixes(workload, [each.workload for each in rivals])]
@@ -231,7 +241,7 @@ class StuckWorkloads:
             remark = defaults_remark(increases, pod_template(owner).spec, limit_ranges)
             for resource, requested, largest in self._excess_requests(pod_template(owner).spec):
                 _, allocatable = format_distinct_amounts(resource, (requested, largest))
-                remark = f"Its {resource} request is also too large for every node ({allocatable} allocatable)"
+                remark = f"its {resource} request is also too large for every node ({allocatable} allocatable)"
                 return replace(report, quota_increases=increases, remark=remark, too_large=resource, remedies=remedies)
         return replace(report, quota_increases=increases, remark=remark, remedies=remedies)
 
@@ -302,84 +312,43 @@ class StuckWorkloads:
         return self._report_count > _MAX_REPORTS
 
     def overview_document(
-        self,
-        pending_headline: HeadlineBuilder,
-        *,
-        has_details: bool,
-        reports: Sequence[Explanation] = (),
-        with_fixes: WithFixes | None = None,
+        self, pending_headline: HeadlineBuilder, reports: Sequence[Explanation] = (), *, has_details: bool
     ) -> ReportDocument:
-        """List the workloads by cause. `has_details` says that the reports follow.
+        """List the workloads by cause. `has_details` says that the reports follow, with their own steps.
 
-        If given, `reports` start with those of `pending`, and supply the causes. `with_fixes` adds next steps.
+        If given, `reports` start with those of `pending`.
 
         Raises:
             KschedError: A pod cannot be evaluated.
         """
-        overview, summary = overview_of(self.pending), self.cluster.summary
-        # A pod that fits is stuck only if the checks say so, and its own report may not be printed.
-        fitting = [
-            request
-            for request, outcome in zip(self.pending, overview.pod_outcomes, strict=True)
-            if outcome.outcome == "Scheduled"
+        pod_reports = reports[: len(self.pending)] or [
+            explain_request(request, None, with_node_capacities=False).outline() for request in self.pending
         ]
-        entries = self._entries(overview.pod_outcomes, reports, with_fixes)
-        for request in () if any(entry.is_certain for entry in entries) else fitting:
-            caveats = explain_request(request, None, with_node_capacities=False).cluster.caveats
-            summary = with_caveats(summary, *(caveat for caveat in caveats if caveat.may_change_answer))
-        lead_lines, headline = [], ""
-        if self.pending[1:]:
-            headline = pending_headline(overview)
+        overview, summary = overview_of(self.pending), self.cluster.summary
+        shortfalls = [report for report in self.reports if report.shortfall is not None]
+        is_certain = any(report.simulated_answer() == "no" for report in (*pod_reports, *shortfalls))
+        # A pod that fits is stuck only if the checks say so, and its own report may not be printed.
+        caveats = (each for report in pod_reports if report.scheduled for each in report.cluster.caveats)
+        summary = with_caveats(summary, *(each for each in caveats if each.may_change_answer and not is_certain))
+        lead_lines, headline = [], pending_headline(overview) if self.pending[1:] else ""
+        if headline:
             if self.cluster.autoscales and (scale_up := self.pending[0].simulate_scale_up()):
                 summary, headline = scale_up.summarize(summary), f"{headline} (with autoscaling)"
             lead_lines = [f"{headline}. {EVALUATED_ALONE_NOTE}", follow_up_command("simulate", summary)]
-        if len(fitting) == self._report_count and not any(entry.is_certain for entry in entries):
+        if not shortfalls and all(report.scheduled for report in pod_reports):
             document = pending_overview.overview_document(overview, headline, summary)
             caveat_rows = caveat_facts(caveat for caveat in summary.caveats if caveat.may_change_answer)
             return document if has_details else replace(document, blocks=[FactList.from_pairs(caveat_rows)])
-        return overview_document(entries, summary, lead_lines, not has_details)
+        workloads = [*map(self._short_workloads, self.pending), *[()] * len(shortfalls)]
+        listed = [*pod_reports, *shortfalls]
+        problems = list(chain.from_iterable(map(report_problems, listed, workloads)))
+        remedies = None if has_details else [each.remedy for each in fixes_for_selection(self.pending, self)]
+        return stuck_document(listed, problems, summary, lead_lines, remedies)
 
-    def _entries(
-        self, outcomes: Sequence[PodOutcome], reports: Sequence[Explanation], with_fixes: WithFixes | None
-    ) -> list[ShortWorkload]:
-        entries: list[ShortWorkload] = []
-        for request, outcome, pod_report in zip(self.pending, outcomes, chain(reports, repeat(None)), strict=False):
-            assert isinstance(request.pod, PodRecord)
-            pods = [pod.pod.source for pod in (request.pod, *request.equivalent_pods) if pod.pod.source is not None]
-            details: dict[str, Any] = {}
-            if pod_report is not None and with_fixes is not None:
-                details["next_step"] = partial(first_step, pod_report, with_fixes)
-                if pod_report.outcome == "Unschedulable":
-                    details["shared_step"] = partial(self._shared_step, pod_report.cause)
-            if pod_report is not None and pod_report.cause is not None:
-                details["cause"], details["group"] = cause_and_group(pod_report)
-                details["owner"] = pod_report.cause.object
-                details |= {"record": None} if pod_report.cause.code == "Provisioning" else {}
-            entries += (replace(self._unscheduled_entry(pod, outcome), **details) for pod in pods)
-        for report in self.reports:
-            if report.shortfall is not None:
-                step = partial(shortfall_step, report) if with_fixes else str
-                entries.append(ShortWorkload.of_report(report, report.shortfall, step))
-        return entries
-
-    def _shared_step(self, cause: RootCause | None, workloads: set[WorkloadKey]) -> str:
-        """Return the one change that gets these workloads all their pending pods, if there is one."""
-        # The fixes for a single workload cover all its pods, except those of an autoscaler.
-        if not (len(workloads) > 1 or self.cluster.session.has_autoscaler):
-            return ""
-        from kschedctl.operations.pod_fixes import fixes_for_all
-
-        store = self._records.store
-        requests = [each for each in self.pending if store.workload_of(as_unbound_pod(each.pod)) in workloads]
-        remedies = [each.remedy for each in fixes_for_all(self.cluster, requests)[:1] if each.remedy.complete]
-        rows = list(remedy_rows(remedies, [cause]))
-        return "".join(f"{', ' if text.startswith('or ') else ' '}{text}" for _, text in rows).lstrip()
-
-    def _unscheduled_entry(self, pod: Pod, outcome: PodOutcome) -> ShortWorkload:
-        workload = self._records.store.workload_of(pod)
-        if workload.kind == "Pod":  # an owner that is a pod is not the one that is pending
-            workload = workload._replace(name=pod.name)
-        record = next(iter(self._records.of_unbound_pod(pod)), None)
-        return ShortWorkload.of_pod(
-            pod, outcome, workload, self.pod_counts(workload), record_report(record) if record else None
-        )
+    def _short_workloads(self, request: PodEvaluationRequest) -> list[ShortWorkload]:
+        counts = Counter[WorkloadKey]()
+        for pod in map(as_unbound_pod, (request.pod, *request.equivalent_pods)):
+            key = self._records.store.workload_of(pod)
+            # An owner that is a pod is not the one that is pending.
+            counts[key._replace(name=pod.name) if key.kind == "Pod" else key] += 1
+        return [ShortWorkload(key, count, *self.pod_counts(key)) for key, count in counts.items()]

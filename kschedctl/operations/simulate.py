@@ -159,7 +159,7 @@ def simulate_with_report(
     fixes = order_fixes(repeated, simulation_result, manifest_set, report.verdict)
     report, scale_up = replace(report, fixes=fixes), None
     if simulation_result.pending and simulation_result.session.has_autoscaler:
-        from kschedctl.operations.scale_up import with_autoscaler_preview
+        from kschedctl.operations.autoscaler_preview import with_autoscaler_preview
 
         report, scale_up = with_autoscaler_preview(
             report, simulation_result, cluster, lambda base_session: run_plan(base_session, options, spec)

@@ -36,8 +36,8 @@ from kschedctl.scheduler.framework.configuration import Extender
 from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.changes.object_changes import with_patches
 from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.expectations import check_expectations
-from kschedctl.whatif.scenarios.nodes_needed_and_cost import ScenarioInputs
 from kschedctl.whatif.scenarios.scenario import Expectations
 from kschedctl.whatif.simulate import SimulationResult, start_simulator
 

@@ -11,8 +11,9 @@ from msgspec.structs import force_setattr, replace
 from kschedctl.causes.refusals import find_refusal
 from kschedctl.causes.suspect import WITNESSES
 from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.reports.document import CHANGED_LABEL
-from kschedctl.reports.model import Blocked, BlockedCause, Caveat, NamedObject, Report, Setting
+from kschedctl.reports.model import Blocked, BlockedCause, Caveat, Report
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.pod_template import template_path

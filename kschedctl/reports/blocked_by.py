@@ -7,18 +7,16 @@ from typing import TYPE_CHECKING, Annotated
 
 from msgspec.structs import replace
 
+from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import cause_of_finding
 from kschedctl.reports.model import (
     BlockedCause,
     Caveat,
     ClusterSummary,
-    NamedObject,
     PodSummary,
-    ReportObject,
     SimulatedAnswer,
     SourcePlace,
     StageName,
-    doc,
     failure,
 )
 from kschedctl.simulation.stages import BlockCode

@@ -130,13 +130,21 @@ class ReasonsTable(Struct, frozen=True):
 class Fact(Struct, frozen=True):
     """A short label with one line per text.
 
-    `nested_lines` holds nested lines as (depth, text), and `limits` caps how many of those are shown.
+    `nested_lines` holds nested lines as (depth, text), and `limits` caps how many of those are shown. A `table`
+    follows them. `essential_lines` are the nested lines to keep if space is short.
     """
 
     label: str
     texts: Sequence[str]
     nested_lines: Sequence[tuple[int, str]] = ()
     limits: RowLimits = UNLIMITED
+    table: Table | None = None
+    essential_lines: Sequence[tuple[int, str]] = ()
+
+    @property
+    def has_details(self) -> bool:
+        """Whether anything follows its texts, so that it is one entry that must not be split."""
+        return bool(self.nested_lines or self.table)
 
 
 class FactList(Struct, frozen=True):
@@ -290,17 +298,17 @@ class ReportDocument(Struct, frozen=True):
 
 def with_cause_first(document: ReportDocument, rows: Iterable[tuple[str, str]] = ()) -> ReportDocument:
     """Gather the causes and next steps of `rows` and of all fact lists in the first block, each of them once."""
-    texts_by_label: dict[str, dict[Sequence[str], None]] = {CAUSE_LABEL: {}, CHANGED_LABEL: {}, NEXT_STEP_LABEL: {}}
+    leading: dict[str, dict[object, Fact]] = {CAUSE_LABEL: {}, CHANGED_LABEL: {}, NEXT_STEP_LABEL: {}}
     blocks: list[Block] = []
     for block in (FactList.from_pairs(rows), *document.blocks):
         if not isinstance(block, FactList) or block.title:
             blocks.append(block)
             continue
         for fact in block.facts:
-            texts_by_label.get(fact.label, {})[tuple(fact.texts)] = None
-        if other_facts := [fact for fact in block.facts if fact.label not in texts_by_label]:
+            leading.get(fact.label, {})[*fact.texts, *fact.nested_lines] = fact
+        if other_facts := [fact for fact in block.facts if fact.label not in leading]:
             blocks.append(replace(block, facts=other_facts))
-    facts = [Fact(label, texts) for label, all_texts in texts_by_label.items() for texts in all_texts]
+    facts = [fact for same_label in leading.values() for fact in same_label.values()]
     return replace(document, blocks=[FactList(facts), FactList([], is_separate=True), *blocks])
 
 

@@ -3,11 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable
-from typing import Final, TypeVar
-
-from kschedctl.objects.phrases import format_names
-
-_MAX_NAMES: Final = 2
+from typing import TypeVar
 
 Item = TypeVar("Item")
 
@@ -24,10 +20,3 @@ def taking_turns(items: Iterable[Item], key: Callable[[Item], Hashable]) -> list
     """Order items so that the first of each key precedes the second of any."""
     ranked_items = (ranked for group in grouped(items, key) for ranked in enumerate(group))
     return [item for _, item in sorted(ranked_items, key=lambda ranked: ranked[0])]
-
-
-def with_same_cause(text: str, names: Iterable[str], total_text: str = "") -> str:
-    """Extend the cause of the first name by the other names. The figures in `text` are only the first one's."""
-    if not (other_names := list(dict.fromkeys(names))[1:]):
-        return text
-    return f"{text.removesuffix('.')}. Same cause: {format_names(other_names, _MAX_NAMES)}{total_text}"

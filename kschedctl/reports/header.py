@@ -21,18 +21,22 @@ if TYPE_CHECKING:
     from kschedctl.reports.simulate.model import Simulation
     from kschedctl.reports.sweep.model import SweepReport
 
+    _Report = Explanation | Preemption | Simulation | Drain | Capacity | NodePlan | Consolidation | SweepReport
 
-def header_line(
-    report: Explanation | Preemption | Simulation | Drain | Capacity | NodePlan | Consolidation | SweepReport,
-    now: datetime | None = None,
-) -> str:
+
+def header_line(report: _Report, now: datetime | None = None) -> str:
     """Return a line such as `kube-scheduler 1.36, cluster prod.json.gz, taken 4 min ago`."""
     scheduler = report.scheduler
     profile_clause = (
         f", profile {scheduler.profile}" if scheduler.profile not in (None, "", "default-scheduler") else ""
     )
+    return ", ".join(filter(None, (f"kube-scheduler {scheduler.version}{profile_clause}", cluster_text(report, now))))
+
+
+def cluster_text(report: _Report, now: datetime | None = None) -> str:
+    """Name the cluster and its age. Empty if neither is known."""
     source_text = ", ".join(filter(None, (*report.cluster.source, snapshot_age_text(report, now))))
-    return f"kube-scheduler {scheduler.version}{profile_clause}" + (f", cluster {source_text}" if source_text else "")
+    return source_text and f"cluster {source_text}"
 
 
 def cluster_facts(cluster: ClusterSummary, *, is_only_cause: bool = False) -> list[tuple[str, str]]:

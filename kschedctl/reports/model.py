@@ -5,26 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Annotated, Final, Literal, Self, cast
 
-import msgspec
 from msgspec.structs import force_setattr
 
 from kschedctl.errors import Place
+from kschedctl.objects.report_object import NamedObject as NamedObject
+from kschedctl.objects.report_object import ReportObject as ReportObject
+from kschedctl.objects.report_object import Setting as Setting
+from kschedctl.objects.report_object import doc as doc
 from kschedctl.scheduler.framework.status import Code as StatusCode
 
 API_VERSION: Final = "kschedctl.dev/v1alpha1"
-
-
-def doc(text: str) -> msgspec.Meta:
-    """Attach a JSON Schema description to a field."""
-    return msgspec.Meta(description=text)
-
-
-class ReportObject(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """Base class of report parts. Every key is always written, as `null` if it has no value."""
-
-    def brief(self) -> ReportObject:
-        """Return a copy without per-node data, which dominates the size on large clusters."""
-        return self
 
 
 class SchedulerSummary(ReportObject, frozen=True, kw_only=True):
@@ -58,14 +48,6 @@ class SourcePlace(ReportObject, frozen=True, kw_only=True):
 
 StageName = Literal["evict", "apply", "create", "hold", "schedule", "start"]
 WeightName = Literal["blocker", "unknown", "note"]
-
-
-class NamedObject(ReportObject, frozen=True, kw_only=True):
-    """An API object."""
-
-    kind: Annotated[str, doc("Kind.")]
-    namespace: Annotated[str | None, doc("Namespace. Null if it is cluster-scoped.")] = None
-    name: Annotated[str, doc("Name.")]
 
 
 class Caveat(ReportObject, frozen=True, kw_only=True):
@@ -124,17 +106,6 @@ def failure(
         workloads=list(workloads),
         source=source,
     )
-
-
-class Setting(ReportObject, frozen=True, kw_only=True):
-    """A field of an object."""
-
-    object: Annotated[NamedObject | None, doc("The object. Null for the pod, whichever object defines it.")] = None
-    path: Annotated[str, doc("A JSON Pointer to the field. Empty for the whole object.")]
-    value: Annotated[str | None, doc("Its value as text, if it has changed. Empty if it is no longer set.")] = None
-    before: Annotated[str | None, doc("Its earlier value as text, if that is known. Empty if it was not set.")] = None
-    source: Annotated[str, doc("Where `before` is from, such as the running revision.")] = ""
-    label: Annotated[str, doc("The field's name in messages, if it has changed.")] = ""
 
 
 class BlockedCause(ReportObject, frozen=True, kw_only=True):

@@ -12,10 +12,6 @@ from kschedctl.reports.model import Caveat
 SHARED_VOLUME_ROLLOUT: Final = (
     "The old pod stays until the new one is ready, so a rollout completes only if both are on the same node"
 )
-TOLERATION_ADVICE: Final = (
-    "In the pod template, tolerate only named taints, and set tolerationSeconds for node.kubernetes.io/unreachable "
-    "and node.kubernetes.io/not-ready"
-)
 QUOTA_ADVICE: Final = (
     "Raise the ResourceQuota to what is used plus what the blocked pods request, or change the pods' requests and "
     "limits to satisfy it (kubectl describe resourcequota -A shows its usage)"

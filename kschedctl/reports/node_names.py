@@ -8,11 +8,8 @@ from typing import Final, Protocol
 
 from msgspec import Struct
 
-from kschedctl.objects.phrases import plural
-
 _MIN_SUFFIX: Final = 8
 """A shorter suffix saves less space than the note about it takes."""
-_MAX_LIST_WIDTH: Final = 20
 
 
 class LocatedNode(Protocol):
@@ -49,15 +46,6 @@ def shared_suffix(node_names: Collection[str]) -> str:
     suffix = max(suffix_counts, key=suffix_counts.__getitem__, default="")
     stays_unique = len({node_name.removesuffix(suffix) for node_name in node_names}) == len(set(node_names))
     return suffix if len(suffix) >= _MIN_SUFFIX and stays_unique else ""
-
-
-def nodes_phrase(node_names: Sequence[str]) -> str:
-    """Name one node or a few short ones, and otherwise count them: `n1 and n2`, `14 nodes`."""
-    if len(node_names) == 1:
-        return node_names[0]
-    if node_names and len(", ".join(node_names)) <= _MAX_LIST_WIDTH:
-        return f"{', '.join(node_names[:-1])} and {node_names[-1]}"
-    return plural(len(node_names), "node")
 
 
 def failure_phrase(failed_domains: Sequence[str], nodes: Sequence[LocatedNode]) -> str:

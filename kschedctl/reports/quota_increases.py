@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.quantity import Quantity, parse_quantity
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.objects.units import format_quantity
-from kschedctl.reports.model import ReportObject, doc
 from kschedctl.reports.next_steps import QUOTA_ADVICE
 
 if TYPE_CHECKING:
@@ -79,10 +79,10 @@ def recorded_increases(message: str, namespace: str, refusals: Iterable[tuple[st
     return [QuotaIncrease(f"{namespace}/{quota}", name, str(limit), str(needed[name])) for name, limit in hard.items()]
 
 
-def quota_refusal_text(message: str) -> str:
+def quota_refusal_facts(message: str) -> list[str]:
     """Replace the three lists of amounts in an API server's message with what the pod needs and what is left."""
     if (refusal := _parse_refusal(message)) is None:
-        return message
+        return [message]
     _, requested, used, hard = refusal
     names_by_amounts: dict[str, list[str]] = {}
     for name, limit in hard.items():
@@ -91,7 +91,7 @@ def quota_refusal_text(message: str) -> str:
         )
         names_by_amounts.setdefault(f"{needed_text} ({used_text} of {hard_text} used)", []).append(name)
     needs = "; ".join(f"{' and '.join(names)}: {amounts}" for amounts, names in names_by_amounts.items())
-    return f"{message.partition(', requested: ')[0]}. A new pod needs {needs}"
+    return [message.partition(", requested: ")[0], f"a new pod needs {needs}"]
 
 
 def defaults_remark(increases: Iterable[QuotaIncrease], spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> str:

@@ -9,7 +9,8 @@ from typing import Annotated, Any
 
 from msgspec.structs import replace
 
-from kschedctl.reports.model import Blocked, BlockedList, NamedObject, ReportObject, Verdict, VerdictName, doc
+from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.reports.model import Blocked, BlockedList, Verdict, VerdictName
 from kschedctl.reports.suggest.fixes import FixReport
 
 

@@ -7,7 +7,8 @@ from typing import Any, Final
 
 import msgspec
 
-from kschedctl.reports.model import API_VERSION, ReportObject
+from kschedctl.objects.report_object import ReportObject
+from kschedctl.reports.model import API_VERSION
 from kschedctl.reports.report_list import ListSummary
 
 _DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"

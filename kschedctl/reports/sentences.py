@@ -8,7 +8,7 @@ from shlex import quote
 from types import MappingProxyType
 from typing import Final, Protocol
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.phrases import plural, readable_count
 from kschedctl.reports.explain.model import OutcomeName
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.model import ClusterSummary, PodSummary, WorkloadSummary
@@ -141,11 +141,10 @@ def join_names(names: Sequence[str], max_names: int = _MAX_NAMES, unnamed_count:
 
     `unnamed_count` adds items that have no name.
     """
-    if len(names) <= max_names and not unnamed_count:
+    count = readable_count(names, max_names)
+    if len(names) <= count and not unnamed_count:
         shown_names = list(names)
     else:
-        shown_names = [
-            *names[: max_names - 1],
-            f"{len(names) - min(max_names - 1, len(names)) + unnamed_count:,} more",
-        ]
+        count = min(count, max_names - 1, len(names))
+        shown_names = [*names[:count], f"{len(names) - count + unnamed_count:,} more"]
     return shown_names[0] if len(shown_names) == 1 else f"{', '.join(shown_names[:-1])} and {shown_names[-1]}"

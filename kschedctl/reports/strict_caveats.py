@@ -11,7 +11,7 @@ from kschedctl.reports.document import Headline, ReportDocument
 from kschedctl.reports.model import Caveat, Report
 from kschedctl.reports.next_steps import caveat_steps
 from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import allow_flags, with_leading_facts
+from kschedctl.reports.verdicts import allow_flags, decisive_text, with_leading_facts
 
 
 def strict_documents(
@@ -56,7 +56,7 @@ def _without_verdict(document: ReportDocument, open_caveats: Collection[Caveat])
         document,
         verdict=Headline(
             Tone.MIXED,
-            "No verdict: a caveat could change the result (--strict-caveats)",
+            f"No verdict: {decisive_text(open_caveats)} (--strict-caveats)",
             f"No verdict (--strict-caveats). If the caveats are accepted: {document.verdict.text}",
         ),
         lead_lines=[

@@ -10,10 +10,10 @@ from msgspec.structs import replace
 from kschedctl.errors import Place
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.objects.apps import Job
+from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.model import (
     Caveat,
     ClusterSummary,
-    NamedObject,
     PodSummary,
     SchedulerSummary,
     SourcePlace,

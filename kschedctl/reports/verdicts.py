@@ -23,7 +23,7 @@ from kschedctl.reports.model import Caveat
 from kschedctl.reports.tone import Tone
 
 _MAX_CAUSES: Final = 3
-_MAX_CLAUSES: Final = 2
+_MAX_CLAUSES_WIDTH: Final = 120
 _BACKGROUND_NOTES: Final = frozenset(
     {
         "all-candidates-compared",
@@ -102,10 +102,9 @@ def qualified(headline: Headline, caveats: Iterable[Caveat]) -> Headline:
     ]
     if headline.tone is Tone.NO or not limiting_caveats:
         return headline
-    # The checks of the operation run after those of the input, and say more.
     caveat_clause = (
         f"{'uncertain:' if any(caveat.is_open for caveat in limiting_caveats) else 'but'} "
-        f"{_summary_clauses_text(reversed(limiting_caveats))}"
+        f"{decisive_text(limiting_caveats)}"
     )
     text = f"{headline.text}, {caveat_clause}" if headline.text.endswith(")") else f"{headline.text} ({caveat_clause})"
     return replace(headline, text=text, is_qualified=True)
@@ -116,10 +115,19 @@ def capitalized(text: str) -> str:
     return text if "/" in text.partition(" ")[0] else text[:1].upper() + text[1:]
 
 
+def decisive_text(caveats: Iterable[Caveat]) -> str:
+    """Name the caveats that matter most: unknowns before notes, and those that stop a workload before the others.
+
+    Among equals, the checks of the operation run after those of the input, and say more.
+    """
+    ranked = sorted(caveats, key=lambda each: (each.is_open, bool(each.stage), bool(each.objects)))
+    return _summary_clauses_text(reversed(ranked))
+
+
 def _summary_clauses_text(caveats: Iterable[Caveat]) -> str:
+    """Join the first clause and, if both are short, the second. The report lists all caveats."""
     clauses = list(dict.fromkeys(caveat.summary or f"see caveat {caveat.code}" for caveat in caveats))
-    omitted_count = len(clauses) - _MAX_CLAUSES
-    return "; ".join(clauses[:_MAX_CLAUSES]) + (f"; {omitted_count} more" if omitted_count > 0 else "")
+    return text if len(text := "; ".join(clauses[:2])) <= _MAX_CLAUSES_WIDTH else clauses[0]
 
 
 def allow_flags(caveats: Iterable[Caveat]) -> str:

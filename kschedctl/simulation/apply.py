@@ -20,7 +20,7 @@ from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import put_node
 from kschedctl.simulation.pvc_binding import is_claim_unchanged, sync_volume
 from kschedctl.simulation.replicas import is_paused_before_first_rollout
-from kschedctl.simulation.stages import UNCHANGED_TEMPLATE_NOTE
+from kschedctl.simulation.stages import UnchangedNote
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, generated_names, replica_count, workload_key
 from kschedctl.workloads.job import idle_reason
@@ -162,7 +162,8 @@ def _apply_workload(api_state: ApiState, workload: Workload, rollout_mode: Rollo
     )
     is_unchanged = is_unchanged and not pods_left_to_roll(api_state, workload, applied_workload)
     if no_op_note := _no_op_reason(api_state, workload, is_unchanged_rollout=is_unchanged):
-        api_state.notes.append(f"{workload_key(workload)}: {no_op_note}")
+        note = f"{workload_key(workload)}: {no_op_note}"
+        api_state.notes.append(UnchangedNote(note) if isinstance(no_op_note, UnchangedNote) else note)
 
 
 def pods_left_to_roll(api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload) -> list[Pod]:
@@ -205,7 +206,7 @@ def _no_op_reason(api_state: ApiState, workload: Workload, *, is_unchanged_rollo
     if workload_key(workload) in api_state.maybe_changed_workloads:
         return "assuming no rollout; the cluster input does not show whether env, args or probes changed"
     if isinstance(workload, ROLLOUT_KINDS):
-        return UNCHANGED_TEMPLATE_NOTE
+        return UnchangedNote("no rollout, as its pod template is unchanged")
     return "no rollout, as its controller never replaces running pods"
 
 

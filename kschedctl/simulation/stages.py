@@ -3,14 +3,29 @@
 from __future__ import annotations
 
 from enum import StrEnum
+from typing import ClassVar
 
 from msgspec import Struct
 
 from kschedctl.workloads import WorkloadKey
 
-RECREATED_NOTE = "is deleted first, and then created from its manifest"
-DELETED_NOTE = "is only in the manifests, so it is applied and then deleted"
-UNCHANGED_TEMPLATE_NOTE = "no rollout, as its pod template is unchanged"
+
+class TypedNote(str):
+    """A note of a simulation that reports treat by its `kind`."""
+
+    kind: ClassVar[str]
+
+
+class DeletionNote(TypedNote):
+    """Says when a change deletes an object."""
+
+    kind = "deletion"
+
+
+class UnchangedNote(TypedNote):
+    """Says that applying a workload starts no rollout."""
+
+    kind = "unchanged"
 
 
 class Stage(StrEnum):

@@ -136,14 +136,15 @@ class TrackedPod(Struct, eq=False):
         return self.blocked.message if self.blocked and self.blocked.is_waiting else self.message
 
     @property
+    def filter_message(self) -> str:
+        """`unbound_reason` without the preemption result that kube-scheduler appends."""
+        return self.unbound_reason.removesuffix(self.post_filter_message).rstrip(". ")
+
+    @property
     def cause(self) -> str:
-        """`unbound_reason` without the preemption result, and with the first few reasons why no node is added."""
-        cause = self.unbound_reason.removesuffix(self.post_filter_message).rstrip(". ")
-        return (
-            f"{cause}. No scale-up: {'; '.join(map(str, self.no_scale_up_reasons[:3]))}"
-            if self.no_scale_up_reasons
-            else cause
-        )
+        """`filter_message` with the first few reasons why no node is added."""
+        refusals = "; ".join(map(str, self.no_scale_up_reasons[:3]))
+        return f"{self.filter_message}. No scale-up: {refusals}" if refusals else self.filter_message
 
     def block(self, reason: BlockReason) -> None:
         """Record why the pod does not reach the scheduler. A held pod is reported as gated."""

@@ -13,7 +13,7 @@ from kschedctl.writers.formats import Format
 from kschedctl.writers.writer_loading import WriterLoaders, writer_loaders
 
 if TYPE_CHECKING:
-    from kschedctl.reports.model import ReportObject
+    from kschedctl.objects.report_object import ReportObject
 
 
 class ReportKind(Struct, frozen=True):

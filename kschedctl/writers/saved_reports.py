@@ -9,7 +9,8 @@ import msgspec
 from msgspec import Struct
 
 from kschedctl.errors import InputError, Place
-from kschedctl.reports.model import API_VERSION, ReportObject
+from kschedctl.objects.report_object import ReportObject
+from kschedctl.reports.model import API_VERSION
 from kschedctl.sources.content import Input
 from kschedctl.sources.document import read_documents
 from kschedctl.writers.html.embedded_json import extract_reports

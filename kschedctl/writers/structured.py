@@ -7,7 +7,8 @@ from itertools import chain, islice
 
 import msgspec
 
-from kschedctl.reports.model import API_VERSION, ReportObject
+from kschedctl.objects.report_object import ReportObject
+from kschedctl.reports.model import API_VERSION
 from kschedctl.reports.report_list import ReportList
 from kschedctl.safe_text import safe_json
 from kschedctl.writers.formats import DisplayOptions

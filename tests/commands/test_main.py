@@ -124,7 +124,7 @@ def test_explain_imports_nothing_that_it_does_not_use(module):
     ("package", "allowed"),
     [
         ("kueue", set()),
-        ("reports.cause", {"evidence", "model", "wording"}),
+        ("causes", {"base", "filter_wording", "reasons", "refusals", "request_parts", "suspect"}),
         ("live", set()),
         ("parallel", set()),
         ("autoscaling", {"cluster_autoscaler", "cluster_autoscaler.detection", "results", "settings"}),

@@ -48,7 +48,7 @@ NEVER = {
     ("running", "new", "text"),
     [
         ([], pod("p", memory="512m"), "Did you mean 512Mi?"),
-        ([pod("busy", "n1", cpu="4")], pod("p", cpu="1"), "Cause: only a cordon keeps it off n2; not enough"),
+        ([pod("busy", "n1", cpu="4")], pod("p", cpu="1"), "only a cordon keeps the pod off 1 empty node (n2)"),
         (
             [node("gpu", more={"nvidia.com/gpu": "1"}, taints=["nvidia.com/gpu=present:NoSchedule"])],
             pod("p", nodeSelector={HOST: "gpu"}),

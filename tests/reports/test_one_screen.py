@@ -101,7 +101,7 @@ def test_a_no_has_its_causes_and_next_step_on_one_screen(run, command, causes):
     result = run(command)
 
     lines = result.stdout.splitlines()
-    (cause_line,), (step_line,) = (
+    (cause_line, *_), (step_line,) = (
         [number for number, line in enumerate(lines, 1) if label in line] for label in ("Cause:", "Next step:")
     )
     assert not result.passed
@@ -131,7 +131,7 @@ def test_a_pod_that_no_node_could_hold_is_not_grouped_with_pods_that_lack_free_m
 
     assert {too_large["workload"], short["workload"]} == {"shop/ReplicaSet/llm", None}
     assert too_large["cause"] != short["cause"]
-    assert re.search(r"Same\s+cause:\s+shop/ReplicaSet/b\s+\(", causes)
+    assert re.search(r"same\s+cause:\s+shop/ReplicaSet/b\s+\(", causes)
 
 
 @pytest.mark.slow(keep=3)

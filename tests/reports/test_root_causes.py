@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.reports.cause.wording import WORDING
+from kschedctl.causes.filter_wording import WORDING
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from tests.consistency import cli
 from tests.consistency import manifests as m
@@ -270,7 +270,7 @@ def test_startup_taint_on_some_selected_nodes_is_counted_and_traced(command, age
     cluster = [m.node("a1", cpu=500), m.node("batch", cpu=500, tainted=True), *unready]
     cluster.append(m.workload("DaemonSet", "cilium", agent_spec))
     cause = result(command, cluster, m.pod("app", m.pod_spec(1000, nodeSelector={"pool": "general"})))["cause"]
-    assert "allows b1, b2, b3 and a1" in cause["text"]
+    assert "allows only b1, b2, b3 and a1" in cause["text"]
     assert (cause["code"] == "NodeAgent") == bool(agent_selector)
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from kschedctl.objects.phrases import plural
 from kschedctl.reports.explain.model import (
     PreemptionCandidate,
     PreemptionFailure,
@@ -9,7 +10,7 @@ from kschedctl.reports.explain.model import (
     Victim,
 )
 from kschedctl.reports.explain.sentences import preemption_text
-from kschedctl.reports.sentences import join_names, plural
+from kschedctl.reports.sentences import join_names
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from kschedctl.admission.pod_security_standards import security_violations
-from kschedctl.advice.lost_groups import lasting_node_types
+from kschedctl.causes.lost_groups import lasting_node_types
 from kschedctl.findings.checks.rejections import host_access_step
 from kschedctl.objects.node import Node
 from tests.builders import node

@@ -269,7 +269,13 @@ def test_rejected_replacement_or_pvc_suggests_updating_the_template(ask, command
     cluster = [*NODES, owner, running(owner, "web-a", HIGH), SYSTEM_CLASS, limits, m.storage_class()]
     database = m.stateful_set("db", 1, r.SPEC, zonal=True)
     assert ask(f"{command} -c c.json", c=cluster, g=scenario({"drainable": "a1"}), m=database)[0] == 1
-    assert "Update the template" in " ".join(cli.run(*command.split(), "-c", "c.json").stdout.split())
+    step = " ".join(cli.run(*command.split(), "-c", "c.json").stdout.split()).partition("Next step:")[2]
+    advice = (
+        "in the template that LimitRange limits allows"
+        if "m.json" in command
+        else "correct priorityClassName in the template"
+    )
+    assert advice in step
 
 
 @pytest.mark.parametrize(("classes", "deleted"), [([], False), (["kata"], False), (["gvisor"], True)])

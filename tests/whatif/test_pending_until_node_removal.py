@@ -8,7 +8,8 @@ from builders import HOST, made, node, pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.drain import DrainQuestion, drain
 from kschedctl.operations.scheduler import scheduler_of
-from kschedctl.reports.drain.sentences import blocker_rows, next_steps, verdict
+from kschedctl.reports.drain.problems import drain_causes, drain_fixes
+from kschedctl.reports.drain.sentences import verdict
 
 _OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "dns"}
 
@@ -32,8 +33,8 @@ def test_drained_node_blocks_hostname_spread_until_it_is_deleted():
     (waiting,) = report.waits_for_removal
     assert (waiting.pod, waiting.node, waiting.avoided_by_honor) == ("default/dns-2", "n0", True)
     assert verdict(report) == "n2 can be emptied, but 1 pod stays pending until the node is deleted"
-    assert "still counts the cordoned node" in dict(blocker_rows(report))["cause"]
-    assert any("nodeTaintsPolicy: Honor" in step for step in next_steps(report))
+    assert "still counts the cordoned node" in drain_causes(report)[0].nested_lines[0][1]
+    assert any("nodeTaintsPolicy: Honor" in step for step in (text for _, text in drain_fixes(report)))
 
 
 @pytest.mark.parametrize("constraint", [{"nodeTaintsPolicy": "Honor"}, {"whenUnsatisfiable": "ScheduleAnyway"}])

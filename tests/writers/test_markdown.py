@@ -2,6 +2,7 @@
 
 import pytest
 
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.reports.document import (
     Fact,
     FactList,
@@ -12,7 +13,6 @@ from kschedctl.reports.document import (
     Section,
     TextLines,
 )
-from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.table import CellKind, Column, FractionCell, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone

@@ -2,8 +2,9 @@
 
 import pytest
 
+from kschedctl.objects.phrases import nodes_phrase
 from kschedctl.reports.document import EVENT_LABEL, FactList, Headline, ReportDocument
-from kschedctl.reports.node_names import NamedNode, count_by_pool_or_zone, nodes_phrase, shared_suffix
+from kschedctl.reports.node_names import NamedNode, count_by_pool_or_zone, shared_suffix
 from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.tone import Tone
 from kschedctl.writers.short_node_names import with_short_node_names

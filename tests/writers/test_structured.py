@@ -7,7 +7,8 @@ import pytest
 import yaml
 from msgspec.structs import replace
 
-from kschedctl.reports.model import API_VERSION, ReportObject
+from kschedctl.objects.report_object import ReportObject
+from kschedctl.reports.model import API_VERSION
 from kschedctl.reports.report_list import ReportList
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.structured import json_pieces, yaml_pieces

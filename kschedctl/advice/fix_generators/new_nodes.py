@@ -13,7 +13,7 @@ from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.taints import untolerated_taints
 from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import FixStep, ObjectCreation
-from kschedctl.advice.lost_groups import failed_zones, retired_pools
+from kschedctl.causes.lost_groups import failed_zones, retired_pools
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.karpenter_labels import NODE_POOL

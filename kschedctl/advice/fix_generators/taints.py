@@ -12,7 +12,7 @@ from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.node_affinity import is_managed_label, selects_pool, selects_value
 from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
-from kschedctl.advice.lost_groups import retired_pools
+from kschedctl.causes.lost_groups import retired_pools
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.json_patch import Operation, add_with_parents, remove_op
 from kschedctl.objects.node import Node, Taint

@@ -47,7 +47,7 @@ def unscheduled_pods(scenario: CheckedScenario) -> Iterator[Finding]:
         expectation_result.passed for expectation_result in scenario.outcomes
     ):  # a failure stands with or without those pods
         return
-    from kschedctl.whatif.scenarios.check_results import ExpectationRule
+    from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 
     simulation_result = scenario.result
     scheduled_only_rules = (

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.capacity.model import AskedPod, Capacity, DaemonsFirst, NodeCapacity, Target
 from kschedctl.reports.explain.build import ReportHeader
-from kschedctl.reports.explain.model import Explanation, ReasonGroup
+from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.rejection_reasons import group_reasons
 from kschedctl.reports.free_capacity.build import node_capacities_before_after
 from kschedctl.reports.free_capacity.fragmentation import measure_fragmentation

@@ -8,9 +8,10 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy
-from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
@@ -19,11 +20,9 @@ from kschedctl.reports.model import (
     Caveat,
     ClusterSummary,
     Findings,
-    ReportObject,
     SchedulerSummary,
     SimulatedAnswer,
     Verdict,
-    doc,
     failure,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease

@@ -6,7 +6,7 @@ from typing import Final
 
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
-from kschedctl.reports.cause.diagnosis import root_cause
+from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.quota_increases import quota_advice
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.suggest.sentences import action_rows
@@ -73,7 +73,7 @@ def target_text(target_result: Target) -> str:
 
 def limit_text(report: Capacity) -> str:
     """Say what stops the next pod."""
-    if cause := root_cause(report.reasons):
+    if cause := cause_of_reasons(report.reasons):
         return cause.full_text
     return report.message + (", counting the pods that fit" if report.sets and report.blocked_by_quota else "")
 
@@ -94,7 +94,7 @@ def notes(report: Capacity) -> list[tuple[str, str]]:
         nodes_text = f"{plural(report.target.nodes, 'node')} {join_names(report.target.shapes)}"
         note_rows.append(("next step", f"Add {nodes_text} (verified by simulation)"))
     elif misses_target or not report.sets:
-        note_rows += action_rows(root_cause(report.reasons), [])
+        note_rows += action_rows(cause_of_reasons(report.reasons), [])
     note_rows += [
         (
             "DaemonSet",

@@ -2,10 +2,18 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from typing import Annotated
 
 from kschedctl.objects.json_patch import pointer
-from kschedctl.reports.model import BlockedCause, NamedObject, ReportObject, Setting, doc
+from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
+from kschedctl.reports.model import BlockedCause
+
+
+class CauseFact(ReportObject, frozen=True):
+    """One fact about a cause."""
+
+    code: Annotated[str, doc("The kind of fact.")]
+    text: Annotated[str, doc("The fact as a clause.")]
 
 
 class RootCause(ReportObject, frozen=True, kw_only=True):
@@ -23,24 +31,27 @@ class RootCause(ReportObject, frozen=True, kw_only=True):
 
     settings: Annotated[list[Setting], doc("The fields that are responsible, the most likely first.")] = []
     key: Annotated[str, doc("Equal for workloads with the same cause on the same nodes. May be empty.")] = ""
-    patch: Annotated[list[dict[str, Any]], doc("`nextStep` as a JSON Patch for `object`, if it is one.")] = []
+    facts: Annotated[list[CauseFact], doc("The parts of `text`, the main one first.")] = []
+    next_step_first: Annotated[bool, doc("Whether `nextStep` precedes verified fixes, which only postpone it.")] = (
+        False
+    )
 
     def as_blocked_cause(self) -> BlockedCause:
-        """Return it for the `blocked` of a report."""
-        owned = (
-            [Setting(object=self.object, path=pointer(*self.field.split(".")) * bool(self.field))]
-            if self.object
-            else []
-        )
-        return BlockedCause(code=self.code, text=self.full_text, settings=self.settings or owned)
-
-    @property
-    def precedes_capacity(self) -> bool:
-        """Whether its own step comes before more capacity, which postpones a deadlock or pays for a mere default."""
-        is_default_request = self.code == "InsufficientResource" and self.object and self.object.kind == "LimitRange"
-        return self.code == "Deadlock" or bool(is_default_request)
+        """Return it for the `blocked` of a report. Earlier releases named only one object and field."""
+        path = pointer(*self.field.split(".")) if self.field else ""
+        settings = self.settings or [Setting(object=self.object, path=path)] * bool(self.object)
+        return BlockedCause(code=self.code, text=self.full_text, settings=settings)
 
     @property
     def full_text(self) -> str:
         """The cause for a report that may not show the reasons."""
         return f"{self.text} ({self.detail})" if self.detail else self.text
+
+    def lines(self, *, with_detail: bool = True) -> list[str]:
+        """Return the facts. Leave out the detail if the report shows the reasons."""
+        texts = [fact.text for fact in self.facts] or [self.text]
+        return [*texts[:1], *[self.detail] * (with_detail and bool(self.detail)), *texts[1:]]
+
+    def has_fact(self, code: str) -> bool:
+        """Return whether one of its facts is of some kind."""
+        return any(fact.code == code for fact in self.facts)

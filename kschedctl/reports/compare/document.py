@@ -10,13 +10,13 @@ from kschedctl.objects.phrases import plural
 from kschedctl.reports.compare.build import ABSENT, paired_balances
 from kschedctl.reports.compare.charts import build_charts
 from kschedctl.reports.compare.model import Balance, MovedPod, SideBySide, WhyThere
-from kschedctl.reports.document import CAUSE_LABEL, Block, DocumentContext, FactList, Headline, ReportDocument
-from kschedctl.reports.grouping import grouped, with_same_cause
+from kschedctl.reports.document import Block, DocumentContext, FactList, Headline, ReportDocument
 from kschedctl.reports.header import cluster_blocks
 from kschedctl.reports.key_figures import compare_key_figures
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.placeholders import node_placeholder
+from kschedctl.reports.summary import Problem, cause_facts
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
@@ -103,7 +103,7 @@ def _header_line(report: SideBySide) -> str:
     )
 
 
-def _cause_rows(report: SideBySide) -> Iterator[tuple[str, str]]:
+def _problems(report: SideBySide) -> Iterator[Problem]:
     """Say why differing pods are not scheduled, starting with the second side."""
     pod_count_by_cause = Counter(
         (report.sides[side].label, pod.workload, without_post_filter(pod.messages[side]))
@@ -111,15 +111,14 @@ def _cause_rows(report: SideBySide) -> Iterator[tuple[str, str]]:
         for pod in report.moved
         if pod.messages[side]
     )
-    for causes in grouped(pod_count_by_cause, lambda cause: (cause[0], cause[2])):
-        side_label, workload, message = causes[0]
-        text = f"{plural(pod_count_by_cause[causes[0]], 'pod')} of {workload} ({side_label}): {message}"
-        yield CAUSE_LABEL, with_same_cause(text, (cause[1] for cause in causes))
+    for (side_label, workload, message), count in pod_count_by_cause.items():
+        subject = f"{plural(count, 'pod')} of {workload} ({side_label})"
+        yield Problem([message], subject, (side_label, message), name=workload, pods=count)
 
 
 def _blocks(report: SideBySide, registry: Registry) -> Iterator[Block]:
     side_labels = [side.label for side in report.sides]
-    yield FactList.from_pairs(_cause_rows(report))
+    yield FactList(cause_facts(_problems(report)))
     if report.moved:
         has_reasons = any(pod.why for pod in report.moved)
         columns = [

@@ -6,18 +6,17 @@ from typing import Annotated, Literal
 
 from msgspec import field
 
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.model import (
     API_VERSION,
     BlockedList,
     ClusterSummary,
     Findings,
-    ReportObject,
     ScaleUpReport,
     SchedulerSummary,
     SimulatedAnswer,
     Verdict,
-    doc,
 )
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 

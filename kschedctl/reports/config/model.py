@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Annotated, Literal
 
 from kschedctl.errors import ConfigurationError
-from kschedctl.reports.model import API_VERSION, ReportObject, doc
+from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.reports.model import API_VERSION
 from kschedctl.scheduler.framework.configuration import SchedulerConfiguration, inconsistencies
 
 

@@ -36,9 +36,10 @@ from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.plan.document import requirement_rows
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.sentences import join_names
-from kschedctl.reports.simulate.causes import pending_fixes, quota_fixes
-from kschedctl.reports.simulate.failures import pending_causes, pending_reasons, uncreated_blocks
+from kschedctl.reports.simulate.failures import pending_reasons
+from kschedctl.reports.simulate.problems import pending_problems, split_waiting_replicas, uncreated_problems
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
+from kschedctl.reports.summary import cause_facts, step_rows
 from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
@@ -132,10 +133,10 @@ def _lower_bound_lines(report: Consolidation) -> Iterator[str]:
 def _blocks(report: Consolidation) -> Iterator[Block]:
     autoscaler_causes = list(scale_down_causes(report.scale_down))
     yield FactList.from_pairs(autoscaler_causes)
-    yield from uncreated_blocks(report.not_created, report.lacking)
-    yield FactList.from_pairs(
-        [*pending_causes(report.lacking), *quota_fixes(report.not_created), *pending_fixes(report.lacking)]
-    )
+    not_created, waiting_rows = split_waiting_replicas(report.not_created, report.lacking)
+    problems = [*uncreated_problems(not_created), *pending_problems(report.lacking)]
+    yield FactList(cause_facts(problems))
+    yield FactList.from_pairs([*waiting_rows, *step_rows(problems)])
     if report.blocker:
         yield FactList.from_pairs([(CAUSE_LABEL, report.blocker)])
     if report.failed:

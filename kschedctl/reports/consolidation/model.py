@@ -8,6 +8,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.drain.scale_down import ScaleDownReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
@@ -18,11 +19,9 @@ from kschedctl.reports.model import (
     Caveat,
     ClusterSummary,
     Findings,
-    ReportObject,
     SchedulerSummary,
     SimulatedAnswer,
     Verdict,
-    doc,
     failure,
 )
 from kschedctl.reports.simulate.model import ClosedNode, NotCreatedGroup, PendingGroup, ResourceLoad

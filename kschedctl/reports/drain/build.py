@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import format_names
-from kschedctl.reports.cause.of_pods import cause_of_pods
 from kschedctl.reports.drain.model import SEVERAL_BUDGETS, Drain, DrainedPod, HeldByBudget, WaitsForRemoval
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.free_capacity.build import node_capacities_before_after
 from kschedctl.reports.free_capacity.fragmentation import measure_fragmentation
 from kschedctl.reports.simulate.build import (
+    group_cause,
     kubelet_rejected_groups,
     not_created_groups,
     pending_groups,
@@ -153,11 +153,11 @@ def _drained_pod_report(drained_pod: PodOnDrainedNode) -> DrainedPod:
     )
 
 
-def _uncounted_cause(store: Store, pdb_state: PdbState) -> str:
+def _uncounted_cause(store: Store, pdb_state: PdbState) -> Iterator[str]:
     """Name the owners that keep a PDB from counting its pods, and quote the disruption controller."""
     uncountable_pods, other_pods = split_by_scale(store, pdb_state)
     owners = sorted({f"{ref.kind} {ref.name}" for pod in uncountable_pods if (ref := pod.metadata.controller)})
-    text = ". That rule needs the pods' replica count (scale subresource)"
+    text = "that rule needs the pods' replica count (scale subresource)"
     if owners and other_pods:
         finished = "finished " * all(pod.is_terminal for pod in uncountable_pods)
         text += f", but its selector also matches {finished}pods of {format_names(owners)}, with no such count"
@@ -165,10 +165,10 @@ def _uncounted_cause(store: Store, pdb_state: PdbState) -> str:
         text += f", but their owner, {format_names(owners)}, reports none"
     elif not any(pod.metadata.controller for pod in other_pods):
         text += ", but they have no owner"
+    yield text
     for condition in pdb_state.source.status.conditions:
         if condition.reason == "SyncFailed" and condition.message:
-            text += f". Its condition says: {bounded(condition.message, 200)}"
-    return text
+            yield f"its condition says: {bounded(condition.message, 200)}"
 
 
 def _unhealthy_pods_text(store: Store, pdb_state: PdbState) -> str:
@@ -186,23 +186,24 @@ def _blocking_pdb_report(
     drain_result: DrainSimulation, blocking_pdb: BlockingPdb, blocked_pods: Sequence[PodOnDrainedNode]
 ) -> HeldByBudget:
     store = drain_result.api_state
-    block_text = f"allows no disruption: {blocking_pdb.status_text}"
+    facts = [f"allows no disruption: {blocking_pdb.status_text}"]
     pdb_state = next(state for state in blocked_pods[0].blocking_pdbs if state.name == blocking_pdb.pdb_name)
     if pdb_state.needs_scale and not pdb_state.expected_pods:
-        block_text += _uncounted_cause(store, pdb_state)
-    if unready_pod_names := [drained_pod.pod.name for drained_pod in blocked_pods if not is_ready(drained_pod.pod)]:
-        block_text += (
-            f". {format_names(unready_pod_names)} {'are' if unready_pod_names[1:] else 'is'} "
-            "not ready, but still protected"
+        facts += _uncounted_cause(store, pdb_state)
+    if unready := [drained_pod.pod.name for drained_pod in blocked_pods if not is_ready(drained_pod.pod)]:
+        rule = (
+            ""
+            if pdb_state.desired_healthy
+            else ": if a PDB needs 0 healthy pods, even an unready pod needs an allowed disruption"
         )
-        if not pdb_state.desired_healthy:
-            block_text += ": if a PDB needs 0 healthy pods, even an unready pod needs an allowed disruption"
+        facts.append(f"{format_names(unready)} {'are' if unready[1:] else 'is'} not ready, but still protected{rule}")
     elif not blocking_pdb.pending_pods and (unhealthy_text := _unhealthy_pods_text(store, pdb_state)):
-        block_text += f". Not ready: {unhealthy_text}"
+        facts.append(f"not ready: {unhealthy_text}")
     return HeldByBudget(
         budget=blocking_pdb.pdb_name,
         pods=list(blocking_pdb.pods),
-        why=SEVERAL_BUDGETS if blocking_pdb.overlaps_other_pdbs else block_text,
+        why=SEVERAL_BUDGETS if blocking_pdb.overlaps_other_pdbs else "; ".join(facts),
+        facts=facts,
         waits_for=list(blocking_pdb.pending_pods),
         overlapping=blocking_pdb.overlaps_other_pdbs,
         next_step=_overlap_step(drain_result, blocked_pods[0])
@@ -214,12 +215,16 @@ def _blocking_pdb_report(
 def _with_awaited_cause(pdb: HeldByBudget, awaited_pods: Sequence[TrackedPod]) -> HeldByBudget:
     """Add why a pod of the PDB was already pending. No other part of the report explains such a pod."""
     pod = next((each for each in awaited_pods if each.name in pdb.waits_for), None)
-    if pdb.overlapping or pod is None or (cause := cause_of_pods([pod])) is None:
+    if pdb.overlapping or pod is None or (cause := group_cause(pod, ())) is None:
         return pdb
     goal = "" if cause.code == "Deadlock" else f"Get {pod.name} ready before draining. "
+    main, *others = cause.lines(with_detail=False)
+    facts = [*pdb.facts, f"it is waiting for {pod.name}, which was already pending: {main}", *others]
     return replace(
         pdb,
-        why=f"{pdb.why}. It is waiting for {pod.name}, which was already pending: {cause.text}",
+        why="; ".join(facts),
+        facts=facts,
+        already_pending=pod.name,
         next_step=goal + cause.next_step if cause.next_step else pdb.next_step,
         cause=cause,
     )

@@ -4,11 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
-from itertools import groupby
 from types import MappingProxyType
 from typing import Final
-
-from msgspec.structs import replace
 
 from kschedctl.reports.document import (
     Block,
@@ -22,6 +19,7 @@ from kschedctl.reports.document import (
 from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.charts import build_charts
 from kschedctl.reports.drain.model import Drain, DrainedPod
+from kschedctl.reports.drain.problems import drain_causes, drain_fixes
 from kschedctl.reports.drain.scale_down import assumption_facts, scale_down_facts
 from kschedctl.reports.drain.scale_down_summary import scale_down_causes, with_scale_down_verdict
 from kschedctl.reports.header import cluster_blocks, header_line
@@ -29,17 +27,13 @@ from kschedctl.reports.key_figures import drain_key_figures
 from kschedctl.reports.next_steps import caveat_steps
 from kschedctl.reports.output_media import FULL_MEDIA, OutputMedium
 from kschedctl.reports.scale_up.document import with_autoscaler
-from kschedctl.reports.simulate.causes import admission_fixes, pending_fixes, rejection_fixes
 from kschedctl.reports.simulate.document import preemption_blocks
-from kschedctl.reports.simulate.failures import pending_causes, pending_reasons, uncreated_blocks
-from kschedctl.reports.simulate.model import PendingGroup
+from kschedctl.reports.simulate.failures import pending_reasons
 from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods
-from kschedctl.reports.simulate.pod_groups import group_blocks, group_causes, group_fixes
+from kschedctl.reports.simulate.pod_groups import group_blocks
+from kschedctl.reports.simulate.problems import split_waiting_replicas
 from kschedctl.reports.simulate.timeline import timeline_blocks
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
-from kschedctl.reports.suggest.fixes import not_verified
-from kschedctl.reports.suggest.remedies import has_change, is_complete, is_fixed, remedy_rows
-from kschedctl.reports.suggest.sentences import fix_rows
 from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.upgrade.document import failed_step_lines, step_table, upgrade_facts, upgrade_outlook
@@ -86,13 +80,10 @@ def _leads_with_scale_down(report: Drain) -> bool:
 def _blocks(report: Drain) -> Iterator[Block]:
     if _leads_with_scale_down(report):
         yield FactList.from_pairs(scale_down_causes(report.scale_down))
-    yield FactList.from_pairs([*upgrade_facts(report.upgrade), *sentences.blocker_rows(report)])
-    yield from uncreated_blocks(report.not_created, report.pending, report.refused)
-    waiting_pods = {waiting_pod.pod for waiting_pod in report.waits_for_removal}
-    yield FactList.from_pairs([*group_causes(report.groups), *pending_causes(report.pending, waiting_pods)])
-    yield FactList.from_pairs(
-        [*sentences.waiting_pdbs(report), *upgrade_outlook(report.upgrade), *drain_fixes(report)]
-    )
+    yield FactList.from_pairs(upgrade_facts(report.upgrade))
+    yield FactList(drain_causes(report))
+    _, waiting_rows = split_waiting_replicas(report.not_created, [*report.pending, *report.refused])
+    yield FactList.from_pairs([*waiting_rows, *upgrade_outlook(report.upgrade), *drain_fixes(report)])
     if report.possible:
         yield FactList.from_pairs(("next step", step) for step in caveat_steps(report.cluster.caveats))
     yield FactList.from_pairs(sentences.notes(report))
@@ -114,38 +105,6 @@ def _blocks(report: Drain) -> Iterator[Block]:
         yield from timeline_blocks(report.timeline, report.seconds)
     if not report.blocked:  # the figures would omit the pods that stay on the cordoned nodes
         yield from utilization_blocks(report)
-
-
-def drain_fixes(report: Drain) -> Iterator[tuple[str, str]]:
-    """Yield labeled rows with the fixes and next steps."""
-    yield from remedy_rows(report.remedies)
-    for pdb_name, fixes in groupby(report.suggestions, lambda fix: fix.unblocks):
-        if not has_change(report.remedies, f"PodDisruptionBudget {pdb_name}"):
-            yield from fix_rows(list(fixes))
-    yield from admission_fixes(report.not_created)
-    yield from rejection_fixes(report.refused)
-    yield from () if is_complete(report.remedies) else group_fixes(report.groups)
-    yield from (("next step", not_verified(step_text)) for step_text in sentences.next_steps(report))
-    # If a PDB blocks the drain, the nodes never become empty, so the pending pods need another fix.
-    waiting_pods = {waiting_pod.pod for waiting_pod in report.waits_for_removal if not report.deadlocks}
-    yield from pending_fixes(
-        [
-            _with_before_drain_hint(pending_group)
-            for pending_group in report.pending
-            if not (waiting_pods.issuperset(pending_group.pods) or is_fixed(report.remedies, pending_group.workload))
-        ]
-    )
-
-
-def _with_before_drain_hint(pending_group: PendingGroup) -> PendingGroup:
-    """Say that a spread constraint has to change first, as pods that are already pending keep the old one."""
-    fixes = [
-        replace(fix, text=f"{fix.text} before draining")
-        if any(change.kind in ("spread-relax", "spread-drop") for change in fix.changes)
-        else fix
-        for fix in pending_group.suggestions
-    ]
-    return replace(pending_group, suggestions=fixes)
 
 
 def _waves_table(report: Drain) -> Table:

@@ -8,6 +8,7 @@ from typing import Annotated, Final, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.drain.scale_down import ScaleDownReport
@@ -20,11 +21,9 @@ from kschedctl.reports.model import (
     Caveat,
     ClusterSummary,
     Findings,
-    ReportObject,
     SchedulerSummary,
     SimulatedAnswer,
     Verdict,
-    doc,
     failure,
 )
 from kschedctl.reports.simulate.model import (
@@ -91,6 +90,8 @@ class HeldByBudget(ReportObject, frozen=True):
     cause: Annotated[RootCause | None, doc("Why one of waitsFor was pending before the drain. Null if none was.")] = (
         None
     )
+    already_pending: Annotated[str, doc("That pod. Empty if there is none.")] = ""
+    facts: Annotated[list[str], doc("The parts of `why`, the main one first.")] = []
 
 
 class WaitsForRemoval(ReportObject, frozen=True, kw_only=True):

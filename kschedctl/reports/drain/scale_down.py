@@ -8,8 +8,8 @@ from typing import Annotated, Final, Literal
 from msgspec import Struct
 
 from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.document import Block, FactList, ReasonsTable, wide_only
-from kschedctl.reports.model import ReportObject, doc
 from kschedctl.whatif.disruption.scale_down.blockers import NodeScaleDown
 
 BlockerName = Literal[

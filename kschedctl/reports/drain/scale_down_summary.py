@@ -72,34 +72,17 @@ def scale_down_causes(reports: Sequence[ScaleDownReport]) -> Iterator[tuple[str,
     """Yield why nodes can go and why others stay, then the steps. Nodes that are simply in use come last."""
     managed = _managed(reports)
     removable = [report for report in managed if _is_removable(report)]
-    for rule in dict.fromkeys(report.allowed_by for report in removable):
-        nodes = [report.node for report in removable if report.allowed_by == rule]
-        yield CAUSE_LABEL, f"{_nodes_text(nodes)} can go{', each considered alone' * (len(nodes) > 1)}: {rule}"
-    for reason, count in Counter(filter(None, (report.needed_after_others for report in removable))).items():
-        yield CAUSE_LABEL, f"{count} of them stay{'s' * (count == 1)}: {reason}"
-    if any(not report.pool for report in removable):
-        yield CAUSE_LABEL, "A minimum size may keep them: their node group is unknown (see --node-groups)"
-    groups: dict[str, list[tuple[str, ScaleDownReason]]] = {}
-    for report in sorted(managed, key=lambda report: not _is_held(report)):
-        busy = [blocker for blocker in report.blockers if blocker.code == "utilization"]
-        for blocker in busy if busy and managed[1:] else report.blockers:
-            text = shared_message(blocker) if managed[1:] else blocker.message
-            groups.setdefault(text, []).append((report.node, blocker))
-    steps = []
+    yield from _removable_causes(removable)
+    groups, steps = _blockers_by_text(managed), []
     for text, members in list(groups.items())[:_MAX_ROWS]:
         nodes, blocker = list(dict.fromkeys(node for node, _ in members)), members[0][1]
         owners = format_names(list(dict.fromkeys(owner for _, each in members for owner in each.workloads)), 2)
         yield CAUSE_LABEL, f"{_nodes_text(nodes)} stay{'s' * (len(nodes) == 1)}: {text}{owners and f' ({owners})'}"
         if _has_step(blocker) and any(_is_held(report) for report in managed if report.node in nodes):
-            values = ",".join(dict.fromkeys(value for _, each in members for value in each.value.split(",")))
-            template = _STEPS[_step_key(blocker)]
-            steps.append(template.format(field=blocker.field, subject=blocker.subject, owners=owners, values=values))
+            steps.append(_step(blocker, members, owners))
     if len(groups) > _MAX_ROWS:
         yield CAUSE_LABEL, f"{plural(len(groups) - _MAX_ROWS, 'more reason')} to keep nodes, see -o wide"
-    if recorded := [report for report in managed if report.recorded and not report.blockers]:
-        nodes_text = _nodes_text([report.node for report in recorded])
-        event = "an Event" + " from before the change" * recorded[0].recorded_before_change
-        yield CAUSE_LABEL, f"{nodes_text}: the simulation shows no blocker, but {event} says {recorded[0].recorded}"
+    yield from _recorded_causes(managed)
     if steps:
         yield NEXT_STEP_LABEL, f"To allow scale-down, {'; '.join(dict.fromkeys(steps))}"
     if managed[1:] and any(report.autoscaler == "Karpenter" for report in removable):
@@ -107,6 +90,40 @@ def scale_down_causes(reports: Sequence[ScaleDownReport]) -> Iterator[tuple[str,
             NEXT_STEP_LABEL,
             'To stop Karpenter during some hours, add a budget with nodes: "0" and that schedule',
         )
+
+
+def _removable_causes(removable: Sequence[ScaleDownReport]) -> Iterator[tuple[str, str]]:
+    for rule in dict.fromkeys(report.allowed_by for report in removable):
+        nodes = [report.node for report in removable if report.allowed_by == rule]
+        yield CAUSE_LABEL, f"{_nodes_text(nodes)} can go{', each considered alone' * (len(nodes) > 1)}: {rule}"
+    for reason, count in Counter(filter(None, (report.needed_after_others for report in removable))).items():
+        yield CAUSE_LABEL, f"{count} of them stay{'s' * (count == 1)}: {reason}"
+    if any(not report.pool for report in removable):
+        yield CAUSE_LABEL, "A minimum size may keep them: their node group is unknown (see --node-groups)"
+
+
+def _blockers_by_text(managed: Sequence[ScaleDownReport]) -> dict[str, list[tuple[str, ScaleDownReason]]]:
+    groups: dict[str, list[tuple[str, ScaleDownReason]]] = {}
+    for report in sorted(managed, key=lambda report: not _is_held(report)):
+        busy = [blocker for blocker in report.blockers if blocker.code == "utilization"]
+        for blocker in busy if busy and managed[1:] else report.blockers:
+            text = shared_message(blocker) if managed[1:] else blocker.message
+            groups.setdefault(text, []).append((report.node, blocker))
+    return groups
+
+
+def _step(blocker: ScaleDownReason, members: Sequence[tuple[str, ScaleDownReason]], owners: str) -> str:
+    values = ",".join(dict.fromkeys(value for _, each in members for value in each.value.split(",")))
+    return _STEPS[_step_key(blocker)].format(
+        field=blocker.field, subject=blocker.subject, owners=owners, values=values
+    )
+
+
+def _recorded_causes(managed: Sequence[ScaleDownReport]) -> Iterator[tuple[str, str]]:
+    if recorded := [report for report in managed if report.recorded and not report.blockers]:
+        nodes_text = _nodes_text([report.node for report in recorded])
+        event = "an Event" + " from before the change" * recorded[0].recorded_before_change
+        yield CAUSE_LABEL, f"{nodes_text}: the simulation shows no blocker, but {event} says {recorded[0].recorded}"
 
 
 def autoscaler_removes_nodes(reports: Sequence[ScaleDownReport]) -> bool:

@@ -8,9 +8,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.causes.base import BlockCause
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.upstream_bug import UpstreamBug
 from kschedctl.reports.blocked_by import blocked_by
-from kschedctl.reports.cause.model import RootCause
+from kschedctl.reports.cause.build import cause_report
 from kschedctl.reports.explain.closest_node import closest_node, nearest_nodes
 from kschedctl.reports.explain.events import scheduler_event
 from kschedctl.reports.explain.implicit_behavior import implicit_behavior_notes
@@ -19,7 +21,6 @@ from kschedctl.reports.explain.model import (
     Explanation,
     FaultReport,
     NotStarted,
-    ReasonGroup,
     ScoreGap,
     ShortfallReport,
     Ties,
@@ -95,23 +96,28 @@ class ReportHeader(Struct, frozen=True):
     cluster: ClusterSummary
 
 
-def _root_cause(decision: Decision, reasons: list[ReasonGroup]) -> RootCause | None:
-    from kschedctl.reports.cause.diagnosis import root_cause
-    from kschedctl.reports.cause.origins import trace_origins
-    from kschedctl.reports.cause.surroundings import with_surroundings
+def _symptom(decision: Decision, reasons: list[ReasonGroup]) -> BlockCause:
+    from kschedctl.causes.diagnose import find_symptom, trace_origins  # only a failure needs it
 
-    origins = trace_origins(reasons, decision.pod.pod, decision.cluster.objects)
-    return root_cause(reasons, with_surroundings(origins, reasons, decision, with_cordons=False), with_cordons=True)
+    return find_symptom(decision, reasons, trace_origins(reasons, decision.pod.pod, decision.cluster.objects))
 
 
 def build_explanation(decision: Decision, header: ReportHeader, pod: PodSummary) -> Explanation:
     """Build the report for a decision. Call this before the cluster changes."""
+    return explanation_and_symptom(decision, header, pod)[0]
+
+
+def explanation_and_symptom(
+    decision: Decision, header: ReportHeader, pod: PodSummary
+) -> tuple[Explanation, BlockCause | None]:
+    """Like `build_explanation`, with what the attempt shows if every node rejects the pod."""
     nodes = node_reports(decision)
     rejected_nodes = [node for node in nodes if not node.feasible]
     is_unschedulable = decision.outcome is Outcome.UNSCHEDULABLE
     reasons = with_field_paths(group_reasons(rejected_nodes), decision.pod.pod)
-    has_cause = is_unschedulable and len(nodes) == len(rejected_nodes)
-    return Explanation(
+    has_cause = is_unschedulable and reasons and len(nodes) == len(rejected_nodes)
+    symptom = _symptom(decision, reasons) if has_cause else None
+    explanation = Explanation(
         scheduler=header.scheduler,
         cluster=header.cluster,
         pod=pod,
@@ -127,7 +133,7 @@ def build_explanation(decision: Decision, header: ReportHeader, pod: PodSummary)
         scored=decision.scores is not None,
         nodes=nodes,
         reasons=reasons,
-        cause=_root_cause(decision, reasons) if has_cause else None,
+        cause=cause_report(symptom) if symptom else None,
         background=[background_report(background) for background in decision.plugin_tables()],
         requests=request_breakdowns(decision.pod.pod, rejected_nodes),
         closest=closest_node(rejected_nodes) if is_unschedulable else None,
@@ -146,6 +152,7 @@ def build_explanation(decision: Decision, header: ReportHeader, pod: PodSummary)
         searched=None,
         stories=[],
     )
+    return explanation, symptom
 
 
 def invalid_pod_explanation(

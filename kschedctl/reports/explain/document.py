@@ -27,7 +27,7 @@ from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation, Failure, Holder, NodeReport, PreemptionCandidate
 from kschedctl.reports.explain.node_details import node_detail_blocks
 from kschedctl.reports.explain.not_started import not_started_document
-from kschedctl.reports.explain.notes import event_notes, notes, step_rows
+from kschedctl.reports.explain.notes import event_notes, notes, pod_steps
 from kschedctl.reports.explain.plugin_context import BackgroundReport, cell_text
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.rejection_reasons import eligible_first, natural_key
@@ -47,6 +47,7 @@ from kschedctl.reports.output_media import (
 )
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.suggest.sentences import fix_sections
+from kschedctl.reports.summary import Problem, cause_facts
 from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts, with_findings
@@ -117,8 +118,8 @@ def document(
             group = None
         else:
             printed_groups.append(group)
-    registry, cause = context.registry or IN_TREE, sentences.cause_sentence(report)
-    steps = [] if report.stories else step_rows(report)
+    registry, cause = context.registry or IN_TREE, sentences.cause_lines(report)
+    steps = [] if report.stories else pod_steps(report)
     report_document = ReportDocument(
         Headline(_TONES.get(report.outcome, Tone.NO), sentences.verdict(report)),
         lead_lines=[sentences.score_summary(report)] if report.scheduled else [],
@@ -128,7 +129,8 @@ def document(
         build_charts=lambda: _build_charts(report, registry, group),
         key_figures=explain_key_figures(report),
         blocks=[
-            FactList.from_pairs([*[("cause", cause)] * bool(cause), *change_rows(report.blocked_workloads), *steps]),
+            FactList(cause_facts([Problem(cause)] if cause else [])),
+            FactList.from_pairs([*change_rows(report.blocked_workloads), *steps]),
             *_blocks(report, group, registry),
         ],
         fits_screen=not report.stories and report.searched != "fully",
@@ -160,7 +162,10 @@ def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) 
     yield MediaSpecificBlock(FULL_MEDIA, lambda: FactList.from_pairs(notes(report, show_all=True)))
     if report.searched == "fully":
         yield from fix_sections(report.suggestions)
+    yield from _detail_blocks(report)
 
+
+def _detail_blocks(report: Explanation) -> Iterator[Block]:
     if any(not node.feasible for node in report.nodes):
         yield MediaSpecificBlock(FULL_MEDIA, partial(_failures_table, report))
     for background in report.background:

@@ -8,6 +8,8 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy, causes_of_pod, pod_answer, pod_failure
 from kschedctl.reports.cause.model import RootCause
@@ -25,14 +27,10 @@ from kschedctl.reports.model import (
     ClusterSummary,
     Code,
     Findings,
-    NamedObject,
     PodSummary,
-    ReportObject,
     SchedulerSummary,
-    Setting,
     SimulatedAnswer,
     Verdict,
-    doc,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
@@ -98,30 +96,6 @@ class NodeReport(ReportObject, frozen=True, kw_only=True):
     total: Annotated[int | None, doc("Sum of the weighted scores.")]
     pool: Annotated[str | None, doc("Node pool, or else instance type. Null if unknown.")] = None
     zone: Annotated[str | None, doc("Zone. Null if unknown.")] = None
-
-
-class ReasonGroup(ReportObject, frozen=True, kw_only=True):
-    """Nodes that are rejected for the same reason; a node may be in several groups."""
-
-    plugin: Annotated[str, doc("The plugin. Empty if kube-scheduler names none.")]
-    text: Annotated[str, doc("The reason for all of these nodes, in a sentence.")]
-    nodes: Annotated[list[str], doc("Node names in natural order.")]
-    reason: Annotated[str, doc("kube-scheduler's own text for this reason.")] = ""
-    cause: Annotated[Cause, doc("The reason as data.")] = Cause()
-    field_path: Annotated[
-        list[str | int], doc("Keys and indexes that lead to the responsible pod field. Empty if none is.")
-    ] = field(default_factory=list)
-    needs: Annotated[int | None, doc("For quantities: the request (millicores, bytes or a count).")] = None
-    min_free: Annotated[int | None, doc("For quantities: the least that is free on these nodes.")] = None
-    max_free: Annotated[int | None, doc("For quantities: the most that is free on these nodes.")] = None
-    eligible_text: Annotated[
-        str, doc("`text` without the nodes that taints, cordons or node selection exclude. Empty if the same.")
-    ] = ""
-    too_large: Annotated[bool, doc("For quantities: whether those remaining nodes are too small even when empty.")] = (
-        False
-    )
-    closest_free: Annotated[int | None, doc("For quantities: the most that is free on the closest nodes.")] = None
-    max_allocatable: Annotated[int | None, doc("For quantities: the size of the largest remaining node.")] = None
 
 
 class ScoreGap(ReportObject, frozen=True, kw_only=True):
@@ -490,6 +464,4 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
     def causes(self) -> Mapping[str, BlockedCause]:
         """See `DiagnosedReport.causes`."""
         cause = self.cause.as_blocked_cause() if self.cause else None
-        if cause is not None and self.predecessors is not None:
-            cause = replace(cause, settings=[*cause.settings, Setting(path="/spec/strategy")])
         return {} if self.shortfall else causes_of_pod(self.pod, self.findings, cause)

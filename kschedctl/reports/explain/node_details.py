@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Annotated
 
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.document import Block, FactList, Section, TextLines
-from kschedctl.reports.model import ReportObject, doc
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.sentences import fix_rows
 from kschedctl.reports.table import CellKind, Column, Row, Table

@@ -74,16 +74,7 @@ def not_started_document(reports: Sequence[Explanation], context: DocumentContex
     tables = []
     if len(pods) == 1:
         verdict = f"{pod.full_name} is bound to {not_started_state.node} but has not started"
-        recorded = [text for _, text in record_rows([record for record in reports[0].records if record.message])]
-        failure = recorded_start_failure(reports[0])
-        if cause := _known_cause(not_started_state):
-            fact_rows = [("cause", cause), *((RECORDED_LABEL, text) for text in recorded)]
-        elif failure and recorded:
-            fact_rows = [("cause", f"{failure.cause}. {recorded[0]}")]
-        else:
-            waiting = [container.reason for container in not_started_state.containers]
-            fact_rows = [("cause", ": ".join([_ON_THE_NODE, *(recorded or waiting)[:1]]))]
-        fact_rows += _waiting_detail_rows(not_started_state, is_explained=bool(cause or recorded))
+        fact_rows = _cause_rows(reports[0], not_started_state)
     else:
         verdict = f"{len(pods):,} Pending pods are bound to a node but have not started"
         tables.append(_not_started_table(pods))
@@ -98,6 +89,18 @@ def not_started_document(reports: Sequence[Explanation], context: DocumentContex
         fits_screen=True,
     )
     return with_findings(report_document, reports[0].cluster.caveats)
+
+
+def _cause_rows(report: Explanation, state: NotStarted) -> list[tuple[str, str]]:
+    recorded = [text for _, text in record_rows([record for record in report.records if record.message])]
+    if cause := _known_cause(state):
+        rows = [("cause", cause), *((RECORDED_LABEL, text) for text in recorded)]
+    elif (failure := recorded_start_failure(report)) and recorded:
+        rows = [("cause", f"{failure.cause}. {recorded[0]}")]
+    else:
+        waiting = [container.reason for container in state.containers]
+        rows = [("cause", ": ".join([_ON_THE_NODE, *(recorded or waiting)[:1]]))]
+    return [*rows, *_waiting_detail_rows(state, is_explained=bool(cause or recorded))]
 
 
 def _known_cause(not_started_state: NotStarted) -> str:

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from math import inf
 from typing import Final
 
+from kschedctl.causes.filter_wording import STEP_BY_OUTCOME
 from kschedctl.objects.units import amount_phrase
-from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.cause.wording import STEP_BY_OUTCOME
+from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.document import EVENT_LABEL, RECORDED_LABEL
 from kschedctl.reports.explain import sentences
-from kschedctl.reports.explain.blocked_rollout import rollout_notes
 from kschedctl.reports.explain.model import Explanation, PreemptionReport
 from kschedctl.reports.explain.resource_consumers import blocked_by_rows, device_consumer_rows
 from kschedctl.reports.explain.resource_shortage import request_with_decimal_suffix, shortage_texts
@@ -24,6 +24,9 @@ from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _MAX_CONTEXT_NOTES: Final = 2
 _MAX_SUGGESTIONS: Final = 3
+_GROUP_HINT: Final = (
+    "The group needs all of its minimum at once: add nodes for the members that do not fit, or shrink it"
+)
 _EVICTING_FIX_KINDS: Final = ("move", "evict", "scale-down", "autoscale")
 """Kinds of fix that do not avoid an eviction. kube-scheduler preempts without waiting for an autoscaler."""
 
@@ -34,14 +37,6 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
     An empty label continues the previous entry. `show_all` adds the detail of `-o wide`.
     """
     note_rows: list[tuple[str, str]] = []
-    if report.predecessors is not None and report.suggestions:
-        note_rows += [("rollout", note_text) for note_text in list(rollout_notes(report.predecessors))[1:]]
-    if (
-        report.predecessors is not None
-        and report.cause is not None
-        and report.cause.code == CauseCode.INSUFFICIENT_RESOURCE
-    ):
-        note_rows.append(("shortage", report.cause.text))
     note_rows += _comparison_rows(report)
     if (tie_text := sentences.tie_break_text(report)) is not None:
         note_rows.append(("tie", tie_text))
@@ -52,16 +47,9 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
     if report.fault is not None:
         note_rows.append(("known bug", sentences.known_bug_text(report.fault)))
     has_traced_cause = report.cause is not None and (report.cause.object or not report.cause.detail)
-    if report.advice not in (None, _specific_step(report)) and (show_all or not has_traced_cause):
+    if report.advice not in (None, specific_hint(report)) and (show_all or not has_traced_cause):
         note_rows.append(("hint", report.advice or ""))
-    if report.preemption is not None and (show_all or _preemption_matters(report.preemption)):
-        note_rows.append(("preemption", sentences.preemption_text(report.preemption)))
-        preemption_remarks = [*sentences.preemption_remarks(report.preemption), *sentences.victim_order_notes(report)]
-        note_rows += [("", note_text) for note_text in preemption_remarks]
-        note_rows += [
-            ("" if i else "effect", note_text)
-            for i, note_text in enumerate(sentences.preemption_effects(report.preemption))
-        ]
+    note_rows += _preemption_rows(report, show_all=show_all)
     note_rows += [("" if i else "note", note_text) for i, note_text in enumerate(report.surprises)]
     note_rows += record_rows(report.records)
     if report.queue is not None and (show_all or report.outcome != "Unschedulable"):
@@ -71,35 +59,43 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
     return note_rows
 
 
-def step_rows(report: Explanation) -> list[tuple[str, str]]:
+def _preemption_rows(report: Explanation, *, show_all: bool) -> Iterator[tuple[str, str]]:
+    if (preemption := report.preemption) is not None and (show_all or _preemption_matters(preemption)):
+        yield "preemption", sentences.preemption_text(preemption)
+        yield from (
+            ("", text) for text in (*sentences.preemption_remarks(preemption), *sentences.victim_order_notes(report))
+        )
+        yield from (("" if i else "effect", text) for i, text in enumerate(sentences.preemption_effects(preemption)))
+
+
+def pod_steps(report: Explanation) -> list[tuple[str, str]]:
     """Return the next step and the fixes as alternatives, the preferred one first."""
-    if report.needs_preemption:
-        fixes_without_eviction = [
-            fix
-            for fix in report.suggestions
-            if not fix.preempts and all(change.kind not in _EVICTING_FIX_KINDS for change in fix.changes)
-        ]
-        timing_text = "the pod is created" if report.queue is None else "kube-scheduler next tries the pod"
-        leading_clause = f"Decide whether that eviction is acceptable. If not, before {timing_text}"
-        if note_rows := list(with_leading_clause(fix_rows(fixes_without_eviction[:_MAX_SUGGESTIONS]), leading_clause)):
-            return note_rows
+    if report.needs_preemption and (rows := _steps_without_eviction(report)):
+        return rows
     if report.scheduled:
         return [("next step", step) for step in caveat_steps(report.cluster.caveats)]
-    from kschedctl.reports.cause.diagnosis import root_cause
+    has_cause = report.outcome == "Unschedulable" and not (report.needs_preemption or report.feasible or report.group)
+    cause = (
+        (report.cause or cause_of_reasons(report.reasons)) if has_cause and not report.cluster.unevaluated else None
+    )
+    return action_rows(cause, report.suggestions[:_MAX_SUGGESTIONS], specific_hint(report))
 
-    cause = report.cause or root_cause(report.reasons if report.outcome == "Unschedulable" else [])
-    if report.predecessors or report.needs_preemption or report.feasible or report.cluster.unevaluated:
-        cause = None
+
+def _steps_without_eviction(report: Explanation) -> list[tuple[str, str]]:
+    fixes = [
+        fix
+        for fix in report.suggestions
+        if not fix.preempts and all(change.kind not in _EVICTING_FIX_KINDS for change in fix.changes)
+    ]
+    timing_text = "the pod is created" if report.queue is None else "kube-scheduler next tries the pod"
+    leading_clause = f"Decide whether that eviction is acceptable. If not, before {timing_text}"
+    return list(with_leading_clause(fix_rows(fixes[:_MAX_SUGGESTIONS]), leading_clause))
+
+
+def specific_hint(report: Explanation) -> str:
+    """Return advice that needs more of the report than its cause."""
     if report.group is not None and report.outcome == "Unschedulable" and not report.needs_preemption:
-        step = "The group needs all of its minimum at once: add nodes for the members that do not fit, or shrink it"
-        cause = None if report.suggestions else RootCause(code="", summary="", text="", next_step=step)
-    elif step := _specific_step(report):
-        cause = RootCause(code="", summary="", text="", next_step=step, decisive=report.outcome == "Unschedulable")
-    return action_rows(cause, report.suggestions[:_MAX_SUGGESTIONS])
-
-
-def _specific_step(report: Explanation) -> str:
-    """Return a step that needs more of the report than its cause."""
+        return "" if report.suggestions else _GROUP_HINT
     if report.blocked_by is not None and report.blocked_by.unset_fields:
         return unset_fields_advice(report.blocked_by.unset_fields)
     if (blocker := report.blocked_by) is not None and blocker.kind not in (None, "Pod"):
@@ -112,8 +108,6 @@ def _specific_step(report: Explanation) -> str:
         )
     if decimal_quantity := next(filter(None, map(request_with_decimal_suffix, report.room)), ""):
         return f"Correct the request's unit to {decimal_quantity}. If {decimal_quantity}i is right, add a larger node"
-    if report.predecessors is not None and not report.suggestions:
-        return list(rollout_notes(report.predecessors))[1]
     if step := _move_step(report):
         return step
     if report.advice and not (report.cause and report.cause.next_step) and not report.suggestions:
@@ -121,20 +115,29 @@ def _specific_step(report: Explanation) -> str:
     return STEP_BY_OUTCOME.get(report.outcome, "")
 
 
-def _move_step(report: Explanation) -> str:
-    """Name the smallest pod whose move would free enough of the only resource that its node lacks."""
-    cause = report.cause
-    if cause is None or cause.decisive or cause.object or report.needs_preemption or report.predecessors:
-        return ""
-    if any(fix.risk == "safe" or fix.moves for fix in report.suggestions):
-        return ""
-    missing = {
+def _sole_shortages(report: Explanation) -> dict[tuple[str, str], int]:
+    """Return what is missing, by node and resource, on the nodes that lack nothing else."""
+    return {
         (node.name, detail.subject): detail.needs - (detail.free or 0)
         for node in report.nodes
         if len(node.all_failures) == 1 and len(node.all_failures[0].details) == 1
         for detail in node.all_failures[0].details
-        if detail.needs is not None and detail.cause.code == cause.code == CauseCode.INSUFFICIENT_RESOURCE
+        if detail.needs is not None and detail.cause.code == CauseCode.INSUFFICIENT_RESOURCE
     }
+
+
+def _move_step(report: Explanation) -> str:
+    """Name the smallest pod whose move would free enough of the only resource that its node lacks."""
+    cause = report.cause
+    if cause is None or cause.code != CauseCode.INSUFFICIENT_RESOURCE or cause.decisive or cause.object:
+        return ""
+    if (
+        report.needs_preemption
+        or report.predecessors
+        or any(fix.risk == "safe" or fix.moves for fix in report.suggestions)
+    ):
+        return ""
+    missing = _sole_shortages(report)
     movable = [
         holder
         for holder in report.holders

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from kschedctl.reports.model import ReportObject, doc
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.scheduler.framework.status import Background
 
 

@@ -12,10 +12,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.containers import Container
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import parse_quantities
-from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.scheduler.volumes.claims import claim_uses

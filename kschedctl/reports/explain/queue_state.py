@@ -7,7 +7,7 @@ from typing import Annotated, Final, Literal
 from msgspec.structs import replace
 
 from kschedctl.objects.meta import Condition
-from kschedctl.reports.model import ReportObject, doc
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.requeue_events import requeue_event_texts, retry_clause
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint

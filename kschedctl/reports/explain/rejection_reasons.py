@@ -11,21 +11,15 @@ import numpy as np
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
-from kschedctl.reports.explain.model import Failure, FailureDetail, NodeReport, ReasonGroup
+from kschedctl.reports.explain.model import Failure, FailureDetail, NodeReport
 from kschedctl.scheduler.cache.arrays import Column, Ints
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode, is_redundant_cordon_taint
 
 _DIGITS: Final = re.compile(r"([0-9]+)")
-NODE_EXCLUDING_CAUSES: Final = (
-    CauseCode.NODE_NAME,
-    CauseCode.NODE_SELECTOR,
-    CauseCode.NODE_AFFINITY,
-    CauseCode.UNTOLERATED_TAINT,
-    CauseCode.CORDONED,
-)
-"""Causes that rule out a node whatever runs on it, the most fundamental first. Other nodes are *eligible*."""
 _MAX_TAINT_ROWS: Final = 2
 
 

@@ -7,14 +7,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
+from kschedctl.causes.request_parts import request_parts_text
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.phrases import format_devices, plural
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.units import amount_phrase, format_resource_amount
 from kschedctl.reports.explain.closest_node import nearest_nodes
 from kschedctl.reports.explain.model import DeviceHolder, Explanation, FailureDetail, Holder, NodeReport
-from kschedctl.reports.explain.rejection_reasons import NODE_EXCLUDING_CAUSES, group_by_failures
-from kschedctl.reports.explain.request_breakdown import request_parts_text
+from kschedctl.reports.explain.rejection_reasons import group_by_failures
 from kschedctl.reports.sentences import format_duration, join_names
 from kschedctl.scheduler.cache.affinity_terms import parse_affinity_terms
 from kschedctl.scheduler.cache.pod_table import PodRecord

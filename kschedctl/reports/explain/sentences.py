@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.objects.phrases import plural
-from kschedctl.reports.explain.blocked_rollout import rollout_notes
+from kschedctl.objects.phrases import nodes_phrase, plural
+from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.explain.model import Explanation, FaultReport, Holder, NodeReport, PreemptionReport, Victim
 from kschedctl.reports.explain.pod_group_sentences import group_headline, member_verdict
 from kschedctl.reports.explain.rejection_reasons import count_rejecting_plugins, group_by_failures, natural_key
-from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.sentences import UNEVALUATED_VERDICTS, UNREADABLE_DEPENDENCIES_TEXT, join_names, subject_text
-from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.scheduler.plugins.affinity_counts import REASON_AFFINITY
 from kschedctl.scheduler.preemption.evaluator import REASON_POLICY_NEVER
 
@@ -40,27 +38,22 @@ def verdict(report: Explanation) -> str:
             return f"{pod_title} {'are' if is_plural else 'is'} unschedulable: 0/{node_count} nodes are available"
 
 
-def cause_sentence(report: Explanation) -> str:
-    """Say why the pod is not scheduled. Empty if it is."""
+def cause_lines(report: Explanation, *, with_detail: bool = False) -> list[str]:
+    """Say why the pod is not scheduled, one fact in each entry. `with_detail` adds what the reasons would show."""
     if report.outcome == "NoProfile":
-        return f"kschedctl has no configuration for that scheduler ({report.message})"
+        return [f"kschedctl has no configuration for that scheduler ({report.message})"]
     if report.group is not None and report.outcome == "Unschedulable":
-        return group_headline(report.group)
-    if report.predecessors is not None:
-        ports = [each.cause.key for each in report.reasons if each.cause.code == CauseCode.HOST_PORT]
-        ports_text = f" Both need host port {' and '.join(dict.fromkeys(ports))}." if ports else ""
-        return next(rollout_notes(report.predecessors)) + ports_text
+        return [group_headline(report.group)]
     if report.outcome != "Unschedulable" or report.feasible:
-        return "" if report.problems or report.outcome == "Error" else report.message
-    from kschedctl.reports.cause.diagnosis import root_cause
-
-    cause = None if report.cluster.unevaluated else report.cause or root_cause(report.reasons, with_cordons=True)
-    cause_summary = cause.text if cause else ""
-    if cause_summary and (consumer := pod_spared_by_never_policy(report)):
-        return f"{cause_summary}; preemptionPolicy: Never keeps it from evicting the lower-priority pod {consumer.pod}"
-    if cause_summary and any(change.kind == "wait" for fix in report.suggestions[:1] for change in fix.changes):
-        return f"{cause_summary}, until terminating pods are gone"
-    return cause_summary
+        return [report.message] if report.message and not (report.problems or report.outcome == "Error") else []
+    if report.cluster.unevaluated or (cause := report.cause or cause_of_reasons(report.reasons)) is None:
+        return []
+    lines = cause.lines(with_detail=with_detail)
+    if spared := pod_spared_by_never_policy(report):
+        lines.append(f"preemptionPolicy: Never keeps it from evicting the lower-priority pod {spared.pod}")
+    elif any(change.kind == "wait" for fix in report.suggestions[:1] for change in fix.changes):
+        lines[0] += ", until terminating pods are gone"
+    return lines
 
 
 def _nominated_victims(preemption: PreemptionReport) -> list[Victim]:

@@ -1,24 +1,29 @@
-"""One screen for several pods or workloads that were named, if their own reports would not fit on it."""
+"""One screen for several pods or workloads, if their own reports would not fit on it."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from functools import partial
+from collections.abc import Sequence
+from shlex import quote
+from typing import Final
 
-from kschedctl.reports.document import FactList, Headline, ReportDocument
-from kschedctl.reports.explain import sentences
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.document import Block, FactList, Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation
-from kschedctl.reports.explain.notes import step_rows
-from kschedctl.reports.explain.shortfalls import CONSEQUENCES, ShortWorkload, cause_facts, shortfall_step
+from kschedctl.reports.explain.problems import SCHEDULABLE, report_problems, workload_of
+from kschedctl.reports.explain.shortfalls import CONSEQUENCES, is_surge
+from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.next_steps import caveat_steps
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.sentences import schedulable_count_text, together_lines
+from kschedctl.reports.suggest.remedies import RemedyReport
+from kschedctl.reports.summary import Problem, by_cause, cause_facts, step_rows
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts, with_findings
-from kschedctl.workloads import WorkloadKey
 
-WithFixes = Callable[[Explanation], Explanation]
-"""Adds the fixes to a report that was built without searching for them."""
+_EXPLAINED_KINDS: Final = ("Pod", "Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "CronJob")
 
 
 def _passes_alone(report: Explanation) -> bool:
@@ -67,83 +72,77 @@ def root_report(reports: Sequence[Explanation]) -> Explanation | None:
     )
 
 
-def summary_document(reports: Sequence[Explanation], with_fixes: WithFixes) -> ReportDocument:
-    """Group the failures by cause. If there are none, list each pod's node."""
+def summary_document(reports: Sequence[Explanation], remedies: Sequence[RemedyReport] = ()) -> ReportDocument:
+    """Group the failures of pods that were named by cause. If there are none, list each pod's node."""
     evaluated = [report for report in reports if report.shortfall is None]
     total = total_document(evaluated or reports, has_groups=any(report.group for report in reports))
     caveats = list(dict.fromkeys(each for report in reports for each in report.cluster.caveats if not each.blocks))
     caveat_rows = caveat_facts(caveat for caveat in caveats if caveat.may_change_answer)
-    if all(report.scheduled and report.verdict != "no" and not report.not_started for report in reports):
-        columns = [Column("workload", CellKind.NAME), Column("node", CellKind.NAME_CUT), Column("feasible")]
-        rows = [
-            Row([str(_workload(report)), report.selected_node or "", f"{report.feasible} of {report.cluster.nodes}"])
-            for report in reports
-        ]
-        step_facts = dict.fromkeys(row for report in reports for row in step_rows(report))
-        document = ReportDocument(
-            Headline(Tone.YES, total.verdict.text),
-            lead_lines=total.lead_lines,
-            blocks=[
-                Table(columns, rows, row_noun="workload", is_essential=True),
-                FactList.from_pairs([*step_facts, *caveat_rows]),
-            ],
-            nodes=[NamedNode(report.selected_node or "") for report in reports],
-            fits_screen=True,
-        )
-        return with_findings(document, caveats)
-    entries = [_entry(report, with_fixes) for report in reports]
-    tone = Tone.NO if any(report.verdict == "no" for report in reports) else Tone.MIXED
-    facts = cause_facts(entries, caveat_rows, [total.verdict.text, *total.lead_lines])
-    return with_findings(ReportDocument(Headline(tone, total.verdict.text), total.lead_lines, blocks=[facts]), caveats)
-
-
-def _workload(report: Explanation) -> WorkloadKey:
-    pod, workload = report.pod, report.pod.workload
-    if workload is None or workload.kind == "Pod":
-        return WorkloadKey("Pod", pod.namespace, pod.name)
-    return WorkloadKey(workload.kind, pod.namespace, workload.name + f" ({workload.role})" * bool(workload.role))
-
-
-def _entry(report: Explanation, with_fixes: WithFixes) -> ShortWorkload:
-    if report.shortfall is not None:
-        return ShortWorkload.of_report(report, report.shortfall, partial(shortfall_step, report))
-    entry = partial(ShortWorkload, _workload(report), (0, None), report.pod.count)
-    if blocker := next((caveat for caveat in report.cluster.caveats if caveat.blocks), None):
-        return entry(
-            "not created" if blocker.stage == "create" else "failed",
-            blocker.message,
-            blocker.summary,
-            next_step=lambda: blocker.next_step,
-        )
-    if report.not_started is not None:
-        return entry("not started", f"bound to {report.not_started.node}, but not started", "")
-    if report.scheduled:
-        return entry("schedulable", "a node fits now", "", is_certain=False)
-    cause, group = cause_and_group(report)
-    label = {"Unschedulable": "unschedulable", "Gated": "held", "NoProfile": "pending"}.get(
-        report.outcome, "not created"
+    if all(map(_starts, reports)):
+        steps = [("next step", step) for step in caveat_steps(caveats)]
+        tone, blocks = Tone.YES, list[Block]([_nodes_table(reports), FactList.from_pairs([*steps, *caveat_rows])])
+    else:
+        problems = [problem for report in reports for problem in report_problems(report)]
+        tone = Tone.NO if any(report.verdict == "no" for report in reports) else Tone.MIXED
+        blocks = _problem_blocks(problems, [*step_rows(problems, remedies), *caveat_rows])
+    document = ReportDocument(
+        Headline(tone, total.verdict.text),
+        lead_lines=total.lead_lines,
+        blocks=blocks,
+        nodes=[NamedNode(report.selected_node) for report in reports if report.selected_node],
+        fits_screen=True,
     )
-    return entry(label, cause, group, next_step=partial(first_step, report, with_fixes))
+    return with_findings(document, caveats)
 
 
-def cause_and_group(report: Explanation) -> tuple[str, str]:
-    """Return the cause of a pod that is not scheduled, and what it shares with others of that cause."""
-    cause = sentences.cause_sentence(report) or report.message or sentences.verdict(report)
-    if report.kueue is not None and not report.kueue.admitted:
-        cause = report.kueue.cause
-    elif report.cause is not None and not report.group:
-        if report.predecessors:
-            return cause, "its own old pods are in the way"
-        cause += f" ({report.cause.detail})" * bool(report.cause.detail)
-        if report.preemption is not None and report.needs_preemption:
-            cause += f"; fits {sentences.preempting_text(report.preemption)}"
-            return cause, f"{report.cause.summary}; fits by preemption"
-        return cause, report.cause.key or report.cause.summary
-    return cause, cause
+def _starts(report: Explanation) -> bool:
+    return report.scheduled and report.verdict != "no" and not report.not_started
 
 
-def first_step(report: Explanation, with_fixes: WithFixes) -> str:
-    """Return the preferred step, and the cause's own if the preferred one only works around it."""
-    rows = step_rows(report := with_fixes(report))
-    is_decisive = report.cause is not None and report.cause.decisive
-    return ", ".join(text for _, text in [*rows[:1], *(rows[1:][-1:] if is_decisive else ())])
+def _problem_blocks(problems: Sequence[Problem], rows: Sequence[tuple[str, str]]) -> list[Block]:
+    fitting = list(dict.fromkeys(each.name for each in problems if each.kind == SCHEDULABLE))
+    return [
+        FactList(cause_facts(each for each in problems if each.kind != SCHEDULABLE)),
+        FactList.from_pairs([*[(SCHEDULABLE, f"a node fits now for {format_names(fitting)}")] * bool(fitting), *rows]),
+    ]
+
+
+def _nodes_table(reports: Sequence[Explanation]) -> Table:
+    columns = [Column("workload", CellKind.NAME), Column("node", CellKind.NAME_CUT), Column("feasible")]
+    rows = [
+        Row([str(workload_of(report)), report.selected_node or "", f"{report.feasible} of {report.cluster.nodes}"])
+        for report in reports
+    ]
+    return Table(columns, rows, row_noun="workload", is_essential=True)
+
+
+def stuck_document(
+    reports: Sequence[Explanation],
+    problems: Sequence[Problem],
+    cluster: ClusterSummary,
+    lead_lines: Sequence[str],
+    remedies: Sequence[RemedyReport] | None,
+) -> ReportDocument:
+    """List the stuck workloads of a cluster by cause. Without `remedies`, the `reports` follow and have the steps."""
+    count = len({problem.name for problem in problems})
+    headline = f"{plural(count, 'workload')} {'is' if count == 1 else 'are'} short of "
+    headline += plural(sum(problem.pods for problem in problems), "pod")
+    if all((each := report.shortfall) and each.blocked_by.stage == "create" and is_surge(each) for report in reports):
+        headline = f"{plural(count, 'rollout')} {'is' if count == 1 else 'are'} stuck"
+    rows = []
+    if remedies is not None:
+        first = named_workload(by_cause(problems)[0][0].name)
+        command = f"explain {quote(f'{first.kind.lower()}/{first.name}')} -n {quote(first.namespace or '')}"
+        rows = [
+            *step_rows(problems, remedies),
+            ("details", follow_up_command(command if first.kind in _EXPLAINED_KINDS else "explain -o wide", cluster)),
+            *caveat_facts(caveat for caveat in cluster.caveats if caveat.may_change_answer),
+        ]
+    document = ReportDocument(
+        Headline(Tone.NO if any(report.verdict == "no" for report in reports) else Tone.MIXED, headline),
+        lead_lines=lead_lines,
+        blocks=_problem_blocks(problems, rows),
+        is_summary=True,
+        fits_screen=True,
+    )
+    return with_findings(document, cluster.caveats)

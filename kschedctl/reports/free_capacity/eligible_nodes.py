@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 
 if TYPE_CHECKING:
-    from kschedctl.reports.explain.model import ReasonGroup
+    from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
     from kschedctl.reports.simulate.model import PendingGroup
 
 

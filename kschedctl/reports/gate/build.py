@@ -8,12 +8,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl._version import __version__
+from kschedctl.causes.reasons import main_reason
 from kschedctl.errors import InputErrors, KschedError, Place
 from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
-from kschedctl.reports.cause.diagnosis import main_reason
-from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.cause.of_pods import cause_of_pods
 from kschedctl.reports.gate.model import (
     ChangedPool,
     ChangedWorkload,
@@ -26,10 +25,11 @@ from kschedctl.reports.gate.model import (
     ScenarioResult,
     WorkloadRequests,
 )
-from kschedctl.reports.gate.responsible_field import ManifestField, detailed_reasons_text, responsible_field
-from kschedctl.reports.model import NamedObject, SchedulerSummary, SourcePlace
+from kschedctl.reports.gate.responsible_field import ManifestField, diagnosis_lines, responsible_field
+from kschedctl.reports.model import SchedulerSummary, SourcePlace
 from kschedctl.reports.next_steps import failure_command
 from kschedctl.reports.simulate.model import Simulation
+from kschedctl.reports.simulate.pending_inspection import cause_of_pod
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
@@ -65,13 +65,6 @@ def scenario_result(
     manifest_set: ManifestSet,
 ) -> ScenarioResult:
     """Build the result of a scenario that ran."""
-    # Without `autoscale`, only the report has the autoscaler's reasons, which come from a preview.
-    pool_causes = {
-        pod: group.cause
-        for group in simulation.pending
-        if group.cause and group.cause.code == "NodePool"
-        for pod in group.pods
-    }
     return ScenarioResult(
         name=scenario.name,
         description=scenario.description,
@@ -81,7 +74,7 @@ def scenario_result(
         error=None,
         allowed_caveats=list(scenario.allow_caveats),
         expectations=[
-            _expectation_report(scenario, expectation_result, manifest_set, pool_causes)
+            _expectation_report(scenario, expectation_result, manifest_set)
             for expectation_result in expectation_results
         ],
         simulation=simulation.brief(),
@@ -145,7 +138,6 @@ def _expectation_report(
     scenario: Scenario,
     expectation_result: ExpectationResult,
     manifest_set: ManifestSet,
-    pool_causes: Mapping[str, RootCause],
 ) -> Expectation:
     expectation_source = SourcePlace.of(scenario.locate_field("expectations", *expectation_result.field))
     return Expectation(
@@ -154,9 +146,7 @@ def _expectation_report(
         passed=expectation_result.passed,
         source=expectation_source,
         findings=[
-            _with_pool_cause(
-                _finding_report(finding, expectation_result, expectation_source, manifest_set), finding, pool_causes
-            )
+            _finding_report(finding, expectation_result, expectation_source, manifest_set)
             for finding in expectation_result.findings
         ],
         excused=[
@@ -168,16 +158,6 @@ def _expectation_report(
         ],
         next_steps=[*expectation_result.next_steps, *_failure_commands(scenario, expectation_result)],
     )
-
-
-def _with_pool_cause(report: GateFinding, finding: Violation, pool_causes: Mapping[str, RootCause]) -> GateFinding:
-    """Lead with the setting that keeps the pod's pool from growing."""
-    task = finding.task
-    if task is None or task.no_scale_up_reasons or finding.failed or finding.drained or task.name not in pool_causes:
-        return report
-    cause, reasons = pool_causes[task.name], detailed_reasons_text(task)
-    summary = report.summary.replace(reasons, f"{cause.summary}. On the existing nodes, {reasons}", 1)
-    return replace(report, summary=summary) if reasons else report
 
 
 def _failure_commands(scenario: Scenario, expectation_result: ExpectationResult) -> list[str]:
@@ -192,14 +172,23 @@ def _finding_report(
     expectation_source: SourcePlace,
     manifest_set: ManifestSet,
 ) -> GateFinding:
-    location, summary = _finding_location(finding, manifest_set), _finding_message(finding, with_event=False)
+    location, facts = _finding_location(finding, manifest_set), _finding_facts(finding)
     is_obvious = finding.change == "new" and not (finding.drained or finding.failed)
     origin_text = "" if finding.change is None or is_obvious else _ORIGIN_TEXTS[finding.change]
-    root_cause = finding.task and cause_of_pods([finding.task])
+    root_cause = finding.task and cause_of_pod(finding.task)
     return GateFinding(
-        message=_finding_message(finding) + origin_text,
-        summary=summary and summary + origin_text,
-        cause=root_cause.summary if root_cause else finding.cause,
+        message=(f"{'; '.join(facts)}. Event: {finding.task.cause}" if facts and finding.task else finding.message)
+        + origin_text,
+        summary="; ".join(facts) + origin_text if facts else "",
+        facts=[facts[0] + origin_text, *facts[1:]] if facts else [],
+        pods=finding.pods,
+        parts=[
+            _finding_report(replace(part, change=finding.change), expectation_result, expectation_source, manifest_set)
+            for part in finding.parts
+        ],
+        cause=(root_cause.summary() if finding.failed or finding.drained else root_cause.key())
+        if root_cause
+        else finding.cause,
         change=finding.change,
         workload=None if finding.workload is None else str(finding.workload),
         source=expectation_source if location is None else SourcePlace.of(location),
@@ -210,10 +199,10 @@ def _finding_report(
 
 
 def _next_step(finding: Violation, expectation_result: ExpectationResult) -> str:
-    if (tracked_pod := finding.task) is None or (cause := cause_of_pods([tracked_pod])) is None:
+    if (tracked_pod := finding.task) is None or (cause := cause_of_pod(tracked_pod)) is None:
         return ""
     failed_keys = _FAILED_TOPOLOGY_KEYS.get(expectation_result.field, ())
-    next_step_text = _failed_domain_step(tracked_pod, failed_keys) or cause.next_step
+    next_step_text = _failed_domain_step(tracked_pod, failed_keys) or cause.advice()
     return next_step_text and f"{tracked_pod.workload}: {next_step_text}"
 
 
@@ -235,30 +224,26 @@ def _failed_domain_step(tracked_pod: TrackedPod, failed_keys: tuple[str, ...]) -
     return ""
 
 
-def _finding_message(finding: Violation, *, with_event: bool = True) -> str:
-    """Put the pod's detailed reasons before the event, which only counts nodes."""
-    if finding.task is None or not (reasons := detailed_reasons_text(finding.task)):
-        return finding.message if with_event else ""
+def _finding_facts(finding: Violation) -> list[str]:
+    """Return what happens to the pods, with their diagnosis in place of the event, which only counts nodes."""
+    if (pod := finding.task) is None or not finding.effect or not (facts := diagnosis_lines(pod)):
+        return []
     if finding.failed and finding.workload is None:  # the figures are those of one workload
-        reasons = f"for example, {finding.task.workload}: {reasons}"
+        facts[0] = f"for example, {pod.workload}: {facts[0]}"
     if finding.other_drains:
-        reasons = f"when draining {finding.drained[0]}: {reasons}"
-    if finding.task.no_scale_up_reasons and not with_event:  # only the event has them, unless they are the cause
-        with_event = (cause := cause_of_pods([finding.task])) is None or cause.code != "NodePool"
-    return finding.message.replace(
-        finding.task.cause, f"{reasons}. Event: {finding.task.cause}" if with_event else reasons, 1
-    )
+        facts[0] = f"when draining {finding.drained[0]}: {facts[0]}"
+    return [f"{finding.effect}: {facts[0]}", *facts[1:], *filter(None, [finding.remark])]
 
 
 def _pool_requirements(task: TrackedPod, manifest_set: ManifestSet) -> list[ManifestField]:
     """Return the requirements in a NodePool's manifest that keep it from adding a node for a pod."""
     keys = {(reason.pool, reason.requirement) for reason in task.no_scale_up_reasons if reason.requirement}
-    if not keys or (cause := cause_of_pods([task])) is None:
+    if not keys or (cause := cause_of_pod(task)) is None:
         return []
     return [
         ManifestField(workload_key(pool), ("spec", "template", "spec", "requirements", index))
         for pool in manifest_set.objects
-        if isinstance(pool, NodePool) and cause.object == NamedObject(kind="NodePool", name=pool.name)
+        if isinstance(pool, NodePool) and cause.owner == NamedObject(kind="NodePool", name=pool.name)
         for index, requirement in enumerate(pool.spec.template.spec.requirements)
         if (pool.name, requirement.key) in keys
     ]

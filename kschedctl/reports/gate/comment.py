@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import groupby
 from typing import Final
 
 from msgspec.structs import replace
@@ -12,8 +11,6 @@ from kschedctl.objects.phrases import plural
 from kschedctl.reports.blocked import change_rows
 from kschedctl.reports.document import (
     Block,
-    CheckItem,
-    Checklist,
     DocumentContext,
     FactList,
     Headline,
@@ -21,10 +18,11 @@ from kschedctl.reports.document import (
     Section,
 )
 from kschedctl.reports.gate import sentences
-from kschedctl.reports.gate.causes import FailureCause, causes
 from kschedctl.reports.gate.document import frame, summary_table
 from kschedctl.reports.gate.impact_tables import pool_table, workload_table
 from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.reports.gate.problems import gate_causes
+from kschedctl.reports.header import cluster_text
 from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.table import Column, Row, Table
 from kschedctl.reports.tone import Tone
@@ -34,7 +32,6 @@ MAX_CHARACTERS: Final = 60_000
 """GitHub rejects a comment of more than 65,536. The rest is left for what a workflow adds."""
 _MAX_VISIBLE: Final = 10
 _MAX_FOLDED: Final = 100
-_MAX_CAUSE_LENGTH: Final = 500
 _MAX_ROW_LENGTH: Final = 1_500
 
 
@@ -43,7 +40,7 @@ def documents(reports: Iterable[Gate], context: DocumentContext) -> Iterator[Rep
     for report in reports:
         document = frame(report, context)
         if report.passed and all(map(_has_nothing_to_show, report.scenarios)):
-            yield ReportDocument(Headline(Tone.YES, _one_line(report, document.header_line)))
+            yield ReportDocument(Headline(Tone.YES, _one_line(report, context)))
         else:
             yield replace(document, blocks=list(_blocks(report)), max_characters=MAX_CHARACTERS)
 
@@ -52,10 +49,11 @@ def _has_nothing_to_show(scenario: ScenarioResult) -> bool:
     return scenario.has_no_effect and not any(caveat.is_open for caveat in scenario.caveats)
 
 
-def _one_line(report: Gate, header_line: str) -> str:
+def _one_line(report: Gate, context: DocumentContext) -> str:
     excused_count = len({excused.message for scenario in report.scenarios for excused in scenario.excused})
     remarks = [f"the base revision already has {plural(excused_count, 'finding')}"] if excused_count else []
-    remarks += filter(None, header_line.split(", ", 1)[1:])
+    clusters = {cluster_text(each.simulation, context.now) for each in report.scenarios if each.simulation}
+    remarks += filter(None, clusters if len(clusters) == 1 else ())
     return sentences.NO_EFFECT + (f" ({'; '.join(remarks)})" if remarks else "")
 
 
@@ -68,14 +66,16 @@ def _blocks(report: Gate) -> Iterator[Block]:
     shown_rows: set[tuple[str, str]] = set()
     for scenario in sorted(report.scenarios, key=lambda scenario: scenario.passed):
         title = scenario.name if has_several else ""
-        all_causes, rows = list(causes(scenario, in_repository=True)), sentences.advice_rows(scenario)
+        all_causes = [] if scenario.error else gate_causes([scenario], in_repository=True)
+        rows = sentences.advice_rows(scenario)
         if scenario.error is not None and not has_several:
             rows = [("error", scenario.error)]
         open_caveats = [caveat for caveat in scenario.caveats if caveat.is_open]
         visible_rows = [*sentences.margin_rows(scenario), *caveat_facts(open_caveats)]
         changed = [] if scenario.passed else change_rows(report.blocked_workloads)
         visible_rows[:0] = [*changed, *sentences.main_rows(rows)[:_MAX_VISIBLE]]
-        blocks = [*_cause_list(all_causes[:_MAX_VISIBLE]), *_facts(visible_rows, shown_rows, 3 * _MAX_VISIBLE)]
+        blocks: list[Block] = [FactList(all_causes[:_MAX_VISIBLE])] if all_causes else []
+        blocks += _facts(visible_rows, shown_rows, 3 * _MAX_VISIBLE)
         if (impact := scenario.impact) is not None and impact not in shown_impacts:
             shown_impacts.append(impact)
             blocks += [workload_table(impact.workloads, _limit(_MAX_VISIBLE))] if impact.workloads else []
@@ -85,7 +85,7 @@ def _blocks(report: Gate) -> Iterator[Block]:
                 blocks.append(Section(plural(len(other_workloads), "more workload"), [table], is_folded=True))
         blocks += _facts(sentences.scope_rows(scenario), shown_rows, _MAX_VISIBLE)
         if other_causes := all_causes[_MAX_VISIBLE:]:
-            folded_causes = _cause_list(other_causes[:_MAX_FOLDED])
+            folded_causes = [FactList(other_causes[:_MAX_FOLDED])]
             blocks.append(Section(plural(len(other_causes), "more cause"), folded_causes, is_folded=True))
         yield from _titled(title, blocks)
         other_rows = [*rows, *caveat_facts(scenario.caveats)]
@@ -113,18 +113,6 @@ def _facts(rows: Sequence[tuple[str, str]], shown_rows: set[tuple[str, str]], ma
     if len(rows) > max_rows:
         rows = [*rows[:max_rows], ("note", f"{len(rows) - max_rows} more not shown")]
     return [FactList.from_pairs((label, _clipped(text, _MAX_ROW_LENGTH)) for label, text in rows)] if rows else []
-
-
-def _cause_list(shown_causes: Sequence[FailureCause]) -> list[Block]:
-    check_items = [
-        CheckItem(
-            False,
-            failure,
-            [(_clipped(cause.text, _MAX_CAUSE_LENGTH) + cause.others_text, cause.location) for cause in group],
-        )
-        for failure, group in groupby(shown_causes, lambda cause: cause.failure)
-    ]
-    return [Checklist(Headline(Tone.NO, ""), "", "", check_items)] if shown_causes else []
 
 
 def _clipped(text: str, max_length: int) -> str:

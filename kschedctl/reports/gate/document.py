@@ -23,10 +23,10 @@ from kschedctl.reports.document import (
     with_cause_first,
 )
 from kschedctl.reports.gate import sentences
-from kschedctl.reports.gate.causes import cause_rows, causes
 from kschedctl.reports.gate.charts import build_charts
 from kschedctl.reports.gate.impact_tables import pool_table, workload_table
 from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.reports.gate.problems import failures, gate_causes
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.header import header_line
 from kschedctl.reports.key_figures import gate_key_figures
@@ -35,7 +35,6 @@ from kschedctl.reports.output_media import UNLIMITED, OutputMedium
 from kschedctl.reports.simulate.sentences import background_notes
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.verdicts import caveat_blocks, caveat_facts
-from kschedctl.simulation.stages import DELETED_NOTE, RECREATED_NOTE, UNCHANGED_TEMPLATE_NOTE
 
 _NO_CONTEXT = DocumentContext()
 
@@ -50,7 +49,8 @@ def document(report: Gate, context: DocumentContext = _NO_CONTEXT) -> ReportDocu
     scenarios = sorted(report.scenarios, key=lambda scenario: scenario.passed)
     advice = FactList.from_pairs(row for scenario in scenarios for row in sentences.advice_rows(scenario)).facts
     blocks = [
-        FactList.from_pairs([*cause_rows(scenarios), *change_rows(report.blocked_workloads)]),
+        FactList(gate_causes(scenarios)),
+        FactList.from_pairs(change_rows(report.blocked_workloads)),
         FactList([fact for fact in advice if fact.label == NEXT_STEP_LABEL]),
         MediaSpecificBlock(
             frozenset({OutputMedium.HTML} if len(scenarios) > 1 else ()), lambda: summary_table(report)
@@ -58,19 +58,20 @@ def document(report: Gate, context: DocumentContext = _NO_CONTEXT) -> ReportDocu
         *(default_only(block) for block in _brief_blocks(scenarios)),
         *(wide_only(block) for scenario in report.scenarios for block in _scenario_blocks(scenario)),
     ]
-    head = frame(report, context)
-    failures = list(dict.fromkeys(failure for scenario in scenarios for failure in _failures(scenario)))
-    is_release = len(scenarios) == 1 and scenarios[0].is_default  # its headline has the first failure
-    failures = failures[1:] if is_release else failures
-    lead_lines = [f"{'Also: ' * is_release}{'. '.join(failures)}."] if failures else []
-    return with_cause_first(replace(head, lead_lines=lead_lines, blocks=blocks, fits_screen=True))
+    return with_cause_first(replace(frame(report, context), blocks=blocks, fits_screen=True))
 
 
 def frame(report: Gate, context: DocumentContext) -> ReportDocument:
     """Return a document without blocks. It names the cluster if all scenarios use the same one."""
     headers = {header_line(scenario.simulation, context.now) for scenario in report.scenarios if scenario.simulation}
+    scenarios = sorted(report.scenarios, key=lambda scenario: scenario.passed)
+    is_release = len(scenarios) == 1 and scenarios[0].is_default  # its headline has the first failure
+    kinds = list(filter(None, dict.fromkeys(each for scenario in scenarios for each in failures(scenario))))[
+        is_release:
+    ]
     return ReportDocument(
         sentences.headline(report),
+        lead_lines=[f"{'Also: ' * is_release}{'. '.join(kinds)}."] if kinds else [],
         header_line=headers.pop() if len(headers) == 1 else f"kube-scheduler {report.scheduler.version}",
         nodes=list(map(NamedNode, sorted({name for scenario in report.scenarios for name in scenario.nodes}))),
         build_charts=lambda: build_charts(report),
@@ -92,11 +93,10 @@ def summary_table(report: Gate) -> Table:
 def _scenario_facts(scenario: ScenarioResult, *, is_brief: bool = False) -> list[Fact]:
     """Return the facts other than next steps, which lead the report."""
     rows = [*sentences.margin_rows(scenario), *sentences.advice_rows(scenario), *sentences.scope_rows(scenario)]
-    notes = scenario.simulation.notes if scenario.simulation else []
-    deletion_rows = [("note", note) for note in notes if note.endswith((RECREATED_NOTE, DELETED_NOTE))]
-    rows += [row for row in deletion_rows if row not in rows]  # a failed scenario has all its notes
+    kinds = scenario.simulation.note_kinds if scenario.simulation else {}
+    rows += [("note", note) for note, kind in kinds.items() if kind == "deletion" and ("note", note) not in rows]
     if is_brief and scenario.impact:  # the table of workloads says what changes
-        rows = [row for row in rows if not row[1].endswith(UNCHANGED_TEMPLATE_NOTE)]
+        rows = [(label, text) for label, text in rows if kinds.get(text) != "unchanged"]
     return [fact for fact in FactList.from_pairs(rows).facts if fact.label != NEXT_STEP_LABEL]
 
 
@@ -122,10 +122,6 @@ def _adds_nothing(scenario: ScenarioResult) -> bool:
     return scenario.simulation.fits or is_stuck or not scenario.is_default
 
 
-def _failures(scenario: ScenarioResult) -> list[str]:
-    return list(dict.fromkeys(cause.failure for cause in causes(scenario)))
-
-
 def _brief_checklist(scenario: ScenarioResult) -> Checklist:
     """List what holds, unless the scenario fails."""
     items = [CheckItem(True, item.title, []) for item in scenario.expectations if scenario.passed and not item.excused]
@@ -140,7 +136,7 @@ def _results_table(scenarios: Sequence[ScenarioResult]) -> Table:
             [
                 scenario.name,
                 "error" if scenario.error else "passed" if scenario.passed else "failed",
-                "" if scenario.error else "; ".join(_failures(scenario)) or sentences.outcome_text(scenario),
+                "" if scenario.error else "; ".join(failures(scenario)) or sentences.outcome_text(scenario),
             ]
         )
         for scenario in scenarios

@@ -9,6 +9,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.model import (
     API_VERSION,
@@ -16,12 +17,10 @@ from kschedctl.reports.model import (
     BlockedList,
     Caveat,
     Findings,
-    ReportObject,
     SchedulerSummary,
     SimulatedAnswer,
     SourcePlace,
     Verdict,
-    doc,
     failure,
     worst_answer,
 )
@@ -46,6 +45,9 @@ class GateFinding(ReportObject, frozen=True):
         doc("How it compares with the base revision, or else with the unchanged cluster. Null if not compared."),
     ] = None
     failed: Annotated[list[str], doc("The nodes or zones whose failure causes it, if any.")] = []
+    facts: Annotated[list[str], doc("The parts of `summary`, the main one first.")] = []
+    pods: Annotated[int, doc("The number of pods without a node that it is about. 0 for other findings.")] = 0
+    parts: Annotated[list[GateFinding], doc("If a failure affects several workloads, a finding for each.")] = []
 
 
 class Expectation(ReportObject, frozen=True):

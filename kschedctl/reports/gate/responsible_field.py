@@ -7,12 +7,12 @@ from typing import Final
 
 from msgspec import Struct
 
+from kschedctl.causes.reasons import main_reason
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.reports.cause.diagnosis import main_reason
-from kschedctl.reports.cause.of_pods import cause_of_pods
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.pod_spec_fields import responsible_spec_field
+from kschedctl.reports.simulate.build import group_cause
 from kschedctl.reports.simulate.pending_inspection import Inspection
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.volumes.claims import claim_uses
@@ -33,15 +33,16 @@ class ManifestField(Struct, frozen=True):
     field: FieldPath
 
 
-def detailed_reasons_text(tracked_pod: TrackedPod) -> str:
-    """Return the numbers and objects that `explain` adds to the event, or an empty string."""
+def diagnosis_lines(tracked_pod: TrackedPod) -> list[str]:
+    """Return the numbers and objects that `explain` adds to the event, one fact in each entry."""
     inspection = tracked_pod.inspected
     if not isinstance(inspection, Explanation | Inspection):
-        return ""
-    cause = cause_of_pods([tracked_pod])
+        return []
+    cause = group_cause(tracked_pod, ())
     if cause is None or (inspection.advice is not None and not (cause.decisive or cause.object)):
-        return inspection.advice or ""
-    return cause.full_text
+        return [inspection.advice] if inspection.advice else []
+    refusals = () if cause.code == "NodePool" or cause.has_fact("NoScaleUp") else tracked_pod.no_scale_up_reasons[:3]
+    return [*cause.lines(), *(f"no scale-up: {each}" for each in refusals)]
 
 
 def responsible_field(tracked_pod: TrackedPod, manifest_set: ManifestSet) -> ManifestField:

@@ -5,19 +5,18 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import format_names, nodes_phrase, plural
 from kschedctl.reports.document import Headline
-from kschedctl.reports.drain.document import drain_fixes
 from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.drain.problems import drain_fixes
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.gate.model import Expectation, Gate, ScenarioResult
 from kschedctl.reports.header import already_pending_facts
 from kschedctl.reports.model import ClusterSummary, SourcePlace
 from kschedctl.reports.next_steps import caveat_steps
-from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.scale_up.sentences import scale_up_facts, with_new_nodes
-from kschedctl.reports.simulate.causes import simulation_fix_rows, stuck_rollouts
 from kschedctl.reports.simulate.model import Simulation
+from kschedctl.reports.simulate.problems import note_rows, simulation_steps, stuck_rollouts
 from kschedctl.reports.simulate.sentences import rollout_state
 from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
 from kschedctl.reports.suggest.remedies import is_complete
@@ -90,49 +89,45 @@ def advice_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
     """Return labeled rows: the causes and fixes of what failed, then the pods that were already pending."""
     if scenario.simulation is None:
         return []
-    findings = scenario.findings
-    about_all_pods = any(
-        expectation_types()[expectation.rule].covers_all_pods
-        for expectation in scenario.expectations
-        if not expectation.passed
-    )
+    simulation, findings = scenario.simulation, scenario.findings
+    failed = [expectation for expectation in scenario.expectations if not expectation.passed]
+    about_all_pods = any(expectation_types()[expectation.rule].covers_all_pods for expectation in failed)
     workloads = None if about_all_pods else {finding.workload for finding in findings if finding.workload}
-    is_only_cause = bool(findings) and not scenario.blockers and all(finding.already_pending for finding in findings)
-    step_texts = dict.fromkeys(
-        step_text
-        for expectation in scenario.expectations
-        if not (expectation.passed or is_complete(scenario.remedies))
-        for step_text in _next_steps(expectation)
-    )
-    fix_rows = list(simulation_fix_rows(scenario.simulation, workloads, scenario.remedies)) if findings else []
-    if not (step_texts or scenario.blockers or any(label == "next step" for label, _ in fix_rows)):
-        # The simulation gives no advice for a pod that was already pending, which can still fail a gate.
-        step_texts = dict.fromkeys([finding.next_step for finding in findings if finding.next_step][:1])
     unfixed = [each for each in scenario.blockers if each.stage != "create" or not is_complete(scenario.remedies)]
     return [
         *(("next step", text) for text in dict.fromkeys(each.next_step for each in unfixed) if text),
         *([("to accept", allow_flags(scenario.blockers))] if scenario.blockers else []),
-        *_rollout_rows(scenario.simulation, workloads if findings else ()),
-        *scale_up_facts(scenario.simulation.cluster),
+        *_rollout_rows(simulation, workloads if findings else ()),
+        *scale_up_facts(simulation.cluster),
         *_autoscaling_outlook(scenario),
-        *(row for row in fix_rows if row[0] != "note"),
-        *(
-            ("next step", row_text)
-            for row_text in step_texts or caveat_steps(scenario.caveats if scenario.passed else ())
-        ),
-        *note_steps(scenario.caveats if scenario.passed else ()),
-        *(row for row in fix_rows if row[0] == "note"),
-        *(
-            (label, _ignored_pods_text(row_text, scenario.simulation.cluster) if scenario.passed else row_text)
-            for label, row_text in already_pending_facts(scenario.simulation.cluster, is_only_cause=is_only_cause)
-        ),
-        *(("already in base", blocker.message) for blocker in scenario.excused_caveats),
-        *(
-            ("already in base", finding.summary or finding.message)
-            for item in scenario.expectations
-            for finding in item.excused
-        ),
+        *_step_rows(scenario, simulation, workloads),
+        *(note_rows(simulation) if findings else ()),
+        *_background_rows(scenario, simulation),
     ]
+
+
+def _step_rows(
+    scenario: ScenarioResult, simulation: Simulation, workloads: Collection[str] | None
+) -> list[tuple[str, str]]:
+    if scenario.passed:
+        return [*(("next step", text) for text in caveat_steps(scenario.caveats)), *note_steps(scenario.caveats)]
+    rows = list(simulation_steps(simulation, workloads, scenario.remedies)) if scenario.findings else []
+    unfixed = [each for each in scenario.expectations if not (each.passed or is_complete(scenario.remedies))]
+    hints = [text for expectation in unfixed for text in _next_steps(expectation)]
+    if not (hints or rows or scenario.blockers):
+        # The simulation gives no advice for a pod that was already pending, which can still fail a gate.
+        hints = [finding.next_step for finding in scenario.findings if finding.next_step][:1]
+    return [*rows, *(("next step", text) for text in dict.fromkeys(hints))]
+
+
+def _background_rows(scenario: ScenarioResult, simulation: Simulation) -> Iterator[tuple[str, str]]:
+    findings, cluster = scenario.findings, simulation.cluster
+    is_only_cause = bool(findings) and not scenario.blockers and all(finding.already_pending for finding in findings)
+    for label, text in already_pending_facts(cluster, is_only_cause=is_only_cause):
+        yield label, _ignored_pods_text(text, cluster) if scenario.passed else text
+    yield from (("already in base", blocker.message) for blocker in scenario.excused_caveats)
+    for expectation in scenario.expectations:
+        yield from (("already in base", finding.summary or finding.message) for finding in expectation.excused)
 
 
 def _rollout_rows(simulation: Simulation, workloads: Collection[str] | None) -> Iterator[tuple[str, str]]:

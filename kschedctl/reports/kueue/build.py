@@ -11,8 +11,15 @@ from kschedctl.kueue.diagnosis import describe_problem, owner_key, quota_holders
 from kschedctl.kueue.manager import QueueManager
 from kschedctl.kueue.waiting import FlavorProblem, Shortage
 from kschedctl.kueue.workload_info import WorkloadInfo
-from kschedctl.reports.kueue.model import FlavorShortage, KueueDecision, PodSetAdmission, PreemptedWorkload, QuotaUser
-from kschedctl.reports.model import NamedObject
+from kschedctl.objects.report_object import NamedObject
+from kschedctl.reports.kueue.model import (
+    FlavorShortage,
+    KueueDecision,
+    PodSetAdmission,
+    PreemptedWorkload,
+    QuotaUser,
+    cause_title,
+)
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.workloads import WorkloadKey
 
@@ -21,7 +28,7 @@ _MAX_USERS: Final = 20
 
 def cause_text(reason: BlockReason) -> str:
     """Name the blocker, the kind of reason and its details: `ClusterQueue/a (quota in use): ...`."""
-    return f"{reason.blocker} ({reason.code.removeprefix('kueue-').replace('-', ' ')}): {reason.text}"
+    return f"{cause_title(str(reason.blocker), reason.code)}: {reason.text}"
 
 
 def without_workload(key: WorkloadKey, local_queue: str, reason: BlockReason) -> KueueDecision:

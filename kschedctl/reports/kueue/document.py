@@ -8,10 +8,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.document import RECORDED_LABEL, Block, FactList, Headline, ReportDocument
-from kschedctl.reports.kueue.model import KueueDecision, PreemptedWorkload, QuotaUser
-from kschedctl.reports.model import Caveat, NamedObject
+from kschedctl.reports.kueue.model import KueueDecision, PreemptedWorkload, QuotaUser, cause_title
+from kschedctl.reports.model import Caveat
 from kschedctl.reports.output_media import SHORT_ROW_LIMITS
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
@@ -50,11 +51,13 @@ def with_kueue(document: ReportDocument, decision: KueueDecision | None, caveats
     if not decision.admitted:
         verb = "has not admitted" if decision.recorded else "does not admit"
         shown_caveats = [caveat for caveat in caveats if caveat.may_change_answer]
-        is_listed = len(decision.shortages) > 1
+        cause = decision.cause
+        if decision.shortages[1:]:  # a table lists them
+            cause = cause_title(f"ClusterQueue/{decision.cluster_queue}", decision.code or "")
         return replace(
             document,
             verdict=Headline(Tone.NO, f"Kueue {verb} {title}"),
-            lead_lines=[f"Cause: {decision.cause.partition(':')[0] if is_listed else decision.cause}"],
+            lead_lines=[f"Cause: {cause}"],
             blocks=[*_waiting_blocks(decision, queue), FactList.from_pairs(caveat_facts(shown_caveats))],
             build_charts=tuple,
         )
@@ -63,7 +66,7 @@ def with_kueue(document: ReportDocument, decision: KueueDecision | None, caveats
     if decision.victims:
         text = f"Kueue preempts {plural(len(decision.victims), 'workload')} to admit {title}"
         if verdict.tone is Tone.YES:
-            lead_lines = [f"Then: {verdict.text.removesuffix(' without preemption')}", *document.lead_lines]
+            lead_lines = [f"Then: {verdict.text}", *document.lead_lines]
             document, verdict = replace(document, lead_lines=lead_lines), Headline(Tone.MIXED, text)
         else:
             verdict = replace(verdict, text=f"{text}. {verdict.text}", short_text="")

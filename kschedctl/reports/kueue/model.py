@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from kschedctl.reports.model import NamedObject, ReportObject, doc
+from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 
 _Amount = Annotated[int, doc("In millicores for cpu, and in bytes or counts otherwise.")]
 
@@ -71,3 +71,8 @@ class KueueDecision(ReportObject, frozen=True, kw_only=True):
     quota_users: Annotated[list[QuotaUser], doc("The 20 largest users of each short resource.")] = []
     pods_that_fit: Annotated[int | None, doc("For a waiting Job: how many pods fit the unused quota, if any.")] = None
     victims: Annotated[list[PreemptedWorkload], doc("The workloads that Kueue preempts for it.")] = []
+
+
+def cause_title(blocker: str, code: str) -> str:
+    """Name the blocker and the kind of reason: `ClusterQueue/a (quota in use)`."""
+    return f"{blocker} ({code.removeprefix('kueue-').replace('-', ' ')})"

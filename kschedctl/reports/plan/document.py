@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.document import (
@@ -23,16 +23,17 @@ from kschedctl.reports.header import cluster_blocks, header_line
 from kschedctl.reports.key_figures import plan_key_figures
 from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_text
 from kschedctl.reports.next_steps import failure_command
-from kschedctl.reports.node_names import failure_phrase, nodes_phrase
+from kschedctl.reports.node_names import failure_phrase
 from kschedctl.reports.plan.model import BoughtNodes, NodePlan, UselessShape
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.sentences import join_names
-from kschedctl.reports.simulate.causes import quota_fixes
 from kschedctl.reports.simulate.document import preemption_blocks
-from kschedctl.reports.simulate.failures import pending_causes, pending_reasons, reasons_table, uncreated_blocks
+from kschedctl.reports.simulate.failures import pending_reasons, reasons_table
 from kschedctl.reports.simulate.model import PendingGroup
+from kschedctl.reports.simulate.problems import pending_problems, split_waiting_replicas, uncreated_problems
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
+from kschedctl.reports.summary import cause_facts, step_rows
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
@@ -124,8 +125,14 @@ def _lower_bound_lines(report: NodePlan) -> Iterator[str]:
 
 
 def _blocks(report: NodePlan) -> Iterator[Block]:
-    yield from uncreated_blocks(report.not_created, [*report.homeless, *report.pending])
-    yield FactList.from_pairs([*_cause_rows(report), *quota_fixes(report.not_created, report.quota_increases)])
+    pending = [*report.homeless, *report.pending]
+    not_created, waiting_rows = split_waiting_replicas(report.not_created, pending)
+    refusals = list(uncreated_problems(not_created, report.quota_increases))
+    needs_nodes = report.nodes and report.possible and not report.failed_without
+    pending += report.pending_without if needs_nodes else []
+    yield FactList.from_pairs(_cause_rows(report))
+    yield FactList(cause_facts([*refusals, *pending_problems(pending)]))
+    yield FactList.from_pairs([*waiting_rows, *step_rows(refusals)])
     if unplaceable_groups := [pending_group for pending_group in report.homeless if not pending_group.already_pending]:
         yield FactList.from_pairs(
             [*_catalog_type_rows(report), ("next step", _catalog_advice(report, unplaceable_groups))]
@@ -158,7 +165,6 @@ def _cause_rows(report: NodePlan) -> Iterator[tuple[str, str]]:
         yield CAUSE_LABEL, f"The loss of {failure_phrase(report.failed, report.rooms)} leaves pods unscheduled"
     if report.blocker:
         yield CAUSE_LABEL, report.blocker
-    yield from pending_causes([*report.homeless, *report.pending])
     if report.max_cost is not None and report.cost > report.max_cost:
         yield (
             CAUSE_LABEL,
@@ -172,7 +178,6 @@ def _cause_rows(report: NodePlan) -> Iterator[tuple[str, str]]:
         yield CAUSE_LABEL, f"Without new nodes, the loss of {failed_text} leaves pods unscheduled"
     elif pending_pod_count := sum(pending_group.count for pending_group in report.pending_without):
         yield CAUSE_LABEL, f"Without new nodes, {plural(pending_pod_count, 'pod')} cannot be scheduled"
-        yield from pending_causes(report.pending_without)
 
 
 def _catalog_advice(report: NodePlan, unplaceable_groups: Iterable[PendingGroup]) -> str:

@@ -8,6 +8,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
@@ -17,11 +18,9 @@ from kschedctl.reports.model import (
     Caveat,
     ClusterSummary,
     Findings,
-    ReportObject,
     SchedulerSummary,
     SimulatedAnswer,
     Verdict,
-    doc,
     failure,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease

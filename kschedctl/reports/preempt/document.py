@@ -8,6 +8,8 @@ from functools import partial
 from types import MappingProxyType
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.reports.document import (
     Block,
     DocumentContext,
@@ -31,6 +33,7 @@ from kschedctl.reports.preempt.charts import build_charts
 from kschedctl.reports.preempt.model import CandidateNode, EvictedPod, Preemption
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.sentences import join_names, schedulable_count_text, together_lines
+from kschedctl.reports.summary import Problem, cause_facts
 from kschedctl.reports.table import Cell, CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts, with_findings
@@ -54,6 +57,10 @@ def summary_document(reports: Sequence[Preemption]) -> Preemption | ReportDocume
     """
     if reports[0].group is not None and all(report.group == reports[0].group for report in reports):
         return next((report for report in reversed(reports) if report.outcome == "Unschedulable"), reports[0])
+    return _list_document(reports)
+
+
+def _list_document(reports: Sequence[Preemption]) -> ReportDocument:
     preempting = [report for report in reports if report.outcome == "Preempts"]
     failing = [report for report in reports if report.outcome not in ("Preempts", "Scheduled")]
     total, more, failed = (sum(report.pod.count for report in each) for each in (reports, preempting, failing))
@@ -61,10 +68,24 @@ def summary_document(reports: Sequence[Preemption]) -> Preemption | ReportDocume
     caveats = list(dict.fromkeys(each for report in reports for each in report.cluster.caveats))
     fact_rows = caveat_facts(caveat for caveat in caveats if caveat.may_change_answer)
     if failing:
-        fact_rows += [
-            ("cause", f"preemption does not help {join_names([_short_name(report) for report in failing], 6)}"),
-            ("next step", "For fixes that need no preemption, run the same pods through: kschedctl explain"),
-        ]
+        fact_rows.insert(
+            0, ("next step", "For fixes that need no preemption, run the same pods through: kschedctl explain")
+        )
+    document = ReportDocument(
+        Headline(Tone.NO if failing else Tone.MIXED if preempting else Tone.YES, headline),
+        lead_lines=together_lines([report.pod for report in reports], reports[0].cluster),
+        blocks=[
+            FactList(cause_facts(replace(_problem(each), subject=_short_name(each)) for each in failing)),
+            FactList.from_pairs(fact_rows),
+            *[_preemptions_table(preempting)] * bool(preempting),
+        ],
+        nodes=[NamedNode(report.nominated_node or "") for report in preempting],
+        fits_screen=True,
+    )
+    return with_findings(document, caveats)
+
+
+def _preemptions_table(preempting: Sequence[Preemption]) -> Table:
     rows = [
         Row(
             [
@@ -76,17 +97,13 @@ def summary_document(reports: Sequence[Preemption]) -> Preemption | ReportDocume
         for each in preempting
     ]
     columns = [Column("pod", CellKind.NAME), Column("node", CellKind.NAME_CUT), Column("victims")]
-    document = ReportDocument(
-        Headline(Tone.NO if failing else Tone.MIXED if preempting else Tone.YES, headline),
-        lead_lines=together_lines([report.pod for report in reports], reports[0].cluster),
-        blocks=[
-            *[Table(columns, rows, row_noun="pod", is_essential=True)] * bool(rows),
-            FactList.from_pairs(fact_rows),
-        ],
-        nodes=[NamedNode(report.nominated_node or "") for report in preempting],
-        fits_screen=True,
-    )
-    return with_findings(document, caveats)
+    return Table(columns, rows, row_noun="pod", is_essential=True)
+
+
+def _problem(report: Preemption) -> Problem:
+    if (cause := report.cause) is None:
+        return Problem([report.message or "preemption does not help"])
+    return Problem([*cause.lines(), "preemption does not help"], key=cause.key or cause.summary, kind=cause.code)
 
 
 def _short_name(report: Preemption) -> str:
@@ -129,6 +146,8 @@ def _node_names(report: Preemption) -> set[str]:
 
 
 def _blocks(report: Preemption, *, is_group_printed: bool) -> Iterator[Block]:
+    if report.cause is not None and report.group is None:
+        yield FactList(cause_facts([Problem(report.cause.lines(with_detail=False))]))
     if (message_lines := report.problems or [report.message] * bool(report.message)) and not is_group_printed:
         yield TextLines(message_lines)
     if report.group is not None and not is_group_printed:

@@ -8,6 +8,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy, causes_of_pod, pod_answer, pod_failure
 from kschedctl.reports.cause.model import RootCause
@@ -23,11 +24,9 @@ from kschedctl.reports.model import (
     Code,
     Findings,
     PodSummary,
-    ReportObject,
     SchedulerSummary,
     SimulatedAnswer,
     Verdict,
-    doc,
 )
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.scheduler.framework.rejection_cause import Cause

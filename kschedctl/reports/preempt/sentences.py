@@ -7,9 +7,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.explain.pod_group_report import GroupReport
-from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.preempt.model import (
     Aftermath,
     BudgetCharge,
@@ -46,7 +45,8 @@ def verdict(report: Preemption) -> str:
             preemption_text = "does not help" if report.eligible else "is not allowed"
             return f"{pod_title} cannot be resized on {report.pod.running_on}, and preemption {preemption_text}"
         case "Scheduled" if report.group is None:
-            return f"{pod_title} {fit_verb} on {report.selected_node} without preemption"
+            kueue_preempts = report.kueue is not None and bool(report.kueue.victims)
+            return f"{pod_title} {fit_verb} on {report.selected_node}" + " without preemption" * (not kueue_preempts)
         case "Scheduled" | "Preempts" if report.group is not None:
             return f"{pod_title} {_group_verdict(report, report.group)}"
         case "Preempts":

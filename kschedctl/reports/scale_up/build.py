@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from decimal import Decimal
 from operator import attrgetter
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.results import NewNode, NoScaleUpReason
+from kschedctl.autoscaling.results import NewNode, NoScaleUpReason, in_cores
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import (
     ClusterSummary,
@@ -88,16 +87,10 @@ def pool_reason_report(reason: NoScaleUpReason) -> PoolReason:
         limits=[
             PoolLimitReport(
                 resource=limit.resource,
-                maximum=_in_cores(limit.resource, limit.maximum) if limit.cluster_wide else limit.maximum,
-                used=_in_cores(limit.resource, limit.used),
+                maximum=limit.plain_maximum if limit.cluster_wide else limit.maximum,
+                used=in_cores(limit.resource, limit.used),
                 cluster_wide=limit.cluster_wide,
             )
             for limit in reason.limits
         ],
     )
-
-
-def _in_cores(resource: str, amount_text: str) -> str:
-    """Convert millicores to the plain number that programs read from this field."""
-    is_millicores = resource == "cpu" and amount_text.endswith("m")
-    return f"{Decimal(amount_text[:-1]) / 1000:f}" if is_millicores else amount_text

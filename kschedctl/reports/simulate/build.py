@@ -8,15 +8,19 @@ from typing import Final, get_args
 
 from msgspec.structs import replace
 
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.rejection import DaemonSetRejection, FilterRejection, filter_rejection
 from kschedctl.errors import Place
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.blocked_by import blocked_by, blocked_by_caveat
-from kschedctl.reports.cause.of_pods import cause_of_pods
+from kschedctl.reports.cause.build import cause_report
+from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.build import ReportHeader, build_explanation
-from kschedctl.reports.explain.model import Explanation, NodeReport, OutcomeName, ReasonGroup
+from kschedctl.reports.explain.model import Explanation, NodeReport, OutcomeName
 from kschedctl.reports.explain.rejection_reasons import group_reasons
 from kschedctl.reports.free_capacity.build import node_capacities_before_after
 from kschedctl.reports.free_capacity.fragmentation import measure_fragmentation
+from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import ClusterSummary, SourcePlace, StageName
 from kschedctl.reports.quota_increases import increases_for_blocked_pods
 from kschedctl.reports.simulate.allocation import allocation_samples
@@ -32,7 +36,7 @@ from kschedctl.reports.simulate.model import (
     TimelineEvent,
     WorkloadPlacement,
 )
-from kschedctl.reports.simulate.pending_inspection import Inspection
+from kschedctl.reports.simulate.pending_inspection import Inspection, cause_of_pod
 from kschedctl.reports.simulate.pod_groups import pod_group_reports
 from kschedctl.reports.simulate.queue_statistics import queue_report
 from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
@@ -43,7 +47,7 @@ from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.scheduler.queue.event_log import RunEvent
 from kschedctl.simulation.controllers.rollout import RolloutResult
 from kschedctl.simulation.kubelet import KubeletRejection
-from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, TypedNote
 from kschedctl.simulation.tracked_pod import PreemptedPod, TrackedPod, pod_count, workload_reason
 from kschedctl.whatif import simulate
 from kschedctl.workloads import WorkloadKey
@@ -149,7 +153,8 @@ def simulation_report(
         pods=[pod_placement(tracked_pod, detail=detail) for tracked_pod in tracked_pods],
         queue=None if simulation_result.queue_result is None else queue_report(simulation_result.queue_result),
         timeline=[timeline_event(event) for event in simulation_result.event_log] if timeline else None,
-        notes=[*simulation_result.notes, *node_name_notes(tracked_pods)],
+        notes=[*map(str, simulation_result.notes), *node_name_notes(tracked_pods)],
+        note_kinds={str(note): note.kind for note in simulation_result.notes if isinstance(note, TypedNote)},
     )
 
 
@@ -255,6 +260,7 @@ def pending_groups(tracked_pods: Iterable[TrackedPod]) -> list[PendingGroup]:
             workload=str(group_pods[0].workload),
             workloads=len({tracked_pod.workload for tracked_pod in group_pods}),
             other_workloads=list(dict.fromkeys(str(pod.workload) for pod in group_pods))[1:],
+            workload_pods=list(map(pod_count, grouped(group_pods, lambda pod: pod.workload))),
             outcome=_outcome_name(group_pods[0]),
             pods=[tracked_pod.name for tracked_pod in group_pods],
             counted=_unsimulated_count(group_pods),
@@ -264,10 +270,20 @@ def pending_groups(tracked_pods: Iterable[TrackedPod]) -> list[PendingGroup]:
             other_scheduler=_other_scheduler(group_pods[0]),
             already_pending=group_pods[0].was_pending,
             held_by=blocked_by(group_pods[0].blocked) if group_pods[0].outcome is Outcome.GATED else None,
-            cause=cause_of_pods(group_pods, reasons) if group_pods[0].outcome is Outcome.UNSCHEDULABLE else None,
+            cause=group_cause(group_pods[0], reasons),
         )
         for reasons, group_pods in merged_groups
     ]
+
+
+def group_cause(pod: TrackedPod, reasons: Sequence[ReasonGroup]) -> RootCause | None:
+    """Return the cause of a group, given its first pod. The pods of a DaemonSet each add a node to the reasons."""
+    if isinstance(pod.inspected, Explanation):
+        return pod.inspected.cause
+    cause = cause_of_pod(pod)
+    if isinstance(cause, DaemonSetRejection) and reasons:
+        cause = filter_rejection(reasons, cause.origins, cause.surroundings).with_remarks(*cause.remarks)
+    return cause_report(cause) if cause else None
 
 
 def _traced(tracked_pod: TrackedPod) -> object:
@@ -275,7 +291,9 @@ def _traced(tracked_pod: TrackedPod) -> object:
     inspection = tracked_pod.inspected
     if not isinstance(inspection, Inspection):
         return None
-    return inspection.cause, inspection.origins.by_cause, tracked_pod.no_scale_up_reasons
+    cause = inspection.cause or inspection.symptom
+    own_facts = cause and (cause.remarks if isinstance(cause, FilterRejection) else cause.facts())
+    return own_facts or None, inspection.origins.by_cause, tracked_pod.no_scale_up_reasons
 
 
 def _printed_form(reasons: Iterable[ReasonGroup]) -> list[tuple[str, list[str]]]:
@@ -349,7 +367,6 @@ def node_name_notes(tracked_pods: Iterable[TrackedPod]) -> list[str]:
 
 def pod_placement(tracked_pod: TrackedPod, *, detail: bool = False) -> PodPlacement:
     """Convert one pod's result."""
-    pod_inspection = tracked_pod.inspected if detail and isinstance(tracked_pod.inspected, Explanation) else None
     return PodPlacement(
         namespace=tracked_pod.pod.namespace,
         name=tracked_pod.pod.name,
@@ -365,7 +382,23 @@ def pod_placement(tracked_pod: TrackedPod, *, detail: bool = False) -> PodPlacem
         came_from=tracked_pod.running_on or None,
         message=tracked_pod.unbound_reason,
         evicts=list(tracked_pod.victims),
-        detail=pod_inspection,
+        detail=_explanation(tracked_pod) if detail else None,
+    )
+
+
+def _explanation(pod: TrackedPod) -> Explanation | None:
+    inspection = pod.inspected
+    if not isinstance(inspection, Inspection) or inspection.explanation is None:
+        return inspection if isinstance(inspection, Explanation) else None
+    explanation = (
+        replace(inspection.explanation, cause=cause_report(inspection.cause))
+        if inspection.cause
+        else inspection.explanation
+    )
+    return (
+        replace(explanation, suggestions=inspection.suggestions, searched="briefly")
+        if inspection.suggestions
+        else explanation
     )
 
 

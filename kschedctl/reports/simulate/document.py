@@ -27,9 +27,8 @@ from kschedctl.reports.placeholders import node_placeholder
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.simulate import queue_statistics, sentences
 from kschedctl.reports.simulate.allocation import allocation_table
-from kschedctl.reports.simulate.causes import simulation_fix_rows, stranded_victims, stuck_rollouts
 from kschedctl.reports.simulate.charts import build_charts
-from kschedctl.reports.simulate.failures import pending_causes, pending_reasons, uncreated_blocks
+from kschedctl.reports.simulate.failures import pending_reasons
 from kschedctl.reports.simulate.model import (
     EvictedVictim,
     PendingGroup,
@@ -39,10 +38,20 @@ from kschedctl.reports.simulate.model import (
     Simulation,
     WorkloadPlacement,
 )
-from kschedctl.reports.simulate.pod_groups import group_blocks, group_causes
+from kschedctl.reports.simulate.pod_groups import group_blocks
+from kschedctl.reports.simulate.problems import (
+    note_rows,
+    pod_problems,
+    simulation_steps,
+    split_waiting_replicas,
+    stranded_victims,
+    stuck_rollouts,
+    unexplained_groups,
+)
 from kschedctl.reports.simulate.timeline import timeline_blocks
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
 from kschedctl.reports.suggest.remedies import is_complete
+from kschedctl.reports.summary import cause_facts
 from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
@@ -83,22 +92,15 @@ def document(report: Simulation, context: DocumentContext) -> ReportDocument:
     return with_findings(with_autoscaler(report_document, report.cluster), caveats)
 
 
-def _without_explained_pods(report: Simulation) -> Simulation:
-    """Drop the rejected pods whose cause and step a blocker already gives."""
-    if not any(caveat.blocks and caveat.code == "priority-class-missing" for caveat in report.cluster.caveats):
-        return report
-    return replace(report, pending=[group for group in report.pending if "no PriorityClass" not in group.message])
-
-
 def _blocks(report: Simulation) -> Iterator[Block]:
     yield FactList.from_pairs(stranded_victims(report))
-    yield from uncreated_blocks(report.not_created, report.pending, report.refused)
-    rest = _without_explained_pods(report)
-    yield FactList.from_pairs([*group_causes(report.groups), *pending_causes(rest.pending), *stuck_rollouts(report)])
+    yield FactList(cause_facts(pod_problems(report, unexplained_groups(report))))
+    _, waiting_rows = split_waiting_replicas(report.not_created, [*report.pending, *report.refused])
+    yield FactList.from_pairs([*waiting_rows, *stuck_rollouts(report)])
     yield FactList.from_pairs(change_rows(report.blocked_workloads))
     yield default_only(FactList.from_pairs(sentences.completed_rollouts(report, is_brief=True)))
     yield wide_only(FactList.from_pairs(sentences.completed_rollouts(report, is_brief=False)))
-    yield FactList.from_pairs([*sentences.notes(report), *simulation_fix_rows(rest)])
+    yield FactList.from_pairs([*sentences.notes(report), *simulation_steps(report), *note_rows(report)])
     yield wide_only(FactList.from_pairs(sentences.background_notes(report)))
     is_blocked = any(caveat.blocks for caveat in report.cluster.caveats)
     yield from cluster_blocks(report.cluster, is_only_cause=report.only_already_pending and not is_blocked)

@@ -8,10 +8,12 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport, cause_of_finding
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.explain.model import Explanation, OutcomeName, ReasonGroup
+from kschedctl.reports.explain.model import Explanation, OutcomeName
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
@@ -21,12 +23,10 @@ from kschedctl.reports.model import (
     Caveat,
     ClusterSummary,
     Findings,
-    ReportObject,
     SchedulerSummary,
     SimulatedAnswer,
     SourcePlace,
     Verdict,
-    doc,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.simulate.allocation import AllocationSample
@@ -125,6 +125,7 @@ class PendingGroup(CountedPods, frozen=True, kw_only=True):
     held_by: Annotated[BlockedBy | None, doc("For outcome Gated: the controller's reason, if one holds them.")] = None
     cause: Annotated[RootCause | None, doc("For outcome Unschedulable: the setting that is responsible.")] = None
     other_workloads: Annotated[list[str], doc("Kind/name of the further workloads in the group.")] = []
+    workload_pods: Annotated[list[int], doc("The number of pods of `workload`, then of each further one.")] = []
 
 
 class NotCreatedGroup(CountedPods, frozen=True, kw_only=True):
@@ -372,6 +373,7 @@ class Simulation(DiagnosedReport, frozen=True, kw_only=True):
     notes: Annotated[list[str], doc("Remarks on the changes and rollouts.")]
     next_steps: Annotated[list[str], doc("The notes that say how to complete a stuck rollout.")] = []
     background_notes: Annotated[list[str], doc("The notes that need no action.")] = []
+    note_kinds: Annotated[dict[str, str], doc("For some notes: `deletion`, or `unchanged` for no rollout.")] = {}
     remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
 

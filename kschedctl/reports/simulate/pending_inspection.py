@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 from weakref import WeakKeyDictionary
 
 from msgspec import Struct
 
-from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.cause.origins import Origins, trace_origins
-from kschedctl.reports.cause.surroundings import with_surroundings
-from kschedctl.reports.explain.model import NodeReport, ReasonGroup
+from kschedctl.causes.base import BlockCause
+from kschedctl.causes.diagnose import find_symptom, trace_origins
+from kschedctl.causes.facts import Origins
+from kschedctl.causes.pools import with_pool_reasons
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.rejection import filter_rejection
+from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.explain.node_rejections import summarize_node_rejections
 from kschedctl.reports.explain.node_reports import node_reports
 from kschedctl.reports.explain.pod_spec_fields import with_field_paths
@@ -19,6 +23,7 @@ from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.cycle.evaluation import Evaluation
 from kschedctl.scheduler.cycle.schedule_one import with_every_failure
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.daemon_set import pinned_node
 
@@ -36,7 +41,9 @@ class Inspection(Struct, frozen=True):
         nodes: Per-node results if requested. A DaemonSet pod always has its target node's.
         suggestions: Fixes that would make it fit.
         origins: Where the requirements behind the reasons come from.
-        cause: The cause, if it does not follow from the reasons and their origins.
+        symptom: What the attempt showed beside those, if its surroundings were read.
+        cause: The cause, once the simulation has ended.
+        explanation: The full report, if requested.
     """
 
     outcome: str
@@ -45,40 +52,60 @@ class Inspection(Struct, frozen=True):
     nodes: list[NodeReport] = []
     suggestions: list[SuggestionReport] = []
     origins: Origins = Origins()
-    cause: RootCause | None = None
+    symptom: BlockCause | None = None
+    cause: BlockCause | None = None
+    explanation: Explanation | None = None
+
+    def find_symptom(self) -> BlockCause:
+        """Return what the attempt shows. There must be a reason."""
+        return self.symptom or filter_rejection(self.reasons, self.origins)
+
+
+def cause_of_pod(pod: TrackedPod) -> BlockCause | None:
+    """Return why an inspected pod is unschedulable. That of a trial was not diagnosed at its end."""
+    inspection = pod.inspected
+    if not isinstance(inspection, Inspection) or pod.outcome is not Outcome.UNSCHEDULABLE or not inspection.reasons:
+        return None
+    return inspection.cause or with_pool_reasons(inspection.find_symptom(), pod.no_scale_up_reasons)
 
 
 class Inspector:
-    """Builds inspections. With `keep_node_results`, they keep the result for every node."""
+    """Builds inspections. With `keep_node_results`, they keep every node's result. `explain` adds a full report."""
 
-    def __init__(self, *, keep_node_results: bool) -> None:
-        self._keep_node_results = keep_node_results
+    def __init__(self, *, keep_node_results: bool, explain: Callable[[Decision], Explanation] | None = None) -> None:
+        self._keep_node_results, self._explain = keep_node_results, explain
         self._reasons_cache: WeakKeyDictionary[Evaluation, list[ReasonGroup]] = WeakKeyDictionary()
         """Equivalent pods share an evaluation until the cluster changes."""
-        self._origins_cache: WeakKeyDictionary[Evaluation, dict[object, Origins]] = WeakKeyDictionary()
+        self._symptoms_cache: WeakKeyDictionary[Evaluation, dict[object, BlockCause]] = WeakKeyDictionary()
         self._pods_read = 0
 
     def inspect(self, decision: Decision) -> Inspection:
         """Inspect a decision. Call this before the cluster changes again."""
-        pod = decision.pod.pod
+        pod, explanation = decision.pod.pod, self._explain(decision) if self._explain else None
+        if explanation is not None and explanation.scheduled:
+            return Inspection(decision.outcome.value, None, [], explanation=explanation)
         target_node = pinned_node(pod) if is_daemon_set_pod(pod) else ""
         nodes: list[NodeReport] = []
         if self._keep_node_results or target_node:
             all_node_reports = node_reports(with_every_failure(decision))
             nodes = [node for node in all_node_reports if self._keep_node_results or node.name == target_node]
         reasons = with_field_paths(self._cached_reasons(decision), pod)
-        origins = self._with_surroundings(trace_origins(reasons, pod, decision.cluster.objects), reasons, decision)
-        return Inspection(decision.outcome.value, decision.advice(), reasons, nodes, origins=origins)
+        origins = trace_origins(reasons, pod, decision.cluster.objects)
+        symptom = self._symptom(decision, reasons, origins) if reasons else None
+        return Inspection(
+            decision.outcome.value, decision.advice(), reasons, nodes, [], origins, symptom, explanation=explanation
+        )
 
-    def _with_surroundings(self, origins: Origins, reasons: list[ReasonGroup], decision: Decision) -> Origins:
+    def _symptom(self, decision: Decision, reasons: list[ReasonGroup], origins: Origins) -> BlockCause | None:
         if decision.evaluation is None or decision.outcome is not Outcome.UNSCHEDULABLE:
-            return origins
-        cache = self._origins_cache.setdefault(decision.evaluation, {})
-        key = (decision.pod.pod_class.index, *origins.by_cause.items())
+            return None
+        cache = self._symptoms_cache.setdefault(decision.evaluation, {})
+        paths = (tuple(reason.field_path) for reason in reasons)
+        key = (decision.pod.pod_class.index, *origins.by_cause.items(), *paths)
         if key not in cache and self._pods_read < _MAX_PODS_READ:
             self._pods_read += len(decision.cluster.pods)
-            cache[key] = with_surroundings(origins, reasons, decision)
-        return cache.get(key, origins)
+            cache[key] = find_symptom(decision, reasons, origins)
+        return cache.get(key)
 
     def _cached_reasons(self, decision: Decision) -> list[ReasonGroup]:
         evaluation, node_names = decision.evaluation, decision.node_names

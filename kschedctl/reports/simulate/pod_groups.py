@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Annotated
 
-from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod_groups import PodGroup
-from kschedctl.reports.document import CAUSE_LABEL, Block
-from kschedctl.reports.model import ReportObject, doc
+from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.reports.document import Block
 from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.reports.suggest.sentences import fix_rows
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.scheduler.cache.pod_group_members import GroupKey, GroupMembers
 from kschedctl.scheduler.cache.state import ClusterState
@@ -102,17 +100,3 @@ def group_blocks(groups: Sequence[GroupOfPods]) -> Iterator[Block]:
         for group in groups
     ]
     yield Table(columns, rows, row_noun="pod group")
-
-
-def group_causes(groups: Sequence[GroupOfPods]) -> Iterator[tuple[str, str]]:
-    """Yield why gangs stay below their `minCount`."""
-    for group in groups:
-        if group.min_count and not group.satisfied:
-            yield CAUSE_LABEL, f"PodGroup {group.name} needs {plural(group.min_count, 'pod')} at once: {group.message}"
-
-
-def group_fixes(groups: Sequence[GroupOfPods]) -> Iterator[tuple[str, str]]:
-    """Yield the fixes that would make each PodGroup fit in the final cluster state."""
-    for group in groups:
-        for label, fix_text in fix_rows(group.suggestions):
-            yield label, f"{group.name}: {fix_text}" if label else fix_text

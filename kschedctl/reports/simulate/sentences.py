@@ -21,28 +21,32 @@ from kschedctl.reports.simulate.model import (
 )
 
 
+def _unscheduled_phrases(report: Simulation) -> list[str]:
+    not_created_count = sum(group.count for group in report.not_created)
+    rejected_count = sum(group.count for group in report.refused)
+    other_scheduler_count = sum(group.count for group in report.pending if group.outcome == "NoProfile")
+    remaining_count = report.left - not_created_count - rejected_count - other_scheduler_count
+    unevaluated_count = remaining_count if report.undecided else len(report.not_judged)
+    pending_count = remaining_count - unevaluated_count
+    counts = {
+        f"pending{_already_pending_text(report, pending_count)}": pending_count,
+        "left to another scheduler": other_scheduler_count,
+        "not evaluated": unevaluated_count,
+        "rejected by the kubelet": rejected_count,
+        "not created": not_created_count,
+    }
+    return [f"{count:,} {state}" for state, count in counts.items() if count]
+
+
 def verdict(report: Simulation) -> str:
     """Summarize the result in one sentence."""
     if not report.wanted:
         count_phrases = [] if report.removed else [_text_without_pods(report)]
     elif report.left:
-        not_created_count = sum(group.count for group in report.not_created)
-        rejected_count = sum(group.count for group in report.refused)
-        other_scheduler_count = sum(group.count for group in report.pending if group.outcome == "NoProfile")
-        remaining_count = report.left - not_created_count - rejected_count - other_scheduler_count
-        unevaluated_count = remaining_count if report.undecided else len(report.not_judged)
-        pending_count = remaining_count - unevaluated_count
-        count_phrases = [f"{report.placed:,} of {plural(report.wanted, 'pod')} scheduled"]
-        if pending_count:
-            count_phrases.append(f"{pending_count:,} pending{_already_pending_text(report, pending_count)}")
-        if other_scheduler_count:
-            count_phrases.append(f"{other_scheduler_count:,} left to another scheduler")
-        if unevaluated_count:
-            count_phrases.append(f"{unevaluated_count:,} not evaluated")
-        if rejected_count:
-            count_phrases.append(f"{rejected_count:,} rejected by the kubelet")
-        if not_created_count:
-            count_phrases.append(f"{not_created_count:,} not created")
+        count_phrases = [
+            f"{report.placed:,} of {plural(report.wanted, 'pod')} scheduled",
+            *_unscheduled_phrases(report),
+        ]
     else:
         count_phrases = ["1 pod scheduled" if report.wanted == 1 else f"All {report.wanted:,} pods scheduled"]
         if any(rollout.stuck for rollout in report.rollouts) and any(
@@ -172,34 +176,34 @@ def _removed_pod_texts(pods: Sequence[RemovedPod]) -> Iterator[str]:
         yield f"{workload}: {join_names(pod_names, 6)}"
 
 
-def kubelet_rejection_rows(groups: Sequence[RefusedGroup]) -> list[tuple[str, str]]:
-    """Describe the pods that a kubelet rejects."""
-    return [("rejected", _kubelet_rejection_text(group)) for group in groups]
-
-
-def _kubelet_rejection_text(group: RefusedGroup) -> str:
-    pod_names = [full_pod_name.partition("/")[2] for full_pod_name in group.pods]
-    reason_text = f"{group.reason} ({group.message})"
+def kubelet_rejection_facts(group: RefusedGroup) -> list[str]:
+    """Describe the pods that a kubelet rejects, and what follows."""
     match group.controller:
         case None:
-            consequence = "No controller recreates it"
+            consequence = "no controller recreates it"
         case "Job":
-            consequence = "The Job retries until it reaches its backoffLimit"
+            consequence = "the Job retries until it reaches its backoffLimit"
         case kind:
-            consequence = f"The {kind} keeps creating pods that fail the same way"
-    pods_text = f"{group.workload}: {join_names(pod_names, 6, group.counted)}"
-    return f"{pods_text} rejected by the kubelet on {group.node}: {reason_text}. {consequence}."
+            consequence = f"the {kind} keeps creating pods that fail the same way"
+    return [
+        f"{_pod_names(group)} rejected by the kubelet on {group.node}: {group.reason} ({group.message})",
+        consequence,
+    ]
+
+
+def _pod_names(group: RefusedGroup | NotCreatedGroup) -> str:
+    return join_names([full_pod_name.partition("/")[2] for full_pod_name in group.pods], 6, group.counted)
+
+
+def waiting_text(group: NotCreatedGroup) -> str:
+    """Say what keeps pods from being created."""
+    pods_text = plural(group.count, "pod") if group.blocked_by_quota else _pod_names(group)
+    return f"{pods_text} {'is' if group.count == 1 else 'are'} waiting for {group.waits_for}"
 
 
 def not_created_rows(groups: Sequence[NotCreatedGroup]) -> list[tuple[str, str]]:
     """Describe the pods that cannot be created, and what blocks them."""
-    fact_rows = []
-    for group in groups:
-        pod_names = [full_pod_name.partition("/")[2] for full_pod_name in group.pods]
-        wait_verb = "is waiting" if group.count == 1 else "are waiting"
-        pods_text = plural(group.count, "pod") if group.blocked_by_quota else join_names(pod_names, 6, group.counted)
-        fact_rows.append(("not created", f"{group.workload}: {pods_text} {wait_verb} for {group.waits_for}"))
-    return fact_rows
+    return [("not created", f"{group.workload}: {waiting_text(group)}") for group in groups]
 
 
 def excluded_nodes_text(nodes: Sequence[ClosedNode]) -> str:

@@ -11,7 +11,8 @@ from kschedctl.objects.kinds import EVENTS, KIND_BY_TYPE, STORED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod_requests import Resources
 from kschedctl.objects.quantity import ZERO
-from kschedctl.reports.model import API_VERSION, ReportObject, doc
+from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.reports.model import API_VERSION
 from kschedctl.reports.snapshot.info import SnapshotOrigin, snapshot_origin
 from kschedctl.sources.capacity_totals import allocatable_total, requested_total
 from kschedctl.sources.line_map import FieldPath, path_text

@@ -13,8 +13,9 @@ from kschedctl.objects.kinds import STORED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import ZERO
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.free_capacity.model import NodeRoom
-from kschedctl.reports.model import API_VERSION, ReportObject, doc
+from kschedctl.reports.model import API_VERSION
 from kschedctl.sources.capacity_totals import allocatable_total, requested_total
 from kschedctl.sources.load import LoadedObjects
 from kschedctl.sources.snapshot import Header, MissingKind, PolicyRule

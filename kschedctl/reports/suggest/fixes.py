@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Any, Final
 
 from kschedctl.advice.fix_kinds import Proof
-from kschedctl.reports.model import NamedObject, ReportObject, Setting, doc
+from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
 
 
 class FixChange(ReportObject, frozen=True, kw_only=True):

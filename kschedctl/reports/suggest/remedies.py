@@ -7,8 +7,8 @@ from typing import Annotated, Final
 
 from kschedctl.advice.fix_kinds import Trait, has_trait
 from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.model import ReportObject, doc
 from kschedctl.reports.suggest.fixes import not_verified, proof_text
 from kschedctl.reports.suggest.sentences import after_own_step, comes_first
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from kschedctl.advice.fix_kinds import Trait, has_trait
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.document import Block, FactList, Section, TextLines
 from kschedctl.reports.suggest.fixes import not_verified, proof_text
@@ -17,27 +17,34 @@ _REPAIR_KINDS = frozenset({"pool-limit", "priority", "profile"})
 _LAST_RESORT_KINDS = frozenset({"request", "pod-limit"})
 
 
-def action_rows(cause: RootCause | None, fixes: Sequence[SuggestionReport]) -> list[tuple[str, str]]:
-    """Return the verified fixes. The cause's own step follows if there is none, or if none changes the cause."""
-    rows = list(fix_rows(fixes))
-    if cause is None or cause.next_step in ("", *(fix.text for fix in fixes)):
+def action_rows(cause: RootCause | None, fixes: Sequence[SuggestionReport], hint: str = "") -> list[tuple[str, str]]:
+    """Return the verified fixes. The advice follows if there is none, or if none changes the cause.
+
+    A `hint` replaces the cause's own advice.
+    """
+    rows, advice = list(fix_rows(fixes)), hint or (cause.next_step if cause else "")
+    if advice in ("", *(fix.text for fix in fixes)):
         return rows
     if not rows:
-        return [("next step", not_verified(cause.next_step))]
-    if comes_first(cause, fixes[0].changes[0].kind):
+        return [("next step", not_verified(advice))]
+    if cause and not hint and comes_first(cause, fixes[0].changes[0].kind):
         return after_own_step(cause, rows[:1])
     kinds = {change.kind for fix in fixes if fix.risk != "disruptive" for change in fix.changes}
-    # A new node beside a volume is no safe fix if its zone may be down.
-    needs_fallback = cause.code == CauseCode.VOLUME_TOPOLOGY and kinds == {"new-node"} and fixes[0].risk != "safe"
-    needs_own_step = cause.decisive or cause.recurs or needs_fallback or kinds <= _LAST_RESORT_KINDS
-    if kinds.isdisjoint(_REPAIR_KINDS) and needs_own_step:
-        rows.append(("", not_verified(f"or {cause.next_step[0].lower()}{cause.next_step[1:]}")))
+    is_workaround = kinds <= _LAST_RESORT_KINDS or (cause and (hint or _outlasts(cause, kinds, fixes[0].risk)))
+    if kinds.isdisjoint(_REPAIR_KINDS) and is_workaround:
+        rows.append(("", not_verified(f"or {lower_first(advice)}")))
     return rows
+
+
+def _outlasts(cause: RootCause, kinds: set[str], risk: str | None) -> bool:
+    # A new node beside a volume is no safe fix if its zone may be down.
+    needs_fallback = cause.code == CauseCode.VOLUME_TOPOLOGY and kinds == {"new-node"} and risk != "safe"
+    return cause.decisive or cause.recurs or needs_fallback
 
 
 def comes_first(cause: RootCause, fix_kind: str) -> bool:
     """Return whether a cause's own step precedes the best verified fix."""
-    return cause.precedes_capacity and bool(cause.next_step) and fix_kind != "autoscale"
+    return cause.next_step_first and bool(cause.next_step) and fix_kind != "autoscale"
 
 
 def after_own_step(cause: RootCause, rows: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:

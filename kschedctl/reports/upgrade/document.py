@@ -6,12 +6,11 @@ from collections.abc import Iterator, Sequence
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.document import CAUSE_LABEL
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
-from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods

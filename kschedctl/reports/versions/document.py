@@ -17,8 +17,8 @@ from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.placeholders import node_placeholder
 from kschedctl.reports.scale_up.document import with_autoscaler_by_version
 from kschedctl.reports.sentences import subject_text
-from kschedctl.reports.simulate.causes import stranded_victims, stuck_rollouts
-from kschedctl.reports.simulate.sentences import kubelet_rejection_rows, not_created_rows, pending_group_title
+from kschedctl.reports.simulate.problems import rejected_problems, stranded_victims, stuck_rollouts
+from kschedctl.reports.simulate.sentences import not_created_rows, pending_group_title
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
@@ -178,7 +178,7 @@ def _cause_rows(report: SimulationVersions) -> Iterator[tuple[str, str]]:
         blocker_rows = [
             *stuck_rollouts(version_report),
             *not_created_rows(version_report.not_created),
-            *kubelet_rejection_rows(version_report.refused),
+            *(("rejected", f"{each.subject}: {each.facts[0]}") for each in rejected_problems(version_report.refused)),
             *stranded_victims(version_report),
         ]
         for cause in dict.fromkeys([*blocker_rows, *pending_rows][:_MAX_CAUSES]):

@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 
 from msgspec import field
 
+from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import (
@@ -16,10 +17,8 @@ from kschedctl.reports.model import (
     ClusterSummary,
     Findings,
     PodSummary,
-    ReportObject,
     SimulatedAnswer,
     Verdict,
-    doc,
     worst_answer,
 )
 from kschedctl.reports.simulate.model import Simulation

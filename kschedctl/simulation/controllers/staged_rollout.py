@@ -17,6 +17,7 @@ from kschedctl.simulation.controllers.deployment import DeploymentRollout
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.replica_sets import pods_by_replica_set
 from kschedctl.simulation.replicas import create_missing_pods, delete_surplus_pods
+from kschedctl.simulation.stages import UnchangedNote
 from kschedctl.simulation.store import pod_key
 from kschedctl.sources.embedded_template import StagedStrategy
 from kschedctl.workloads import replica_count, workload_key
@@ -42,7 +43,7 @@ def apply_staged_workload(api_state: ApiState, workload: ReplicaSet, strategy: S
             f"{key}: assuming no rollout; the cluster input does not show whether env, args or probes changed"
         )
     elif is_unchanged:
-        api_state.notes.append(f"{key}: no rollout, as its pod template is unchanged")
+        api_state.notes.append(UnchangedNote(f"{key}: no rollout, as its pod template is unchanged"))
     api_state.put(workload)
     api_state.deployed[workload_key(workload)] = AppliedWorkload(RolloutMode.ROLLING, rolls=not is_unchanged)
 

@@ -10,7 +10,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.stages import DELETED_NOTE, RECREATED_NOTE
+from kschedctl.simulation.stages import DeletionNote
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change, Delete
 from kschedctl.whatif.changes.targets import find_object
@@ -31,7 +31,8 @@ class _DeleteNewObject(Change):
                 objects[:] = [obj for obj in objects if obj is not self.manifest]
         if _find(world, self.deletion.reference) is not None:
             self.deletion.apply(world)
-        world.notes.append(f"{self.manifest.kind} {self.manifest.name} {DELETED_NOTE}")
+        title = f"{self.manifest.kind} {self.manifest.name}"
+        world.notes.append(DeletionNote(f"{title} is only in the manifests, so it is applied and then deleted"))
 
 
 def deleted_manifests(manifests: Sequence[TopLevel], changes: Iterable[Change]) -> dict[Change, TopLevel]:
@@ -67,7 +68,9 @@ def delete_before_apply(api_state: ApiState, manifests: Sequence[TopLevel], chan
         else:
             change.apply(api_state)
         api_state.recreated.append(manifest)
-        api_state.notes.append(f"{live.kind} {live.name} {RECREATED_NOTE}")
+        api_state.notes.append(
+            DeletionNote(f"{live.kind} {live.name} is deleted first, and then created from its manifest")
+        )
     return other_changes
 
 

@@ -105,7 +105,7 @@ def blocking_reasons(tracked_pod: TrackedPod) -> list[str]:
     if reason.code != BlockCode.UNSCHEDULABLE:
         is_own_pod = reason.blocker is None or reason.blocker.kind == "Pod"
         return [str(reason.code) if is_own_pod else f"{reason.code} {reason.blocker}"]
-    event_reasons = tracked_pod.cause.partition(". No scale-up")[0].split("nodes are available: ", 1)[-1]
+    event_reasons = tracked_pod.filter_message.split("nodes are available: ", 1)[-1]
     return sorted(re.split(r"(?:^|, )\d+ ", event_reasons)[1:] or [event_reasons])
 
 

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final, Literal
+from typing import Any, Final, Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.errors import Place
 from kschedctl.objects.phrases import plural
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
 from kschedctl.whatif.orders import Question
@@ -43,6 +44,10 @@ class Violation(Struct, frozen=True):
             violation with the same message is comparable.
         depends_on_placement: Whether it can come and go as the same pods move to other nodes.
         change: How it compares with the baseline, if it was compared.
+        effect: What happens to the pods, if the message continues with why `task` has no node.
+        remark: What the message adds after that reason.
+        pods: The number of those pods.
+        parts: If it is about several workloads, one violation for each.
     """
 
     message: str
@@ -59,6 +64,20 @@ class Violation(Struct, frozen=True):
     amounts: Mapping[str, float] = {}
     depends_on_placement: bool = False
     change: Literal["new", "worse", "existing"] | None = None
+    effect: str = ""
+    remark: str = ""
+    pods: int = 0
+    parts: tuple[Violation, ...] = ()
+
+    @classmethod
+    def of_pods(cls, effect: str, tracked_pods: Sequence[TrackedPod], **fields: Any) -> Violation:
+        """Describe pods without a node. The first one's reason stands for all."""
+        first = tracked_pods[0]
+        return cls(f"{effect}: {first.cause}", task=first, effect=effect, pods=pod_count(tracked_pods), **fields)
+
+    def prefixed(self, prefix: str) -> Violation:
+        """Start its sentences with more context."""
+        return replace(self, message=prefix + self.message, effect=self.effect and prefix + self.effect)
 
 
 def limited(violations: Sequence[Violation], max_count: int | None, noun: str) -> tuple[Violation, ...]:

@@ -128,11 +128,8 @@ class CheckContext:
         if violations or first_pod is None or self.nodes_by_pod(key):
             return violations
         return [
-            Violation(
-                f"no pod of {key} is scheduled: {first_pod.cause}",
-                key,
-                task=first_pod,
-                amounts=unscheduled_amounts([first_pod]),
+            Violation.of_pods(
+                f"no pod of {key} is scheduled", [first_pod], workload=key, amounts=unscheduled_amounts([first_pod])
             )
         ]
 

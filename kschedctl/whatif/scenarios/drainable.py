@@ -22,14 +22,9 @@ from kschedctl.whatif.disruption.drain import BlockingPdb, DrainSimulation, drai
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import Question, slack_of, tightest
 from kschedctl.whatif.scenarios.baseline import cause_key, displaced_amounts
-from kschedctl.whatif.scenarios.check_results import (
-    MAX_FINDINGS,
-    ExpectationResult,
-    ExpectationRule,
-    Violation,
-    limited,
-)
+from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult, Violation, limited
 from kschedctl.whatif.scenarios.registry import ExpectationType
+from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import DrainableExpectation
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads import WorkloadKey, workload_key
@@ -47,13 +42,19 @@ class _DrainBlocker(Struct):
     drains: list[list[str]] = field(default_factory=list)
     amounts: Mapping[str, float] = {}
 
+    @property
+    def message(self) -> str:
+        """The reason, and why the pod has no node."""
+        return f"{self.reason}: {self.sample_pod.cause}" if self.sample_pod else self.reason
+
     def to_finding(self) -> Violation:
         """Convert to a finding that points at the PDB, if there is one."""
         nodes = [node for batch in self.drains for node in batch]
-        violation_text = f"{format_names(nodes, _MAX_NAMES)} cannot be drained: {self.reason}"
+        subject = f"{format_names(nodes, _MAX_NAMES)} cannot be drained"
         violation = Violation(
-            violation_text,
+            f"{subject}: {self.message}",
             self.workload,
+            effect=f"{subject}: {self.reason}",
             task=self.sample_pod,
             drained=tuple(self.drains[0]),
             other_drains=len(self.drains) > 1,
@@ -100,7 +101,7 @@ def check_drainable(
             title = f"the drain of {format_names(node_batch, _MAX_NAMES)}"
             trials.append((slack_of(forked_simulator), Question(partial(_drain, node_batch), title=title)))
         for blocker in _blockers(drain_result, pdbs):
-            existing_blocker = blockers_by_reason.setdefault(blocker.reason, blocker)
+            existing_blocker = blockers_by_reason.setdefault(blocker.message, blocker)
             existing_blocker.drains.append(node_batch)
     violations = limited(
         [blocker.to_finding() for blocker in blockers_by_reason.values()], max_findings, "drain blocker"
@@ -167,9 +168,9 @@ def _blockers(drain_result: DrainSimulation, pdbs: Mapping[str, PodDisruptionBud
     pending_by_reason: dict[tuple[WorkloadKey, str], list[TrackedPod]] = {}
     for tracked_pod in drain_result.unscheduled:
         pending_by_reason.setdefault((tracked_pod.workload, tracked_pod.cause), []).append(tracked_pod)
-    for (workload, reason), tracked_pods in pending_by_reason.items():
+    for (workload, _), tracked_pods in pending_by_reason.items():
         yield _DrainBlocker(
-            f"{plural(len(tracked_pods), 'pod')} of {workload} cannot be rescheduled: {reason}",
+            f"{plural(len(tracked_pods), 'pod')} of {workload} cannot be rescheduled",
             workload,
             sample_pod=tracked_pods[0],
             amounts=displaced_amounts(drain_result.unscheduled, {workload}),

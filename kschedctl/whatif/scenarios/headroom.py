@@ -9,9 +9,10 @@ from typing import Final
 
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import ResourceUsage, is_tainted_control_plane
-from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
+from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult
 

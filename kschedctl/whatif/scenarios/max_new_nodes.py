@@ -11,9 +11,10 @@ from kschedctl.autoscaling.results import AutoscalerName, pool_title
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.whatif.scenarios.baseline import unscheduled_amounts
-from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema
+from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.simulate import SimulationResult, simulate
 
 

@@ -20,9 +20,10 @@ from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.node_type_catalog import load_catalog
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 from kschedctl.whatif.scenarios.baseline import unscheduled_amounts
-from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema
+from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import CostExpectation, Expectations, NodesNeededExpectation
 from kschedctl.whatif.simulate import SimulationResult, simulate
 from kschedctl.workloads import WorkloadKey

@@ -7,9 +7,10 @@ from typing import Final
 
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.whatif.changes.targets import find_nodes
-from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import CheckContext, pod_field
 from kschedctl.whatif.scenarios.registry import MAX_INT32, ExpectationType, count_schema
+from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import OnNodesExpectation, SpreadExpectation
 
 

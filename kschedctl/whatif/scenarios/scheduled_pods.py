@@ -17,9 +17,10 @@ from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.simulation.tracked_pod import PodOrigin, PreemptedPod, TrackedPod, pod_count
 from kschedctl.whatif.scenarios.baseline import by_workload, cause_key, unscheduled_amounts
-from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import CheckContext, pod_field
 from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema
+from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import ALL, MANIFEST_PODS
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.daemon_set import pinned_node
@@ -74,7 +75,7 @@ def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext
             if pod_group_by_cause[0].origin is PodOrigin.NEW and stuck_rollouts.pop(
                 pod_group_by_cause[0].workload, ""
             ):
-                violations.insert(0, replace(violation, message=f"the rollout is stuck: {violation.message}"))
+                violations.insert(0, violation.prefixed("the rollout is stuck: "))
             else:
                 violations.append(violation)
     violations += [
@@ -102,13 +103,12 @@ def _check_max_pending(max_pending: int, context: CheckContext) -> ExpectationRe
             f"{max_pending}: {_pod_names_text(pending_pods)}"
         )
         newly_pending = [tracked_pod for tracked_pod in pending_pods if not tracked_pod.was_pending]
-        example_pod = (newly_pending or pending_pods)[0]
-        pod_name_prefix = f"{example_pod.name}: " if pending_count > 1 else ""
+        examples = newly_pending or pending_pods
         violations.append(
-            Violation(
-                f"{violation_text} ({pod_name_prefix}{example_pod.cause})",
-                task=example_pod,
-                cause=cause_key(example_pod),
+            Violation.of_pods(
+                violation_text + f"; for example, {examples[0].name}" * (pending_count > 1),
+                examples,
+                cause=cause_key(examples[0]),
                 already_pending=pod_count(newly_pending) <= max_pending,
                 amounts={**unscheduled_amounts(pending_pods), "pods": pending_count},
             )
@@ -195,8 +195,10 @@ def _pending_finding(tracked_pods: Sequence[TrackedPod]) -> Violation:
     # The cause of a DaemonSet pod is about its own node only.
     nodes = sorted({node for each in tracked_pods if (node := pinned_node(each.pod))})
     nodes_text = f" for {format_names(nodes)}; for example" if nodes[1:] else ""
-    violation_text = f"{pods} {verb} pending{nodes_text}: {example_pod.cause}"
-    return Violation(violation_text, example_pod.workload, task=example_pod, already_pending=example_pod.was_pending)
+    effect = f"{pods} {verb} pending{nodes_text}"
+    return Violation.of_pods(
+        effect, tracked_pods, workload=example_pod.workload, already_pending=example_pod.was_pending
+    )
 
 
 def _not_created_finding(tracked_pods: Sequence[TrackedPod]) -> Violation:
@@ -206,15 +208,15 @@ def _not_created_finding(tracked_pods: Sequence[TrackedPod]) -> Violation:
         f"{plural(pod_count(tracked_pods), 'pod')} of {example_pod.workload} cannot "
         f"be created: {verb} {example_pod.waits_for}"
     )
-    return Violation(violation_text, example_pod.workload)
+    return Violation(violation_text, example_pod.workload, pods=pod_count(tracked_pods))
 
 
 def _kubelet_rejection_finding(tracked_pods: Sequence[TrackedPod]) -> Violation:
     example_pod = tracked_pods[0]
     verb = "is" if pod_count(tracked_pods) == 1 else "are"
     pods = f"{plural(pod_count(tracked_pods), 'pod')} of {example_pod.workload}"
-    violation_text = f"{pods} {verb} rejected by the kubelet on {example_pod.pod.spec.node_name}: {example_pod.cause}"
-    return Violation(violation_text, example_pod.workload, task=example_pod)
+    effect = f"{pods} {verb} rejected by the kubelet on {example_pod.pod.spec.node_name}"
+    return Violation.of_pods(effect, tracked_pods, workload=example_pod.workload)
 
 
 def _pod_names_text(tracked_pods: Sequence[TrackedPod]) -> str:

@@ -6,6 +6,8 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.tracked_pod import TrackedPod, group_by_reason, pod_count
@@ -14,10 +16,12 @@ from kschedctl.whatif.disruption.failure_tolerance import (
     FailureUnit,
     FatalFailure,
 )
-from kschedctl.whatif.scenarios.baseline import cause_key, displaced_amounts
-from kschedctl.whatif.scenarios.check_results import OMITTED, ExpectationResult, ExpectationRule, Violation
+from kschedctl.whatif.scenarios.baseline import by_workload, cause_key, displaced_amounts
+from kschedctl.whatif.scenarios.check_results import OMITTED, ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
+from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
+from kschedctl.workloads import WorkloadKey
 
 
 def _check(expectation: tuple[int, int, FailMode], context: CheckContext) -> Iterator[ExpectationResult]:
@@ -75,20 +79,19 @@ def _failure_finding(
         if len(failure.failed) == 1
         else f"{' and '.join(failure.failed)} fail"
     )
-    workloads = {tracked_pod.workload for tracked_pod in pods}
-    workload_names_text = format_names([str(workload) for workload in sorted(workloads)])
-    workload = example_pod.workload if len(workloads) == 1 else None
-    violation_text = (
-        f"if {failure_text}, {plural(pod_count(pods), 'pod')} of "
-        f"{workload_names_text} cannot be rescheduled: {example_pod.cause}"
-    )
-    return Violation(
-        violation_text,
-        workload,
-        task=example_pod,
-        failed=failure.failed,
+    pods_by_workload = by_workload(pods)
+    workloads = sorted(pods_by_workload)
+
+    def describe(own_pods: Sequence[TrackedPod], keys: Sequence[WorkloadKey]) -> Violation:
+        subject = f"{plural(pod_count(own_pods), 'pod')} of {format_names(list(map(str, keys)))}"
+        effect, workload = f"if {failure_text}, {subject} cannot be rescheduled", None if keys[1:] else keys[0]
+        return Violation.of_pods(effect, own_pods, workload=workload, failed=failure.failed)
+
+    return replace(
+        describe(pods, workloads),
+        parts=tuple(describe(own_pods, [key]) for key, own_pods in pods_by_workload.items() if workloads[1:]),
         cause=cause_key(example_pod),
-        amounts={**displaced_amounts(failure.pending, workloads), "failures": failure_count},
+        amounts={**displaced_amounts(failure.pending, set(workloads)), "failures": failure_count},
         depends_on_placement=True,
     )
 

@@ -16,15 +16,10 @@ from kschedctl.whatif.changes.targets import ALL_NODES
 from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials, simulate_upgrade
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 from kschedctl.whatif.orders import Question, slack_of, tightest
-from kschedctl.whatif.scenarios.check_results import (
-    MAX_FINDINGS,
-    ExpectationResult,
-    ExpectationRule,
-    Violation,
-    limited,
-)
+from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult, Violation, limited
 from kschedctl.whatif.scenarios.drainable import drain_findings
 from kschedctl.whatif.scenarios.registry import ExpectationType
+from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import UpgradableExpectation
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 
@@ -59,9 +54,12 @@ def check_upgradable(
         blockers = drain_findings(upgrade_result, [node.name for node in upgrade_result.steps[-1].nodes])
         blockers += map(Violation, upgrade_result.karpenter_blockers)
         smallest_surge = upgrade_trials.smallest_surge(upgrade_settings, upgrade_result)
-        surge_hint = "" if smallest_surge is None else f"; the smallest maxSurge that works is {smallest_surge}"
+        surge_hint = "" if smallest_surge is None else f"the smallest maxSurge that works is {smallest_surge}"
         step_text = f"at step {len(upgrade_result.steps)} of {upgrade_result.step_count}"
-        violations = [replace(blocker, message=f"{step_text}, {blocker.message}{surge_hint}") for blocker in blockers]
+        violations = [replace(blocker.prefixed(f"{step_text}, "), remark=surge_hint) for blocker in blockers]
+        violations = [
+            replace(each, message="; ".join(filter(None, (each.message, each.remark)))) for each in violations
+        ]
     title = f"{'every node pool' if expectation.nodes == ALL_NODES else expectation.nodes} can be upgraded"
 
     def upgrade(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:

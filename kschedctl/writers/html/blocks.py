@@ -93,6 +93,8 @@ def _fact_lines(fact: Fact) -> Iterator[Markup]:
     yield from (element("div", line) for line in fact.texts)
     if fact.nested_lines:
         yield _render_nested_list(fact.nested_lines)
+    if fact.table:
+        yield _render_table(fact.table)
 
 
 def _render_nested_list(lines: Sequence[tuple[int, str]]) -> Markup:

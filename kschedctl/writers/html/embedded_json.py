@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kschedctl.reports.model import ReportObject
+from kschedctl.objects.report_object import ReportObject
 from kschedctl.safe_text import safe_json
 from kschedctl.sources.content import Buffer
 from kschedctl.writers.html.elements import Markup

@@ -12,9 +12,9 @@ from typing import Final
 
 import msgspec
 
+from kschedctl.objects.report_object import ReportObject
 from kschedctl.reports.charts import NodeGrid
 from kschedctl.reports.document import ReportDocument
-from kschedctl.reports.model import ReportObject
 from kschedctl.reports.output_media import OutputMedium
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.html.article import article, quiet_article

@@ -134,7 +134,7 @@ def _head(document: ReportDocument, display: DisplayOptions, medium: OutputMediu
     for line in document.lead_lines:
         yield _indented(WrappedText(safe_text(line)))
     for facts in document.subject_facts:
-        if renderable := _render_facts(facts.facts, medium, display.width - _INDENT):
+        if renderable := _render_facts(facts.facts, medium, replace(display, width=display.width - _INDENT)):
             yield _indented(renderable)
     if document.header_line:
         yield _indented(WrappedText(safe_text(document.header_line), "dim"))
@@ -192,7 +192,7 @@ def _render_block(
                     if fact
                 ],
                 medium,
-                display.width,
+                display,
             )
             return Group(Text(safe_text(sentence_case(block.title)), "dim"), facts) if block.title and facts else facts
 
@@ -240,32 +240,37 @@ def _without_repeated_caveats(fact: Fact, seen_caveats: set[str]) -> Fact | None
     return replace(fact, texts=texts) if texts else None
 
 
-def _render_facts(facts: Sequence[Fact], medium: OutputMedium, width: int) -> RenderableType | None:
-    """Render labels and wrapped text. Consecutive facts with the same label share it."""
-    rows: list[tuple[str, WrappedText]] = []
-    for label, group in groupby(facts, key=lambda fact: fact.label):
-        texts = [safe_text(text) for fact in group for text in _fact_lines(fact, medium)]
-        title = f"{safe_text(sentence_case(label))}:" if label else ""
-        # A hanging indent shows where each of several entries starts.
-        hanging_indent = _INDENT if len(texts) > 1 else 0
-        rows += [("" if i else title, WrappedText(text, hanging=hanging_indent)) for i, text in enumerate(texts)]
-    if not rows:
+def _render_facts(facts: Sequence[Fact], medium: OutputMedium, display: DisplayOptions) -> RenderableType | None:
+    """Render labels and wrapped text."""
+    if not (rows := list(_fact_rows(facts, medium))):
         return None
-    text_width = width - GAP - max(len(title) for title, _ in rows)
-    if text_width < 1 or any(
-        text_width < len(word) <= width - _INDENT for _, wrapped_text in rows for word in wrapped_text.text.split()
-    ):
-        # Labels get their own lines if that keeps a long name whole.
-        return Group(
-            *(
-                renderable
-                for title, wrapped_text in rows
-                for renderable in (Text(title, "dim"), _indented(wrapped_text))
-                if renderable
-            )
-        )
     indent_width = GAP + max(cell_len(title) for title, _ in rows)
-    return Group(*(_Indented(wrapped_text, indent_width, title) for title, wrapped_text in rows))
+    text_width = display.width - indent_width
+    words = (word for _, content in rows if isinstance(content, WrappedText) for word in content.text.split())
+    # Labels get their own lines if that keeps a long name whole.
+    is_stacked = text_width < 1 or any(text_width < len(word) <= display.width - _INDENT for word in words)
+    indent_width, parts = _INDENT if is_stacked else indent_width, list[RenderableType]()
+    for title, content in rows:
+        narrowed = replace(display, width=display.width - indent_width)
+        part = render_table(content, narrowed, medium) if isinstance(content, Table) else content
+        parts += [Text(title, "dim")] if title and is_stacked else []
+        parts.append(_Indented(part, indent_width, "" if is_stacked else title))
+    return Group(*parts)
+
+
+def _fact_rows(facts: Sequence[Fact], medium: OutputMedium) -> Iterator[tuple[str, WrappedText | Table]]:
+    """Consecutive facts with the same label share it, unless it must show where one with details starts."""
+    for label, group in groupby(facts, key=lambda fact: fact.label):
+        title, same_label = f"{safe_text(sentence_case(label))}:" if label else "", list(group)
+        has_details = any(fact.has_details for fact in same_label)
+        for entry in ([fact] for fact in same_label) if has_details else [same_label]:
+            texts = [safe_text(text) for fact in entry for text in _fact_lines(fact, medium)]
+            # A hanging indent shows where each of several lines starts.
+            hanging_indent = _INDENT if len(texts) > 1 else 0
+            yield from (
+                ("" if i else title, WrappedText(text, hanging=hanging_indent)) for i, text in enumerate(texts)
+            )
+            yield from (("", fact.table) for fact in entry if fact.table)
 
 
 def _fact_lines(fact: Fact, medium: OutputMedium) -> Iterator[str]:

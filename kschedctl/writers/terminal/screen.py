@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import Final
 
@@ -41,28 +41,52 @@ def fit_to_screen(
 
     Causes, next steps and caveats get their lines first, then the other facts, then the other blocks in order. Entries
     are shown whole or counted. The first cause, step and caveat are always shown, even if they exceed the screen.
+    Causes lose their tables, and then all but the first their details, before one is left out.
     """
-    return _Screen(blocks, height, head_lines, max_lines).fit()
+    screen = _Screen(blocks, height, head_lines, max_lines)
+    fitted = screen.fit()
+    for shorten in (_without_tables, _without_details):
+        if not screen.omits_causes or (shorter := list(map(shorten, blocks))) == list(blocks):
+            continue
+        screen, blocks = _Screen(shorter, height, head_lines, max_lines, is_shortened=True), shorter
+        fitted = screen.fit()
+    return fitted
+
+
+def _without_tables(block: RenderableBlock) -> RenderableBlock:
+    if not isinstance(block, FactList):
+        return block
+    return replace(block, facts=[replace(fact, table=None) for fact in block.facts])
+
+
+def _without_details(block: RenderableBlock) -> RenderableBlock:
+    if not isinstance(block, FactList):
+        return block
+    later = (
+        replace(fact, nested_lines=fact.essential_lines) if fact.label == CAUSE_LABEL else fact
+        for fact in block.facts[1:]
+    )
+    return replace(block, facts=[*block.facts[:1], *later])
 
 
 class _Part(Struct, eq=False):
-    """A block, or the facts with one label in it. The first `shown` of its `size` entries are printed."""
+    """A block, or the `facts` with one label in it. The first `shown` of its `size` entries are printed."""
 
     block_index: int
     size: int
-    fact: Fact | None = None
+    facts: Sequence[Fact] = ()
     shown: int = 0
 
     @property
     def label(self) -> str | None:
-        return self.fact.label if self.fact else None
+        return self.facts[0].label if self.facts else None
 
-    def shown_fact(self) -> Fact | None:
-        if self.fact is None or not self.shown or self.shown == self.size:
-            return self.fact if self.shown else None
-        count, noun = self.size - self.shown, _NOUNS.get(self.fact.label)
-        omitted_text = plural(count, f"more {noun}") if noun else f"{count:,} more"
-        return Fact(self.fact.label, [*self.fact.texts[: self.shown], f"{omitted_text}, see -o wide"])
+    def shown_facts(self) -> Sequence[Fact]:
+        if not self.facts or self.shown in (0, self.size):
+            return self.facts[: self.shown]
+        count, label = self.size - self.shown, self.facts[0].label
+        omitted_text = plural(count, f"more {_NOUNS[label]}") if label in _NOUNS else f"{count:,} more"
+        return [*self.facts[: self.shown], Fact(label, [f"{omitted_text}, see -o wide"])]
 
 
 class _Screen:
@@ -72,21 +96,24 @@ class _Screen:
         height: Callable[[RenderableBlock], int],
         head_lines: int,
         max_lines: int,
+        *,
+        is_shortened: bool = False,
     ) -> None:
+        self._is_shortened = is_shortened
         self._blocks, self._height, self._head_lines, self._max_lines = blocks, height, head_lines, max_lines
         self._parts = [part for index, block in enumerate(blocks) for part in _parts(index, block)]
         self._heights = [0] * len(blocks)
 
     def fit(self) -> list[RenderableBlock]:
         for part in self._parts:
-            if part.fact and part.label in _NOUNS:
-                is_heading = part.size > 1 and part.fact.texts[0].endswith(":")
+            if part.facts and part.label in _NOUNS:
+                is_heading = part.size > 1 and part.facts[0].texts[0].endswith(":")
                 self._show(part, 1 + is_heading, is_required=True)
             elif isinstance(table := self._blocks[part.block_index], Table) and table.min_rows:
                 self._show(part, min(table.min_rows, part.size), is_required=True)
         leading_causes = self._split_causes()
         growing = [part for part in self._parts if part.label in _NOUNS and part not in leading_causes]
-        facts = [part for part in self._parts if part.fact and part.label not in _NOUNS]
+        facts = [part for part in self._parts if part.facts and part.label not in _NOUNS]
         for _ in range(_FIRST_ENTRIES - 1):  # they take turns, so that many of one kind cannot hide another kind
             growing = [part for part in growing if self._show_next(part)]
         for part in facts:
@@ -100,16 +127,20 @@ class _Screen:
         for part in facts:
             self._grow(part, _FIRST_ENTRIES)
         for part in self._parts:
-            if part.fact or _is_divisible(self._blocks[part.block_index]):
+            if part.facts or _is_divisible(self._blocks[part.block_index]):
                 self._grow(part, part.size)
             else:
                 self._show(part, part.size)
         shown_blocks = filter(None, map(self._shown_block, range(len(self._blocks))))
         return [*shown_blocks, *[_FOOTER] * self._needs_footer()]
 
+    @property
+    def omits_causes(self) -> bool:
+        return any(part.shown < part.size for part in self._parts if part.label in (CAUSE_LABEL, _LATER_CAUSES_LABEL))
+
     def _needs_footer(self) -> bool:
         """Whether a part is left out, and no other part points to `-o wide` already."""
-        return any(not part.shown for part in self._parts) and all(
+        return (self._is_shortened or any(not part.shown for part in self._parts)) and all(
             part.shown in (0, part.size) for part in self._parts
         )
 
@@ -117,20 +148,19 @@ class _Screen:
         """Show and return the causes that leave the first next step on the screen. The others follow the steps."""
         causes = next((part for part in self._parts if part.label == CAUSE_LABEL), None)
         steps = next((part for part in self._parts if part.label == NEXT_STEP_LABEL), None)
-        if causes is None or causes.fact is None or steps is None or steps.block_index != causes.block_index:
+        if causes is None or steps is None or steps.block_index != causes.block_index:
             return []
         while self._show_next(causes):
             if self._head_lines + sum(self._heights[: steps.block_index + 1]) > SCREEN_LINES:
                 self._show(causes, causes.shown - 1, is_required=True)
                 break
-        if later_texts := causes.fact.texts[causes.shown :]:
-            later = _Part(causes.block_index, len(later_texts), Fact(_LATER_CAUSES_LABEL, later_texts))
+        if later_facts := [replace(fact, label=_LATER_CAUSES_LABEL) for fact in causes.facts[causes.shown :]]:
+            later, all_facts = _Part(causes.block_index, len(later_facts), later_facts), causes.facts
             self._parts.insert(self._parts.index(steps) + 1, later)
-            whole_size, causes.size = causes.size, causes.shown
-            whole_fact, causes.fact = causes.fact, Fact(CAUSE_LABEL, causes.fact.texts[: causes.shown])
+            causes.size, causes.facts = causes.shown, all_facts[: causes.shown]
             if not self._show(later, 1):
                 self._parts.remove(later)
-                causes.size, causes.fact = whole_size, whole_fact
+                causes.size, causes.facts = len(all_facts), all_facts
         return [causes]
 
     def _grow(self, part: _Part, max_entries: int) -> None:
@@ -160,7 +190,7 @@ class _Screen:
         if not any(part.shown for part in parts):
             return None
         if isinstance(block, FactList):
-            return replace(block, facts=[fact for part in parts if (fact := part.shown_fact())])
+            return replace(block, facts=[fact for part in parts for fact in part.shown_facts()])
         if isinstance(block, Table | ReasonsTable):
             return replace(block, limits={OutputMedium.TABLE: parts[0].shown})
         return block
@@ -168,16 +198,17 @@ class _Screen:
 
 def _parts(index: int, block: RenderableBlock) -> list[_Part]:
     if isinstance(block, FactList):
-        facts = [_merged(list(group)) for _, group in groupby(block.facts, lambda fact: fact.label)]
-        return [_Part(index, len(fact.texts) or 1, fact) for fact in facts]
+        groups = (list(_entries(group)) for _, group in groupby(block.facts, lambda fact: fact.label))
+        return [_Part(index, len(facts), facts) for facts in groups if facts]
     if isinstance(block, Table | ReasonsTable):
         row_count = len(block.rows if isinstance(block, Table) else block.groups)
         return [_Part(index, min(row_count, block.limits.get(OutputMedium.TABLE, row_count)))] if row_count else []
     return [_Part(index, 1)]
 
 
-def _merged(facts: Sequence[Fact]) -> Fact:
-    return replace(facts[-1], texts=[text for fact in facts for text in fact.texts])
+def _entries(facts: Iterable[Fact]) -> Iterator[Fact]:
+    for fact in facts:
+        yield from [fact] if fact.has_details else (Fact(fact.label, [text]) for text in fact.texts)
 
 
 def _is_divisible(block: RenderableBlock) -> bool:

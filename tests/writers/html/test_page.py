@@ -8,6 +8,7 @@ from html.parser import HTMLParser
 import pytest
 from example_commands import ROOT, VERBS, arguments
 
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.reports.charts import (
     Bar,
     BarChart,
@@ -42,7 +43,6 @@ from kschedctl.reports.document import (
     Section,
     TextLines,
 )
-from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.table import CellKind, Column, FractionCell, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone

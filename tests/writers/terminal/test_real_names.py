@@ -2,8 +2,8 @@
 
 import pytest
 
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.reports.document import Headline, ReasonsForPods, ReasonsTable, ReportDocument
-from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.writers.formats import DisplayOptions

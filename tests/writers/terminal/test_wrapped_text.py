@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.reports.document import FactList, Headline, ReasonsTable, ReportDocument, Section, TextLines
-from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.reports.tone import Tone
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.terminal.document import table_pieces

@@ -4,24 +4,27 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from itertools import islice
 from typing import Final, NamedTuple
 
+from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.facts import FailedAttempt, PodFacts
+from kschedctl.causes.pools import NODE_CHANGES
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.reasons import only_rejected_by
+from kschedctl.causes.rejection import filter_rejection
+from kschedctl.causes.volumes import bound_volume_affinity
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
-from kschedctl.objects.phrases import format_names
-from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
+from kschedctl.objects.phrases import format_names, lower_first, nodes_phrase
+from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.products.node_agents import NODE_LABELERS
-from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.explain.model import ReasonGroup
-from kschedctl.reports.model import NamedObject
-from kschedctl.reports.node_names import nodes_phrase
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.workloads.daemon_set import daemon_pod_spec, matches_node, pinned_node, should_run_on
 
-STARTUP_TAINT_SUFFIX: Final = "/agent-not-ready"
+_STARTUP_TAINT_SUFFIX: Final = "/agent-not-ready"
 _NO_DRIVER: Final = " CSI driver is not installed on the node"
 _COMMON_WORDS: Final = frozenset({"com", "csi", "driver", "io", "k8s", "kubernetes", "node", "storage", "topology"})
 
@@ -34,49 +37,102 @@ class _Need(NamedTuple):
 class _Fault(NamedTuple):
     """Why a DaemonSet does not serve some nodes. `agent` is the last one of the chain."""
 
-    text: str
-    next_step: str
+    facts: tuple[str, ...]
+    hint: str
     agent: DaemonSet
     field: str = ""
     is_certain: bool = False
 
 
-def agent_cause(cluster: ClusterState, spec: PodSpec, reason: ReasonGroup, nodes: Sequence[Node]) -> RootCause | None:
+class AgentFault(BlockCause, frozen=True, kw_only=True):
+    """The nodes lack something, a `need`, because of a `fault` of the DaemonSet that should provide it.
+
+    Unless it is decisive, the nodes with the hardware may not exist yet, and the agent is right to skip these.
+    """
+
+    need: str
+    provider: str
+    fault: _Fault
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        return self.need
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        first, *others = self.fault.facts
+        yield Remark("NodeAgent", f"DaemonSet {self.provider} should take care of that, but {first}")
+        yield from (Remark("NodeAgent", each) for each in others)
+
+    def summary(self) -> str:
+        """See `BlockCause.summary`."""
+        return f"{self.need}: DaemonSet {self.fault.agent.full_name} has no ready pod on the pod's nodes"
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        if self.is_decisive:
+            return self.fault.hint
+        if self.fault.field:
+            return f"Add a node that has it. If an existing node should have it, {lower_first(self.fault.hint)}"
+        return f"{self.fault.hint}. Add a node only if the existing ones lack the hardware"
+
+
+def missing_agent(facts: PodFacts) -> AgentFault | None:
+    """Detect a faulty agent behind the main reason."""
+    nodes = facts.blocked_nodes
+    return _agent_fault(facts.session.cluster, facts.pod.pod.spec, facts.main, nodes) if nodes else None
+
+
+def unready_nodes(attempt: FailedAttempt) -> AgentFault | None:
+    """Detect other nodes that would take the pod if a faulty agent had removed its startup taint."""
+    for reason in (each for each in attempt.reasons if each.cause.code == CauseCode.UNTOLERATED_TAINT):
+        if reason is attempt.main or not reason.cause.key.endswith(_STARTUP_TAINT_SUFFIX):
+            continue
+        nodes = list(map(attempt.node, only_rejected_by(reason, attempt.reasons)))
+        if nodes and (cause := _agent_fault(attempt.cluster, attempt.decision.pod.pod.spec, reason, nodes)):
+            others = filter_rejection(attempt.reasons, attempt.origins).facts_after("without them")
+            return cause.with_remarks(Remark("IdleNodes", "the pod would fit there"), *others)
+    return None
+
+
+def _agent_fault(
+    cluster: ClusterState, spec: PodSpec, reason: ReasonGroup, nodes: Sequence[Node]
+) -> AgentFault | None:
     """Return the fault of the agent behind `reason`, which rejects a pod on `nodes`, where it otherwise belongs."""
-    # A taint that the pod tolerates by name shows which nodes are meant for it.
-    named = [each for each in spec.tolerations if each.key and not each.key.startswith("node.kubernetes.io/")]
-    reserved = [node for node in nodes if any(is_tolerated(named, taint) for taint in node.spec.taints)]
+    reserved = _reserved(spec, nodes)
     nodes = reserved or nodes
+    is_meant = bool(reserved) or reason.cause.code == CauseCode.UNTOLERATED_TAINT or _NO_DRIVER in reason.reason
     for need in _needs(cluster, spec, reason, nodes):
         # Products ship a DaemonSet for each platform, so one that selects the nodes goes first.
         agents = [each for each in need.agents if _selected(each, nodes)] or need.agents
         faults = [_fault(cluster, agent, nodes) for agent in agents]
         if not faults or not all(faults) or (fault := faults[0]) is None:
             continue
-        # Otherwise, the nodes with the hardware may not exist yet, and the agent is right to skip these.
-        is_certain = bool(reserved) or reason.cause.code == CauseCode.UNTOLERATED_TAINT or _NO_DRIVER in reason.reason
-        is_certain, step = is_certain or fault.is_certain, fault.next_step
-        if not is_certain and fault.field:
-            step = f"Add a node that has it. If an existing node should have it, {_lower(step)}"
-        elif not is_certain:  # the agent is meant for these nodes, but may fail because they lack the hardware
-            step += ". Add a node only if the existing ones lack the hardware"
-        return RootCause(
+        is_certain = is_meant or fault.is_certain
+        return AgentFault(
             code="NodeAgent" if is_certain else reason.cause.code,
-            summary=f"{need.text}: DaemonSet {fault.agent.full_name} has no ready pod on the pod's nodes",
-            text=f"{need.text}. DaemonSet {agents[0].full_name} should take care of that, but {fault.text}",
-            next_step=step,
-            object=NamedObject(kind="DaemonSet", namespace=fault.agent.namespace, name=fault.agent.name),
+            owner=named(fault.agent),
             field=fault.field,
-            decisive=is_certain,
+            is_decisive=is_certain,
+            rules_out=frozenset({"device-plugin", *((*NODE_CHANGES, "toleration") if is_certain else ())}),
+            need=need.text,
+            provider=agents[0].full_name,
+            fault=fault,
         )
     return None
+
+
+def _reserved(spec: PodSpec, nodes: Sequence[Node]) -> list[Node]:
+    """Return the nodes that are meant for a pod, as a taint shows that it tolerates by name."""
+    own = [each for each in spec.tolerations if each.key and not each.key.startswith("node.kubernetes.io/")]
+    return [node for node in nodes if any(is_tolerated(own, taint) for taint in node.spec.taints)]
 
 
 def _needs(cluster: ClusterState, spec: PodSpec, reason: ReasonGroup, nodes: Sequence[Node]) -> Iterator[_Need]:
     code, key = reason.cause.code, reason.cause.key
     if code == CauseCode.INSUFFICIENT_RESOURCE and "/" in key and reason.max_allocatable == 0:
         yield _Need(f"there is no {key} on any eligible node", _device_plugins(cluster, key))
-    elif code == CauseCode.UNTOLERATED_TAINT and key.endswith(STARTUP_TAINT_SUFFIX):
+    elif code == CauseCode.UNTOLERATED_TAINT and key.endswith(_STARTUP_TAINT_SUFFIX):
         yield _Need(f"startup taint {key} has not been removed", _agents(cluster, _maker(key)))
     elif reason.reason.endswith(_NO_DRIVER):
         driver = reason.reason.removesuffix(_NO_DRIVER)
@@ -85,9 +141,7 @@ def _needs(cluster: ClusterState, spec: PodSpec, reason: ReasonGroup, nodes: Seq
         for label in _missing_labels(spec, nodes):
             yield _Need(f"no eligible node has label {label}", _labelers(cluster, label))
     elif code == CauseCode.VOLUME_TOPOLOGY:
-        claim = cluster.objects.find(PersistentVolumeClaim, reason.cause.name, reason.cause.namespace)
-        volume = cluster.objects.find(PersistentVolume, claim.spec.volume_name) if claim else None
-        required = volume.spec.node_affinity.required if volume and volume.spec.node_affinity else None
+        required = bound_volume_affinity(reason.cause, cluster.objects)
         for term in required.node_selector_terms if required else ():
             for label in (each.key for each in term.match_expressions if _is_missing(each.key, nodes)):
                 text = f"no eligible node has label {label}, which the pod's volume needs"
@@ -106,9 +160,9 @@ def _fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Node], *, fo
         if each.effect != "PreferNoSchedule" and not is_tolerated(spec.tolerations, each)
     )
     values = [each.value for each in spec.tolerations if each.key == taint.key and each.value not in ("", taint.value)]
+    tainted = _names([node for node in selected if taint in node.spec.taints])
     return _Fault(
-        f"it does not tolerate taint {taint} of {_names([node for node in selected if taint in node.spec.taints])}"
-        + (f" (only the value {values[0]})" if values else ""),
+        (f"it does not tolerate taint {taint} of {tainted}" + (f" (only the value {values[0]})" if values else ""),),
         f"Let DaemonSet {agent.full_name} tolerate {taint.key} with operator: Exists and effect: {taint.effect}",
         agent,
         "spec.template.spec.tolerations",
@@ -123,20 +177,23 @@ def _selector_fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Nod
     for label in labels if follow else ():
         for labeler in _labelers(cluster, label):
             if fault := _fault(cluster, labeler, nodes, follow=False):
-                text += f". Label {label} comes from DaemonSet {labeler.full_name}, and {fault.text}"
-                return fault._replace(text=text)
+                source = f"label {label} comes from DaemonSet {labeler.full_name}, and {fault.facts[0]}"
+                return fault._replace(facts=(text, source))
     text += f" (no label {format_names(labels, 2)})" if labels else ""
-    for other in cluster.objects.all(DaemonSet).values() if follow and labels else ():
+    hint = f"Give the nodes the label that DaemonSet {agent.full_name} selects, or correct its selector"
+    if spec.affinity and not labels:  # the nodes have another value, such as the name of their pool
+        hint = f"Extend the node affinity of DaemonSet {agent.full_name} to those nodes"
+    facts = (text, *islice(_possible_labelers(cluster, agent, nodes), int(follow and bool(labels))))
+    return _Fault(facts, hint, agent, f"spec.template.spec.{'affinity' if spec.affinity else 'nodeSelector'}")
+
+
+def _possible_labelers(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Node]) -> Iterator[str]:
+    for other in cluster.objects.all(DaemonSet).values():
         if other.namespace == agent.namespace and _selected(other, nodes):
             other_spec = daemon_pod_spec(other)
             skipped = {node.name for node in cluster.nodes.objects if not should_run_on(other_spec, node)}
             if skipped == {node.name for node in nodes} and (fault := _fault(cluster, other, nodes, follow=False)):
-                text += f". DaemonSet {other.full_name} may set it, and skips only these nodes: {fault.text}"
-                break
-    step = f"Give the nodes the label that DaemonSet {agent.full_name} selects, or correct its selector"
-    if spec.affinity and not labels:  # the nodes have another value, such as the name of their pool
-        step = f"Extend the node affinity of DaemonSet {agent.full_name} to those nodes"
-    return _Fault(text, step, agent, f"spec.template.spec.{'affinity' if spec.affinity else 'nodeSelector'}")
+                yield f"DaemonSet {other.full_name} may set it, and skips only these nodes: {fault.facts[0]}"
 
 
 def _pod_fault(cluster: ClusterState, agent: DaemonSet, node_names: set[str]) -> _Fault | None:
@@ -146,26 +203,31 @@ def _pod_fault(cluster: ClusterState, agent: DaemonSet, node_names: set[str]) ->
         if pod is None or owner is None or pod.is_terminating or record.namespace != agent.namespace:
             continue
         node = pod.spec.node_name or pinned_node(pod)
-        if (owner.kind, owner.name) != ("DaemonSet", agent.name) or node not in node_names:
-            continue
-        are_new.append(not (pod.metadata.creation_timestamp or pod.status.phase))
-        target, subject = f"{pod.name} -n {pod.namespace}", f"its pod {pod.name} for {node} is"
-        if cluster.pods.node[record.id] < 0 and not pod.spec.node_name:
-            return _Fault(f"{subject} pending", f"Get that pod scheduled (kschedctl explain pod/{target})", agent)
-        statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
-        state = next((each.waiting_reason for each in statuses if each.waiting_reason), "")
-        if state or any((each.type, each.status) == ("Ready", "False") for each in pod.status.conditions):
-            is_crashing = state == "CrashLoopBackOff"
-            command = f"logs {target} --previous --all-containers" if is_crashing else f"describe pod {target}"
-            text = f"{subject} not ready" + f" ({state})" * bool(state)
-            return _Fault(text, f"Repair that pod (kubectl {command})", agent)
+        if (owner.kind, owner.name) == ("DaemonSet", agent.name) and node in node_names:
+            are_new.append(not (pod.metadata.creation_timestamp or pod.status.phase))
+            if problem := _pod_problem(pod, is_bound=cluster.pods.node[record.id] >= 0):
+                return _Fault((f"its pod {pod.name} for {node} is {problem[0]}",), problem[1], agent)
     # Only the status shows that pods are missing from the cluster, and not just from the input.
     was_short = agent.status.current_number_scheduled < agent.status.desired_number_scheduled
     if are_new and all(are_new):
-        step = "Apply the change, and check again once that DaemonSet's pods are ready"
-        return _Fault("its pods are new, and their effect is not simulated", step, agent, is_certain=was_short)
-    step = f"Get the DaemonSet's pods created (kschedctl explain daemonset/{agent.name} -n {agent.namespace})"
-    return _Fault("it has no pod there", step, agent, is_certain=True) if was_short and not are_new else None
+        hint = "Apply the change, and check again once that DaemonSet's pods are ready"
+        return _Fault(("its pods are new, and their effect is not simulated",), hint, agent, is_certain=was_short)
+    hint = f"Get the DaemonSet's pods created (kschedctl explain daemonset/{agent.name} -n {agent.namespace})"
+    return _Fault(("it has no pod there",), hint, agent, is_certain=True) if was_short and not are_new else None
+
+
+def _pod_problem(pod: Pod, *, is_bound: bool) -> tuple[str, str] | None:
+    """Return the state of a pod that does not work, and what to do about it."""
+    target = f"{pod.name} -n {pod.namespace}"
+    if not (is_bound or pod.spec.node_name):
+        return "pending", f"Get that pod scheduled (kschedctl explain pod/{target})"
+    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+    state = next((each.waiting_reason for each in statuses if each.waiting_reason), "")
+    if not (state or any((each.type, each.status) == ("Ready", "False") for each in pod.status.conditions)):
+        return None
+    is_crashing = state == "CrashLoopBackOff"
+    command = f"logs {target} --previous --all-containers" if is_crashing else f"describe pod {target}"
+    return "not ready" + f" ({state})" * bool(state), f"Repair that pod (kubectl {command})"
 
 
 def _device_plugins(cluster: ClusterState, resource: str) -> list[DaemonSet]:
@@ -186,8 +248,8 @@ def _agents(cluster: ClusterState, *words: str) -> list[DaemonSet]:
         for text in [" ".join([agent.name, *(each.image for each in agent.spec.template.spec.containers)])]
         if all(word and re.search(rf"\b{re.escape(word)}", text) for word in words)
     ]
-    named = [agent for agent in agents if words[0] in agent.name]
-    return [agent for agent in named if agent.name == words[0]] or named or agents
+    by_name = [agent for agent in agents if words[0] in agent.name]
+    return [agent for agent in by_name if agent.name == words[0]] or by_name or agents
 
 
 def _labelers(cluster: ClusterState, label: str) -> list[DaemonSet]:
@@ -218,7 +280,3 @@ def _selected(agent: DaemonSet, nodes: Sequence[Node]) -> list[Node]:
 def _names(nodes: Sequence[Node]) -> str:
     phrase = nodes_phrase([node.name for node in nodes])
     return f"the pod's {phrase}" if phrase == f"{len(nodes)} nodes" else phrase
-
-
-def _lower(text: str) -> str:
-    return text[0].lower() + text[1:]

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from kschedctl.objects.phrases import format_names
+from kschedctl.causes.reasons import STATUS_TAINTS
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.objects.phrases import format_names, lower_first
 from kschedctl.objects.units import format_distinct_amounts
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
-from kschedctl.reports.explain.model import ReasonGroup
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 STEP_BY_OUTCOME: Final[Mapping[str, str]] = {
@@ -18,15 +19,11 @@ STEP_BY_OUTCOME: Final[Mapping[str, str]] = {
     "Gated": "Check the controller that should remove the scheduling gate, or create the pod group and all its pods",
     "Invalid": "Correct that field in the manifest, or create the object that it names",
 }
-STATUS_TAINTS: Final = ("node.kubernetes.io/", "node.c", "karpenter.sh/", "ToBeDeletedByClusterAutoscaler")
-"""Prefixes of taints that mark a faulty or departing node. No pod should tolerate them to get scheduled."""
 
 _NODE_DOWN_STEP: Final = (
     "The volume is on that node, so other nodes do not help: accept that the pod is down until the node is back, "
     "or copy or replicate its data first and then give the pod a new PVC"
 )
-UNCORDON_STEP: Final = "Uncordon {first} once work on it is finished. The volume is there, so other nodes do not help"
-DELETE_POD_STEP: Final = "After changing the template, delete the pending pod: its StatefulSet does not replace it"
 LOCAL_VOLUME_STEPS: Final[Mapping[str, str]] = {
     CauseCode.CORDONED: _NODE_DOWN_STEP,
     CauseCode.VOLUME_TOPOLOGY: _NODE_DOWN_STEP,
@@ -178,7 +175,7 @@ def placeholders(reason: ReasonGroup) -> dict[str, str]:
         if free
         else "none is free, so other pods must also move",
         "text": reason.text,
-        "lower_text": reason.text[:1].lower() + reason.text[1:],
+        "lower_text": lower_first(reason.text),
         "unit": unit,
         "domain": f"{unit}s",
         "together": f"{'on' if cause.key == HOSTNAME else 'in'} the same {unit}",

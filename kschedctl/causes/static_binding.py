@@ -5,7 +5,9 @@ from __future__ import annotations
 from shlex import quote
 from typing import Final
 
-from kschedctl.objects.phrases import format_names
+from kschedctl.causes.base import Remark
+from kschedctl.causes.facts import Origin
+from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.volumes.claims import (
@@ -23,8 +25,8 @@ _MAX_CLAUSES: Final = 3
 _KIND_ORDER: Final = ("released", "taken", "unfit")
 
 
-def unbound_claim_texts(claim: PersistentVolumeClaim, objects: ObjectStore) -> tuple[str, str] | None:
-    """Return the cause and the step, or None if the class has no static PVs or one of them matches."""
+def unbound_claim_origin(claim: PersistentVolumeClaim, objects: ObjectStore) -> Origin | None:
+    """Say why each PV does not match. Return None if the class has no static PVs or one of them matches."""
     misses = sorted(near_misses(claim, objects, _MAX_CHECKED), key=lambda miss: _KIND_ORDER.index(miss.kind))
     if claim.spec.volume_name or not misses:
         return None
@@ -35,16 +37,17 @@ def unbound_claim_texts(claim: PersistentVolumeClaim, objects: ObjectStore) -> t
     clauses = [f"{'each of ' * bool(names[1:])}PV {format_names(names, 2)} {text}" for text, names in shown]
     class_name = claim_class_name(claim)
     if omitted_count := len(static_volumes(class_name, objects)) - sum(len(names) for _, names in shown):
-        clauses.append(f"{omitted_count} more not shown")
+        clauses.append(f"{plural(omitted_count, 'more PV')} not shown")
     scope = f"of class {class_name}" if class_name else "without a class"
-    cause = f"PVC {claim.name} ({requested_storage(claim)}) has no matching PV {scope}: {'; '.join(clauses)}"
-    step = _step(claim, misses[0])
+    hint = _step(claim, misses[0])
     if default := missing_default_texts(claim, objects):
-        return (
-            f"{cause}. It sets no storageClassName, and {default[0]}",
-            f"{default[1]}, or {step[0].lower()}{step[1:]}",
-        )
-    return cause, step
+        clauses.append(f"it sets no storageClassName, and {default[0]}")
+        hint = f"{default[1]}, or {lower_first(hint)}"
+    return Origin(
+        clause=f"PVC {claim.name} ({requested_storage(claim)}) has no matching PV {scope}",
+        remarks=tuple(Remark("UnmatchedVolume", clause) for clause in clauses),
+        hint=hint,
+    )
 
 
 def missing_default_texts(claim: PersistentVolumeClaim, objects: ObjectStore) -> tuple[str, str] | None:

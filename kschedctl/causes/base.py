@@ -1,0 +1,142 @@
+"""What all causes have in common. A topic module defines its causes, and `registry.py` lists their detectors."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, Self
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.objects.json_patch import Operation, pointer
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.workloads import WorkloadKey
+
+DELETE_POD_STEP: Final = "After changing the template, delete the pending pod: its StatefulSet does not replace it"
+
+
+class Remark(Struct, frozen=True):
+    """One fact about a cause.
+
+    Attributes:
+        code: The kind of fact.
+        text: The fact as a clause.
+        hint: Advice that follows from it, and replaces the cause's.
+        settings: The fields of further objects that are in the way.
+    """
+
+    code: str
+    text: str
+    hint: str = ""
+    settings: tuple[Setting, ...] = ()
+
+
+class FixCandidate(Struct, frozen=True):
+    """A fix to try. It is shown only if the user's question passes with it.
+
+    Attributes:
+        text: The fix as an instruction.
+        target: The object to change.
+        patch: A JSON Patch for it. Without one, the target is a pod to delete.
+        note: What to expect.
+        node: Where the pod then fits, if that is known.
+    """
+
+    text: str
+    target: NamedObject
+    patch: tuple[Operation, ...] = ()
+    note: str = ""
+    node: str = ""
+
+
+class BlockCause(Struct, frozen=True, kw_only=True):
+    """Why a workload does not get its pods. A subclass adds its facts as fields, and may change the defaults.
+
+    Attributes:
+        code: A stable identifier for scripts.
+        owner: The object that has the setting, unless the workload does.
+        field: The setting's path in that object, or else in the pod, with dots.
+        is_decisive: Whether other changes, such as more nodes, would only work around it.
+        recurs: Whether the setting would affect other pods too after a fix for these.
+        hint_first: Whether its hint precedes verified fixes, which only postpone the problem or pay for it.
+        rules_out: The kinds of fix that would only hide it.
+        has_all_fixes: Whether no change to the pod or its nodes is worth trying beside `candidates`.
+        needs_pod_deletion: Whether its hint changes a template whose pending pod is not replaced.
+        remarks: Further facts, found after the cause.
+    """
+
+    code: str
+    owner: NamedObject | None = None
+    field: str = ""
+    is_decisive: bool = False
+    recurs: bool = False
+    hint_first: bool = False
+    rules_out: frozenset[str] = frozenset()
+    has_all_fixes: bool = False
+    needs_pod_deletion: bool = False
+    remarks: tuple[Remark, ...] = ()
+
+    def text(self) -> str:
+        """Return the main fact as a clause."""
+        raise NotImplementedError
+
+    def details(self) -> Iterator[Remark]:
+        """Yield the further facts that its fields hold."""
+        return iter(())
+
+    def node_detail(self) -> str:
+        """Return what the nodes' reasons add to the facts, for a report that does not list those."""
+        return ""
+
+    def summary(self) -> str:
+        """Return `text` without what differs between workloads with the same cause."""
+        return self.text()
+
+    def key(self) -> str:
+        """Return what is equal for workloads with the same cause on the same nodes."""
+        return self.summary()
+
+    def hint(self) -> str:
+        """Return the advice for when no fix is verified."""
+        return ""
+
+    def own_settings(self) -> Iterator[Setting]:
+        """Yield the responsible fields, the most likely first."""
+        if self.owner or self.field:
+            yield Setting(object=self.owner, path=pointer(*self.field.split(".")) if self.field else "")
+
+    def candidates(self) -> Iterator[FixCandidate]:
+        """Yield the fixes to try before the general ones."""
+        return iter(())
+
+    def facts(self) -> list[Remark]:
+        """Return all that there is to say, the main fact first."""
+        facts = (Remark(self.code, self.text()), *self.details(), *self.remarks)
+        return list({fact.text: fact for fact in facts if fact.text}.values())
+
+    def facts_after(self, condition: str) -> Iterator[Remark]:
+        """Yield the facts as those of another cause, under which this one holds on a condition."""
+        first, *others = self.facts()
+        yield replace(first, text=f"{condition}, {first.text}")
+        yield from others
+
+    def settings(self) -> list[Setting]:
+        """Return the responsible fields, then those of the remarks."""
+        return [*self.own_settings(), *(setting for remark in self.remarks for setting in remark.settings)]
+
+    def advice(self) -> str:
+        """Return the hint, or that of the last remark that has one."""
+        hint = next((remark.hint for remark in reversed(self.remarks) if remark.hint), "") or self.hint()
+        return f"{hint}. {DELETE_POD_STEP}" if hint and self.needs_pod_deletion else hint
+
+    def with_remarks(self, *remarks: Remark) -> Self:
+        """Return a copy with further facts."""
+        return replace(self, remarks=(*self.remarks, *remarks))
+
+
+def named(obj: TopLevel | WorkloadKey) -> NamedObject:
+    """Refer to an object in a cause."""
+    if isinstance(obj, WorkloadKey):
+        return NamedObject(kind=obj.kind, namespace=obj.namespace or None, name=obj.name)
+    return NamedObject(kind=type(obj).__name__, namespace=obj.metadata.namespace or None, name=obj.name)

@@ -1,0 +1,218 @@
+"""Compare the cluster with its input: zones that were lost, and workloads that grew."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from kschedctl.autoscaling.settings import LoadedCluster
+from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.facts import FailedAttempt, Origin, pods_by_owner
+from kschedctl.causes.reasons import SELECTING_CAUSES
+from kschedctl.causes.volumes import bound_volume_affinity
+from kschedctl.objects.apps import Deployment, StatefulSet
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
+from kschedctl.objects.selectors import lenient_node_terms
+from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, UNREACHABLE_TAINT, ZONE
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.daemon_set import should_run_on
+
+_ZONE_KEYS = (ZONE, BETA_ZONE)
+
+
+class LostZone(BlockCause, frozen=True, kw_only=True):
+    """All nodes that the pod could use were in zones that have none left. A `pin` is decisive."""
+
+    zones: str
+    origin: Origin
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        pin = f"{self.origin.requirement} pins the pod to"
+        subject = pin if self.is_decisive else "all nodes that the pod selects are in"
+        return f"{subject} {self.zones}, which has no node left"
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        if self.origin.bound_claim:
+            return (
+                "The volume cannot move, so nodes in other zones do not help. Replicate the data: run a replica with "
+                "its own volume in another zone, or use regional storage. Deleting the PVC can delete its data"
+            )
+        if self.is_decisive:
+            requirement = self.origin.requirement
+            return f"Remove {requirement} or allow more zones. A preferred node affinity keeps the preference"
+        return "Spread the nodes that the pod selects across zones, or let it select others"
+
+
+def lost_zone(attempt: FailedAttempt) -> LostZone | None:
+    """Detect a pod whose nodes were all in a lost zone."""
+    zones, lost_count, total = _lost_share(attempt)
+    origins = attempt.origins.by_cause
+    selecting = [each for each in attempt.reasons if each.cause.code in SELECTING_CAUSES and each.cause in origins]
+    needs_one_node = any(each.cause.key == HOSTNAME for each in selecting)
+    if not 0 < lost_count == total or needs_one_node or not selecting:
+        return None
+    pins = [each for each in selecting if each.cause.code == CauseCode.VOLUME_TOPOLOGY]
+    pins = pins or [each for each in selecting if each.cause.key in _ZONE_KEYS]
+    reason = (pins or selecting)[0]
+    origin = origins[reason.cause]
+    return LostZone(
+        code=reason.cause.code,
+        owner=origin.owner,
+        field=origin.field or ".".join(map(str, reason.field_path)),
+        is_decisive=bool(pins),
+        needs_pod_deletion=attempt.origins.outlives_template and origin.owner is None,
+        remarks=tuple(_remaining_replicas(attempt)),
+        zones=zones,
+        origin=origin,
+    )
+
+
+def zone_share(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Yield how many of the pod's nodes a lost zone had."""
+    if attempt.origins.daemon_set or attempt.remarks:
+        return
+    zones, lost_count, total = _lost_share(attempt)
+    if 0 < lost_count < total:
+        were = "was" if lost_count == 1 else "were"
+        yield Remark("LostZone", f"{lost_count} of its {total} eligible nodes {were} in the lost {zones}")
+
+
+def growth(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Yield how the pod's workload grew, and whether its nodes lack the resource even without its old pods."""
+    is_sole_shortage = attempt.is_shortage and len(attempt.nodes) == len(attempt.eligible_nodes)
+    if not is_sole_shortage or any(each.code == "DaemonOverhead" for each in attempt.remarks):
+        return
+    if (versions := _versions(attempt.owner_of(attempt.decision.pod), attempt.cluster)) is None:
+        return
+    resource, increases = attempt.main.cause.key, []
+    requests, counts = [_request(each, resource) for each in versions], [_replicas(each) for each in versions]
+    if requests[0] < requests[1]:
+        increases.append("the {} request from {} to {}".format(resource, *format_distinct_amounts(resource, requests)))
+    if counts[0] < counts[1]:
+        increases.append(f"replicas from {counts[0]} to {counts[1]}")
+    if increases:
+        yield Remark("Growth", f"this change raises {' and '.join(increases)}")
+        yield from _outlook(versions[1], attempt) if _is_updated(*versions) else ()
+
+
+def _outlook(workload: Deployment | StatefulSet, attempt: FailedAttempt) -> Iterator[Remark]:
+    """Count the new pods that fit without old ones. Say nothing if workloads of another size change there too."""
+    cluster, resource = attempt.cluster, attempt.main.cause.key
+    if (column := cluster.resources.column(resource)) is None:
+        return
+    rows = [cluster.nodes.row_of[node] for node in attempt.nodes]
+    free = {row: int(cluster.nodes.allocatable[row, column] - cluster.usage.requested[row, column]) for row in rows}
+    replicas = {attempt.owner_of(attempt.decision.pod): _replicas(workload)}
+    for owner, records in pods_by_owner(attempt.pods_on(attempt.nodes), cluster).items():
+        if (versions := _versions(owner, cluster)) and _is_updated(*versions):
+            if _demand(versions[1], resource) != _demand(workload, resource):
+                return
+            replicas[owner] = _replicas(versions[1])
+            for record in records:
+                free[int(cluster.pods.node[record.id])] += record.pod_class.requests.get(resource, 0)
+    needs = attempt.decision.pod.pod_class.requests[resource]
+    slots, total = sum(max(amount, 0) // needs for amount in free.values()), sum(replicas.values())
+    pods = plural(total, "new pod") + f" of {len(replicas)} workloads" * (len(replicas) > 1)
+    if slots < total:
+        fitting = f"at most {slots}" if slots else "none"
+        yield Remark("LastingShortage", f"the shortage outlasts the rollout: {fitting} of the {pods} fit")
+    else:
+        text = f"{resource} is short only during the rollout: without old pods, there is enough for {pods}"
+        yield Remark("SurgeShortage", text)
+
+
+def _demand(workload: Deployment | StatefulSet, resource: str) -> object:
+    spec = workload.spec.template.spec
+    return _request(workload, resource), spec.node_selector, spec.affinity and spec.affinity.node_affinity
+
+
+def _request(workload: Deployment | StatefulSet, resource: str) -> int:
+    quantity = pod_requests(workload.spec.template.spec).get(resource)
+    return 0 if quantity is None else to_saturated_units(resource, quantity)
+
+
+def _replicas(workload: Deployment | StatefulSet) -> int:
+    return 1 if workload.spec.replicas is None else workload.spec.replicas
+
+
+def _is_updated(old: Deployment | StatefulSet, new: Deployment | StatefulSet) -> bool:
+    return old.spec.template != new.spec.template
+
+
+class _Baseline:
+    """The nodes that were up in the input, and its workloads."""
+
+    def __init__(self, objects: Sequence[TopLevel]) -> None:
+        self.nodes = [each for each in objects if isinstance(each, Node) and _is_up(each)]
+        self.zones = {node.metadata.first_label(_ZONE_KEYS) for node in self.nodes}
+        self.workloads = {
+            WorkloadKey(type(each).__name__, each.namespace, each.name): each
+            for each in objects
+            if isinstance(each, Deployment | StatefulSet)
+        }
+
+
+def _baseline(cluster: ClusterState) -> _Baseline:
+    if not isinstance(loaded := cluster.baseline, LoadedCluster):
+        return _Baseline(())
+    return loaded.cached(_Baseline, lambda: _Baseline(loaded.objects))
+
+
+def _current(key: WorkloadKey, cluster: ClusterState) -> Deployment | StatefulSet | None:
+    if key.kind == "Deployment":
+        return cluster.objects.find(Deployment, key.name, key.namespace)
+    return cluster.objects.find(StatefulSet, key.name, key.namespace) if key.kind == "StatefulSet" else None
+
+
+def _versions(key: WorkloadKey, cluster: ClusterState) -> list[Deployment | StatefulSet] | None:
+    """Return a workload as it was loaded and as it is now."""
+    old, new = _baseline(cluster).workloads.get(key), _current(key, cluster)
+    return [old, new] if old and new else None
+
+
+def _is_up(node: Node) -> bool:
+    return all(taint.key != UNREACHABLE_TAINT for taint in node.spec.taints)
+
+
+def _lost_zones(cluster: ClusterState) -> set[str | None]:
+    zones = _baseline(cluster).zones - {None}
+    for row, node in enumerate(cluster.nodes.objects):
+        if cluster.present.mask[row] and _is_up(node):
+            zones.discard(node.metadata.first_label(_ZONE_KEYS))
+        if not zones:  # usually after a few nodes, because zones take turns
+            break
+    return zones
+
+
+def _lost_share(attempt: FailedAttempt) -> tuple[str, int, int]:
+    """Name the zones that lost all nodes. Count the nodes that the pod could use there, and in the whole input."""
+    cluster = attempt.cluster
+    if not (lost_zones := _lost_zones(cluster)):
+        return "", 0, 0
+    nodes = [node for node in _baseline(cluster).nodes if should_run_on(attempt.decision.pod.pod.spec, node)]
+    for cause in (each.cause for each in attempt.reasons if each.cause.code == CauseCode.VOLUME_TOPOLOGY):
+        if (required := bound_volume_affinity(cause, cluster.objects)) is None:
+            return "", 0, 0
+        terms = lenient_node_terms(required)
+        nodes = [node for node in nodes if any(term.matches(node.metadata.labels, node.name) for term in terms)]
+    zones = [zone for node in nodes if (zone := node.metadata.first_label(_ZONE_KEYS)) and zone in lost_zones]
+    return f"zone {format_names(sorted(set(zones)))}", len(zones), len(nodes)
+
+
+def _remaining_replicas(attempt: FailedAttempt) -> Iterator[Remark]:
+    cluster, owner = attempt.cluster, attempt.owner_of(attempt.decision.pod)
+    if (workload := _current(owner, cluster)) is None:
+        return
+    nodes = (node.name for row, node in enumerate(cluster.nodes.objects) if cluster.present.mask[row] and _is_up(node))
+    pods = (each for each in attempt.pods_on(nodes) if not cluster.pods.terminating[each.id])
+    running, total = len(pods_by_owner(pods, cluster).get(owner, ())), _replicas(workload)
+    is_minority = owner.kind == "StatefulSet" and 0 < running <= total / 2
+    text = f"{owner.name} keeps {running} of {plural(total, 'replica')}" + ", not a majority" * is_minority
+    yield Remark("RemainingReplicas", text)

@@ -1,0 +1,67 @@
+"""Choose the cause of an unschedulable pod, for every command."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.causes import registry
+from kschedctl.causes.base import BlockCause
+from kschedctl.causes.facts import FailedAttempt, Origin, Origins, PodFacts
+from kschedctl.causes.node_selection import with_mislabeled_nodes
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.reasons import narrow
+from kschedctl.causes.rejection import filter_rejection
+from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.report_object import NamedObject
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.workloads.controllers import is_daemon_set_pod
+from kschedctl.workloads.daemon_set import pinned_node
+from kschedctl.workloads.stateful_set_update import keeps_pending_pods
+
+
+def diagnose(facts: PodFacts) -> BlockCause:
+    """Return the cause of a pod that stays unschedulable."""
+    cause = next(filter(None, (detect(facts) for detect in registry.DETECTORS)), facts.symptom)
+    for refine in registry.REFINERS:
+        cause = refine(cause, facts)
+    return cause
+
+
+def find_symptom(decision: Decision, reasons: Sequence[ReasonGroup], origins: Origins) -> BlockCause:
+    """Return what a failed attempt shows. This reads the pods of the cluster, so call it before that changes."""
+    narrowing = narrow(reasons)
+    attempt = FailedAttempt(decision, reasons, origins, *narrowing.obstacles[0], narrowing.nodes)
+    for detect in () if origins.daemon_set else registry.ATTEMPT_DETECTORS:
+        if cause := detect(attempt):
+            return cause
+    origin = origins.by_cause.get(attempt.main.cause, Origin())
+    for refine in registry.ORIGIN_REFINERS:
+        origin = refine(origin, attempt)
+    for remark_on in registry.REMARKERS:
+        attempt = replace(attempt, remarks=(*attempt.remarks, *remark_on(attempt)))
+    origins = replace(origins, by_cause=origins.by_cause | {attempt.main.cause: origin})
+    return with_mislabeled_nodes(filter_rejection(reasons, origins, attempt.remarks))
+
+
+def trace_origins(reasons: Iterable[ReasonGroup], pod: AdmittedPod, objects: ObjectStore) -> Origins:
+    """Trace each reason. The work does not depend on the number of nodes."""
+    causes = (reason.cause for reason in reasons if reason.cause.code in registry.TRACERS)
+    traces = ((cause, next(registry.TRACERS[cause.code](cause, pod, objects), None)) for cause in causes)
+    controller = pod.metadata.controller if is_daemon_set_pod(pod) and pinned_node(pod) else None
+    return Origins(
+        {cause: origin for cause, origin in traces if origin is not None},
+        NamedObject(kind="DaemonSet", namespace=pod.namespace, name=controller.name) if controller else None,
+        _outlives_template(pod, objects),
+    )
+
+
+def _outlives_template(pod: AdmittedPod, objects: ObjectStore) -> bool:
+    owner = pod.metadata.controller
+    if owner is None or owner.kind != "StatefulSet" or pod.node_name or not pod.metadata.creation_timestamp:
+        return False
+    stateful_set = objects.find(StatefulSet, owner.name, pod.namespace)
+    return stateful_set is None or keeps_pending_pods(stateful_set)  # it does by default

@@ -1,0 +1,223 @@
+"""What detectors read: a pod when the nodes reject it, and the whole cluster once it has settled."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
+
+from msgspec import Struct
+
+from kschedctl.autoscaling.results import NoScaleUpReason
+from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES, main_reason
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.node import Node
+from kschedctl.objects.report_object import NamedObject
+from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.simulation.node_edits import has_simulated_cordon
+from kschedctl.simulation.records import Record
+from kschedctl.simulation.session import Session
+from kschedctl.workloads import WORKLOAD_TYPES, Ownership, WorkloadKey
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.workloads.release import ReleaseStep
+
+
+class Origin(Struct, frozen=True):
+    """Where the requirement behind a reason comes from.
+
+    Attributes:
+        requirement: A noun phrase for a requirement that selects nodes, such as `nodeSelector pool=gpu`.
+        owner: The object that sets it, unless the workload does.
+        field: Its path in that object.
+        hint: How to change it there.
+        remarks: What the requirement does not say about itself.
+        clause: The whole cause, if the object says more than the reason.
+        is_on_one_host: Whether it is a volume that no new node can reach.
+        bound_claim: The PVC, if the requirement is that of its bound volume, and the pod's other PVCs in that place.
+        immediate_class: The StorageClass that placed that volume without regard to its pod, if one did.
+        setters: The containers that determine a request.
+        overhead: The part of that request that the RuntimeClass adds.
+        is_static_binding: Whether a PVC waits for one of the PVs that an administrator creates, on any node.
+        recurs: Whether the setting would affect other pods too.
+        zones: The zones that a requirement on the zone could select instead.
+        path: `field` as a JSON Pointer, if it has list indexes or keys with dots.
+        is_removable: Whether the hint only removes that field.
+    """
+
+    requirement: str = ""
+    owner: NamedObject | None = None
+    field: str = ""
+    hint: str = ""
+    remarks: tuple[Remark, ...] = ()
+    clause: str = ""
+    is_on_one_host: bool = False
+    bound_claim: str = ""
+    immediate_class: str = ""
+    setters: tuple[str, ...] = ()
+    overhead: int = 0
+    is_static_binding: bool = False
+    recurs: bool = False
+    zones: tuple[str, ...] = ()
+    path: str = ""
+    is_removable: bool = False
+
+    @property
+    def pointer(self) -> str:
+        """`field` as a JSON Pointer."""
+        return self.path or pointer(*self.field.split("."))
+
+
+class Origins(Struct, frozen=True):
+    """The origins of a pod's reasons.
+
+    Attributes:
+        by_cause: The origin of each reason that has one.
+        daemon_set: The DaemonSet that pins the pod to a node, if any.
+        outlives_template: Whether the pod exists, and its StatefulSet would not replace it after a template change.
+    """
+
+    by_cause: dict[Cause, Origin] = {}
+    daemon_set: NamedObject | None = None
+    outlives_template: bool = False
+
+
+class FailedAttempt(Struct, frozen=True):
+    """A failed scheduling attempt. It reads the pods of the cluster, so use it before that changes.
+
+    Attributes:
+        decision: The scheduler's decision.
+        reasons: Why the nodes reject the pod.
+        origins: Where those come from.
+        main: What stops the pod where it belongs.
+        nodes: The nodes that `main` rejects there.
+        eligible_nodes: All nodes where it belongs.
+        remarks: What is known so far about its surroundings.
+    """
+
+    decision: Decision
+    reasons: Sequence[ReasonGroup]
+    origins: Origins
+    main: ReasonGroup
+    nodes: list[str]
+    eligible_nodes: list[str]
+    remarks: tuple[Remark, ...] = ()
+
+    @property
+    def cluster(self) -> ClusterState:
+        """The cluster at the time of the attempt."""
+        return self.decision.cluster
+
+    @property
+    def is_shortage(self) -> bool:
+        """Whether a pod that could move lacks a resource."""
+        return self.main.cause.code == CauseCode.INSUFFICIENT_RESOURCE and not self.origins.daemon_set
+
+    @property
+    def is_drained(self) -> bool:
+        """Whether the question itself cordons all nodes that the pod can use."""
+        return self.main.cause.code == CauseCode.CORDONED and all(map(self.is_departing, self.nodes))
+
+    @property
+    def was_rejected(self) -> bool:
+        """Whether the cluster's own scheduler has failed to place the pod."""
+        source = self.decision.pod.pod.source
+        conditions = source.status.conditions if source else ()
+        return any((each.type, each.status) == ("PodScheduled", "False") for each in conditions)
+
+    def node(self, name: str) -> Node:
+        """Return a node."""
+        return self.cluster.nodes.objects[self.cluster.nodes.row_of[name]]
+
+    def is_departing(self, name: str) -> bool:
+        """Return whether the question cordons a node."""
+        return has_simulated_cordon(self.node(name))
+
+    def pods_on(self, nodes: Iterable[str]) -> Iterator[PodRecord]:
+        """Yield the pods that are bound to some nodes."""
+        cluster = self.cluster
+        return (cluster.pods.records[pod] for node in nodes for pod in cluster.usage.pods[cluster.nodes.row_of[node]])
+
+    def owner_of(self, record: PodRecord) -> WorkloadKey:
+        """Return the top of a pod's chain of owners."""
+        return root_owner(record.pod, self.cluster.objects)
+
+
+class PodFacts(Struct, frozen=True, dict=True):
+    """An unschedulable pod, with all that the input and the simulation show about it.
+
+    Attributes:
+        session: The cluster, which a detector may fork.
+        pod: The pod.
+        reasons: Why the nodes reject it.
+        symptom: What its last attempt shows.
+        pool_reasons: Why autoscalers add no node for it.
+        records: What components other than kube-scheduler recorded about it and its PVCs.
+        later_steps: The steps of a release that wait for it.
+        is_outdated: Whether the question has just changed its template.
+        is_extra_replica: Whether it is one more pod for a workload of the cluster.
+        is_settled: Whether the controllers have done all that they can.
+    """
+
+    session: Session
+    pod: PodRecord
+    reasons: Sequence[ReasonGroup]
+    symptom: BlockCause
+    pool_reasons: Sequence[NoScaleUpReason] = ()
+    records: Sequence[Record] = ()
+    later_steps: Iterable[ReleaseStep] = ()
+    is_outdated: bool = False
+    is_extra_replica: bool = False
+    is_settled: bool = False
+
+    @cached_property
+    def main(self) -> ReasonGroup:
+        """What stops the pod where it belongs."""
+        return main_reason(self.reasons)
+
+    @cached_property
+    def ownership(self) -> Ownership:
+        """The cluster's workloads."""
+        return index_workloads(self.session)
+
+    @cached_property
+    def workload(self) -> WorkloadKey:
+        """The top of the pod's chain of owners."""
+        return root_owner(self.pod.pod, self.session.cluster.objects)
+
+    @cached_property
+    def blocked_nodes(self) -> list[Node]:
+        """The nodes where a pod that could move belongs, if the main reason alone rules out all of them."""
+        cluster, cause = self.session.cluster, self.main.cause
+        others = (each for each in self.reasons if each.cause != cause and each.cause.code in NODE_EXCLUDING_CAUSES)
+        excluded = {node for each in others for node in each.nodes}
+        rejected = {node for each in self.reasons if each.cause.code == cause.code for node in each.nodes}
+        present = (node for row, node in enumerate(cluster.nodes.objects) if cluster.present.mask[row])
+        nodes = [node for node in present if node.name not in excluded]
+        is_sole_reason = rejected.issuperset(node.name for node in nodes)
+        return nodes if is_sole_reason and not is_daemon_set_pod(self.pod.pod) else []
+
+
+def index_workloads(session: Session) -> Ownership:
+    """Index the cluster's workloads."""
+    return Ownership(obj for kind in WORKLOAD_TYPES for obj in session.cluster.objects.all(kind).values())
+
+
+def is_movable(record: PodRecord) -> bool:
+    """Return whether a pod could run on another node."""
+    return not (is_daemon_set_pod(record.pod) or is_static_pod(record.pod))
+
+
+def pods_by_owner(records: Iterable[PodRecord], cluster: ClusterState) -> dict[WorkloadKey, list[PodRecord]]:
+    """Group pods by the top of their chain of owners, which is looked up once for each controller."""
+    owners, groups = dict[object, WorkloadKey](), dict[WorkloadKey, list[PodRecord]]()
+    for record in records:
+        controller = record.pod.metadata.controller
+        key = (record.namespace, controller.kind, controller.name) if controller else record.id
+        owner = owners.get(key) or owners.setdefault(key, root_owner(record.pod, cluster.objects))
+        groups.setdefault(owner, []).append(record)
+    return groups

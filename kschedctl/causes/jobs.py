@@ -1,0 +1,229 @@
+"""Jobs whose running pods hold the capacity that their own pending pods need."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+
+from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
+from kschedctl.objects.apps import Job
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
+from kschedctl.products.gang_kinds import GANG_KINDS
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.replica_sets import HASH_LABEL
+
+
+class JobDeadlock(BlockCause, frozen=True, kw_only=True):
+    """Only jobs that wait for their own pending pods could free enough of a resource.
+
+    Attributes:
+        resource: The resource.
+        job: The pod's job.
+        amounts: What each waiting job holds on the pod's nodes.
+        holders: Their pods there.
+    """
+
+    code: str = "Deadlock"
+    is_decisive: bool = True
+    hint_first: bool = True
+    resource: str
+    job: WorkloadKey
+    amounts: Mapping[WorkloadKey, int]
+    holders: list[str]
+
+    @property
+    def is_certain(self) -> bool:
+        """Whether the jobs need all their pods at once. Only its program knows that of a plain Job."""
+        return all(job.kind != "Job" for job in self.amounts)
+
+    @property
+    def rival(self) -> WorkloadKey:
+        """The other job that holds the most."""
+        return max((job for job in self.amounts if job != self.job), key=self.amounts.__getitem__)
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        total = f"{format_resource_amount(self.resource, sum(self.amounts.values()))} {self.resource}"
+        if not self.is_certain:
+            names = format_names(sorted(job.name for job in self.amounts), 3)
+            return f"possible deadlock: Jobs {names} hold {total}, and each lacks pods that need more"
+        return (
+            f"deadlock: {plural(len(self.holders), 'running pod')} ({format_names(self.holders, 2)}) hold {total} and "
+            f"wait for their own pending pods, which need that {self.resource}"
+        )
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        condition = "none can finish, so" if self.is_certain else "if a Job needs all its pods at once,"
+        yield Remark("Deadlock", f"{condition} waiting frees nothing")
+
+    def summary(self) -> str:
+        """See `BlockCause.summary`."""
+        subject = "deadlock: running pods" if self.is_certain else "possible deadlock: partly started Jobs"
+        return f"{subject} hold the {self.resource} that their own pending pods need"
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        if self.is_certain:
+            return (
+                f"Delete some of the {len(self.amounts)} jobs and resubmit them later. Then limit how many run at "
+                "once, or use a queue that admits whole jobs"
+            )
+        return (
+            f"If they make no progress, suspend {self.rival} until {self.job.name} has finished (stops its pods and "
+            f"frees {format_resource_amount(self.resource, self.amounts[self.rival])} {self.resource})"
+        )
+
+
+def job_deadlock(facts: PodFacts) -> JobDeadlock | None:
+    """Detect jobs that wait for each other."""
+    cluster, pod, resource = facts.session.cluster, facts.pod, facts.main.cause.key
+    is_shortage = facts.main.cause.code == CauseCode.INSUFFICIENT_RESOURCE and not facts.main.too_large
+    if not is_shortage or HASH_LABEL in pod.pod.labels or (own_job := _job(facts, pod)) is None:
+        return None
+    jobs, nodes = _waiting_jobs(facts), facts.blocked_nodes
+    if own_job not in jobs.values() or not nodes or not _needs_their_pods(facts, jobs):
+        return None
+    rows = {cluster.nodes.row_of[node.name] for node in nodes}
+    holders = [each for each in cluster.pods.records if each.id in jobs and int(cluster.pods.node[each.id]) in rows]
+    amounts = Counter[WorkloadKey]()
+    for each in holders:
+        amounts[jobs[each.id]] += each.pod_class.requests.get(resource, 0)
+    cause = JobDeadlock(resource=resource, job=own_job, amounts=amounts, holders=[each.name for each in holders])
+    return cause if len(amounts) > 1 and (cause.is_certain or amounts[cause.rival]) else None
+
+
+def _waiting_jobs(facts: PodFacts) -> dict[int, WorkloadKey]:
+    """Return the job of each running pod that makes no progress until a pending one starts."""
+    pods = facts.session.cluster.pods
+    members = defaultdict[WorkloadKey | None, list[PodRecord]](list)
+    bound = [each for each in pods.records if pods.node[each.id] >= 0]
+    for each in bound:
+        members[_job(facts, each)].append(each)
+    waiting = {_job(facts, each) for each in pods.records if pods.node[each.id] < 0 and not each.pod.node_name}
+    # A driver makes progress with one of its pods. A distributed job needs all of them.
+    jobs = {each.id: job for job in waiting if job and job.kind != "Pod" for each in members[job]}
+    for each in bound:
+        if (key := WorkloadKey("Pod", each.namespace, each.name)) in waiting and not members[key]:
+            jobs[each.id] = key
+    return jobs
+
+
+def _needs_their_pods(facts: PodFacts, jobs: Mapping[int, WorkloadKey]) -> bool:
+    """Return whether the pod fits on some node without the waiting jobs, but on none once other pods finish."""
+    cluster, resource = facts.session.cluster, facts.main.cause.key
+    if (column := cluster.resources.column(resource)) is None:
+        return False
+    has_fitting_node, free = False, (cluster.nodes.allocatable - cluster.usage.requested)[:, column]
+    for row in (cluster.nodes.row_of[node.name] for node in facts.blocked_nodes):
+        missing, held = facts.pod.pod_class.requests[resource] - int(free[row]), 0
+        for each in (cluster.pods.records[pod] for pod in cluster.usage.pods[row]):
+            finishes = each.id not in jobs and each.pod.spec.restart_policy in ("Never", "OnFailure")
+            if finishes or cluster.pods.terminating[each.id]:
+                missing -= each.pod_class.requests.get(resource, 0)
+            elif each.id in jobs:
+                held += each.pod_class.requests.get(resource, 0)
+        if missing <= 0:
+            return False
+        has_fitting_node = has_fitting_node or held >= missing
+    return has_fitting_node
+
+
+def _job(facts: PodFacts, record: PodRecord) -> WorkloadKey | None:
+    """Return the pod or distributed job that waits for a pod."""
+    owners = record.pod.metadata.owner_references
+    if driver := next((owner for owner in owners if owner.kind == "Pod"), None):
+        return WorkloadKey("Pod", record.namespace, driver.name)
+    job = facts.ownership.root_owner(record.pod.source) if owners and record.pod.source else None
+    if job and any(job.kind in row.kinds for row in GANG_KINDS):
+        return job
+    owner = record.pod.metadata.controller
+    objects = facts.session.cluster.objects
+    plain = objects.find(Job, owner.name, record.namespace) if owner and owner.kind == "Job" else None
+    return WorkloadKey("Job", record.namespace, plain.name) if plain and _may_be_distributed(plain) else None
+
+
+def _may_be_distributed(job: Job) -> bool:
+    """Return whether a Job starts all its indexes at once. Only its program knows whether it needs them all."""
+    return job.spec.completion_mode == "Indexed" and (job.spec.parallelism or 1) >= (job.spec.completions or 1) > 1
+
+
+class WholeJob(BlockCause, frozen=True, kw_only=True):
+    """A distributed `job` requests more, by role, than is `available` to it. Its own pods never finish first."""
+
+    code: str = "WholeJob"
+    is_decisive: bool = True
+    job: WorkloadKey
+    resource: str
+    by_role: Mapping[str, int]
+    available: int
+
+    def _amounts(self) -> Sequence[str]:
+        total = sum(self.by_role.values())
+        amounts = (total, self.available, total - self.available, *self.by_role.values())
+        return format_distinct_amounts(self.resource, amounts)
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        needs, has, _, *amounts = self._amounts()
+        roles = ", ".join(f"{role} {amount}" for role, amount in zip(self.by_role, amounts, strict=True))
+        return (
+            f"{self.job.kind} {self.job.name} needs {needs} {self.resource} at once ({roles}), but only {has} are "
+            "available to it"
+        )
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        yield Remark("Deadlock", "its running pods wait for this one, so they free nothing")
+
+    def summary(self) -> str:
+        """See `BlockCause.summary`."""
+        return f"a distributed job needs more {self.resource} than is available to it"
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        needs, has, missing, *_ = self._amounts()
+        return f"Lower the job's total by {missing}, from {needs} to {has} {self.resource}"
+
+
+def whole_job(facts: PodFacts) -> WholeJob | None:
+    """Compare what all pods of a distributed job request with what its nodes have."""
+    cluster, job = facts.session.cluster, facts.workload
+    if facts.main.cause.code != CauseCode.INSUFFICIENT_RESOURCE or not (roles := _roles(facts)):
+        return None
+    excluded = {node for each in facts.reasons if each.cause.code in NODE_EXCLUDING_CAUSES for node in each.nodes}
+    rows = [row for row, name in enumerate(cluster.nodes.names) if name not in excluded and cluster.present.mask[row]]
+    # A member that runs on a node that this pod cannot use does not compete with it.
+    rivals = [(each, role) for each, role in roles if cluster.pods.node[each.id] in (-1, *rows)]
+    shortages = (each for each in facts.reasons if each.cause.code == facts.main.cause.code and not each.too_large)
+    for resource in sorted((each.cause.key for each in shortages), key=lambda name: "/" not in name):
+        by_role, held, column = Counter[str](), 0, cluster.resources.names.index(resource)
+        for member, role in rivals:
+            by_role[role] += (amount := member.pod_class.requests.get(resource, 0))
+            held += amount * bool(cluster.pods.node[member.id] >= 0)
+        free = int((cluster.nodes.allocatable[rows, column] - cluster.usage.requested[rows, column]).clip(0).sum())
+        if held and by_role.total() > held + free:
+            return WholeJob(owner=named(job), job=job, resource=resource, by_role=by_role, available=held + free)
+    return None
+
+
+def _roles(facts: PodFacts) -> list[tuple[PodRecord, str]]:
+    """Return the pods of the pod's distributed job, if it has one, each with its role."""
+    job, controller = facts.workload, facts.pod.pod.metadata.controller
+    kind = next((row for row in GANG_KINDS if job.kind in row.kinds), None)
+    is_service = controller is None or controller.kind in ("StatefulSet", "DaemonSet")
+    if kind is None or is_service or HASH_LABEL in facts.pod.pod.labels:
+        return []
+    members = {}
+    for each in (each for each in facts.session.cluster.pods.records if each.namespace == job.namespace):
+        if each.pod.source and (chain := facts.ownership.owner_chain(each.pod.source))[-1:] == (job,):
+            members[each.name] = (
+                each,
+                (each.pod.labels.get(kind.role_label) or chain[0].name).removeprefix(f"{job.name}-"),
+            )
+    return list(members.values())

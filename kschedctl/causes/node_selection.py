@@ -1,0 +1,278 @@
+"""Selectors, affinities and taints that keep a pod off nodes, and the nodes that nearly suit it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+from itertools import islice
+from textwrap import shorten
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.facts import FailedAttempt, Origin, is_movable
+from kschedctl.causes.near_misses import closest_name
+from kschedctl.causes.reasons import SELECTING_CAUSES, STATUS_TAINTS, only_rejected_by
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.rejection import FilterRejection
+from kschedctl.objects.core import Namespace, RuntimeClass
+from kschedctl.objects.meta import NodeSelector
+from kschedctl.objects.node import Taint
+from kschedctl.objects.phrases import format_names, nodes_phrase, plural
+from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.well_known import HOSTNAME, NOT_READY_TAINT, ZONE
+from kschedctl.products.accelerators import names_accelerator
+from kschedctl.scheduler.cache.mutation.platform_admission import platform_with_default_label
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.whatif.node_planning.shared_faults import shared_faults
+from kschedctl.workloads.replacement_pods import controller_template_spec
+
+_PINNED_HINT: Final = "Unless the pod needs that node's data or hardware, select a label that several nodes have"
+_RESERVING_TAINTS: Final = (*STATUS_TAINTS, "node-role.", "CriticalAddonsOnly")
+"""Nodes with these taints are no spare capacity, however empty."""
+_MAX_QUOTE_LENGTH: Final = 200
+_MAX_NODES: Final = 5
+_NODE_CHECKS: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY, CauseCode.UNTOLERATED_TAINT)
+_HIDE_MISLABELING: Final = frozenset({"new-node", "request", "scale-down", "selector-drop", "priority", "uncordon"})
+
+
+def selector_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
+    """Yield the RuntimeClass, platform or template that sets a nodeSelector."""
+    selector = f"nodeSelector {cause.key}={(pod.spec.node_selector or {}).get(cause.key, '')}"
+    runtime_class = objects.find(RuntimeClass, pod.spec.runtime_class_name or "")
+    if runtime_class and runtime_class.scheduling and cause.key in runtime_class.scheduling.node_selector:
+        name = f"RuntimeClass {runtime_class.name}"
+        hint = f"Add nodes that run {name} and have its label, or use another runtimeClassName"
+        yield Origin(f"{selector} of {name}", named(runtime_class), "scheduling.nodeSelector", hint)
+    yield from _default_selector(cause.key, selector, pod, objects)
+    yield Origin(selector, hint=_PINNED_HINT if cause.key == HOSTNAME else "")
+
+
+def _default_selector(key: str, requirement: str, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
+    """Yield the platform's default node selector, if neither the template nor the namespace asks for the label."""
+    platform = platform_with_default_label(key, (pod.spec.node_selector or {}).get(key, ""), objects)
+    if platform is None or pod.source is None:
+        return
+    written = controller_template_spec(pod.source, objects.find) or pod.source.spec
+    namespace, annotation = objects.find(Namespace, pod.namespace), platform.selector_annotation
+    if key in (written.node_selector or {}) or (namespace and annotation in namespace.metadata.annotations):
+        return
+    yield Origin(
+        requirement,
+        NamedObject(kind="Namespace", name=pod.namespace),
+        "metadata.annotations",
+        f'Annotate namespace {pod.namespace} with {annotation}=""'
+        + ", and delete the pending pods" * bool(pod.metadata.creation_timestamp)
+        + ". That turns the default selector off for all its new pods",
+        (Remark("DefaultSelector", f"that selector comes from {platform.default_selector_setting}"),),
+    )
+
+
+def affinity_origin(cause: Cause, pod: AdmittedPod, _: ObjectStore) -> Iterator[Origin]:
+    """Yield the node affinity's requirements on the key that fails."""
+    if pod.spec.affinity and pod.spec.affinity.node_affinity:
+        affinity = f"node affinity {terms_text(pod.spec.affinity.node_affinity.required, cause.key)}".strip()
+        yield Origin(affinity, hint=_PINNED_HINT if cause.key == HOSTNAME else "")
+
+
+def taint_origin(cause: Cause, pod: AdmittedPod, _: ObjectStore) -> Iterator[Origin]:
+    """Yield what a taint is for, if it is named after an accelerator."""
+    key = cause.key
+    if "/" in key and not key.startswith("node") and names_accelerator(key) and key not in pod_requests(pod.spec):
+        text = f"that taint reserves nodes for pods that request {key}, and this one does not"
+        hint = "Let the pod select other nodes, or add some. Tolerate the taint only if it must run beside those pods"
+        yield Origin(remarks=(Remark("ReservedNodes", text),), hint=hint)
+
+
+def terms_text(selector: NodeSelector | None, key: str = "") -> str:
+    """Describe a node selector, or only its requirements on `key`."""
+    terms = [
+        " and ".join(
+            _requirement_text(each.key, each.operator, each.values)
+            for each in (*term.match_expressions, *term.match_fields)
+            if key in ("", each.key)
+        )
+        for term in (selector.node_selector_terms if selector else ())
+    ]
+    return " or ".join(list(dict.fromkeys(filter(None, terms)))[:3])
+
+
+def _requirement_text(key: str, operator: str, values: Sequence[str]) -> str:
+    if operator == "In" and len(values) == 1:
+        return f"zone {values[0]}" if key.endswith("/zone") else f"{key}={values[0]}"
+    return f"{key} {operator} [{format_names(values, 3)}]" if values else f"{key} {operator}"
+
+
+class WrongEffect(BlockCause, frozen=True, kw_only=True):
+    """A toleration names a taint but not its effect, and nothing else keeps the pod off those nodes."""
+
+    code: str = CauseCode.UNTOLERATED_TAINT
+    field: str = "spec.tolerations"
+    is_decisive: bool = True
+    effect: str
+    taint: Taint
+    nodes: list[str]
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        return f"the toleration for {self.taint.key} has effect {self.effect}, but the taint is {self.taint}"
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        yield Remark("IdleNodes", f"only that keeps the pod off {nodes_phrase(self.nodes)}")
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        return f"Tolerate {self.taint.key} with effect {self.taint.effect}, or omit the effect of the toleration"
+
+
+def wrong_effect(attempt: FailedAttempt) -> WrongEffect | None:
+    """Detect a toleration with the wrong effect."""
+    tolerations = attempt.decision.pod.pod.spec.tolerations
+    for reason in (each for each in attempt.reasons if each.cause.code == CauseCode.UNTOLERATED_TAINT):
+        key = reason.cause.key
+        own = [each for each in tolerations if each.key == key and each.effect]
+        if not own or key.startswith(_RESERVING_TAINTS):
+            continue
+        corrected = [*tolerations, *(replace(each, effect="") for each in own)]
+        nodes = map(attempt.node, only_rejected_by(reason, attempt.reasons))
+        taints = {node.name: [each for each in node.spec.taints if each.is_hard] for node in nodes}
+        names = [name for name, hard in taints.items() if hard and all(map(partial(is_tolerated, corrected), hard))]
+        if names:
+            taint = max(taints[names[0]], key=lambda each: each.key == key)
+            outlives_template = attempt.origins.outlives_template
+            return WrongEffect(effect=own[0].effect, taint=taint, nodes=names, needs_pod_deletion=outlives_template)
+    return None
+
+
+def with_open_zones(origin: Origin, attempt: FailedAttempt) -> Origin:
+    """Add the zones that no taint or cordon closes to a pod that selects another."""
+    if attempt.main.cause.code not in SELECTING_CAUSES or attempt.main.cause.key != ZONE:
+        return origin
+    closing = (CauseCode.UNTOLERATED_TAINT, CauseCode.CORDONED)
+    closed = {node for each in attempt.reasons if each.cause.code in closing for node in each.nodes}
+    zones = {attempt.node(node).metadata.labels.get(ZONE, "") for node in attempt.nodes if node not in closed}
+    return replace(origin, zones=tuple(sorted(zones - {""})))
+
+
+def shared_fault(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Quote the reason for which all of the pod's nodes are NotReady."""
+    nodes = attempt.nodes
+    faults = shared_faults(attempt.cluster.nodes.objects) if attempt.main.cause.key == NOT_READY_TAINT else {}
+    if all(node in faults for node in nodes):
+        message = shorten(faults[nodes[0]], _MAX_QUOTE_LENGTH, placeholder="...")
+        yield Remark(
+            "SharedFault",
+            f'{"their kubelets report" if nodes[1:] else "its kubelet reports"} "{message}"',
+            f"Repair that fault (kubectl describe node {nodes[0]}). A new node would be NotReady too",
+        )
+
+
+def near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Yield the nodes that fail only one check, the likeliest oversight first."""
+    if not attempt.origins.daemon_set:
+        yield from islice(_near_nodes(attempt), 1)
+
+
+def _near_nodes(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Only a cordon or a label counts on used nodes, unless nothing else explains a shortage."""
+    used, main = list[tuple[int, Remark]](), attempt.main
+    for reason, fitting in _single_failures(attempt):
+        code, idle = reason.cause.code, [node for node in fitting if _is_idle(node, attempt)]
+        check = attempt.origins.by_cause.get(reason.cause, Origin()).requirement or "its node affinity"
+        if code == CauseCode.NODE_SELECTOR:
+            yield from _mislabeled(reason, fitting, idle, attempt)
+        if reason is main:
+            continue
+        if code == CauseCode.CORDONED:
+            yield _cordoned(fitting, idle)
+        elif idle:
+            check = f"taint {reason.cause.key}" if code == CauseCode.UNTOLERATED_TAINT else check
+            yield Remark("IdleNodes", f"only {check} keeps the pod off {_count_text(idle, 'empty node')}")
+        elif code in SELECTING_CAUSES and main.cause.code not in SELECTING_CAUSES:
+            text = f"only {check} keeps the pod off {plural(len(fitting), 'node')} with enough free capacity"
+            hint = f"Change {check} to allow nodes that stay, before draining" * attempt.is_drained
+            used.append((len(fitting), Remark("OtherPool", text, hint)))
+    if used and (attempt.is_drained or (attempt.is_shortage and not attempt.remarks)):
+        yield max(used, key=lambda each: each[0])[1]
+
+
+def _single_failures(attempt: FailedAttempt) -> Iterator[tuple[ReasonGroup, list[str]]]:
+    """Yield each reason with the nodes that stay and fail only on it."""
+    failure_counts = Counter(node for reason in attempt.reasons for node in reason.nodes)
+    for code in (CauseCode.CORDONED, *_NODE_CHECKS):
+        for reason in (each for each in attempt.reasons if each.cause.code == code and each.cause.key != HOSTNAME):
+            is_reserved = code == CauseCode.UNTOLERATED_TAINT and reason.cause.key.startswith(_RESERVING_TAINTS)
+            fitting = [node for node in reason.nodes if failure_counts[node] == 1 and not attempt.is_departing(node)]
+            if fitting and not is_reserved:
+                yield reason, fitting
+
+
+def _is_idle(node: str, attempt: FailedAttempt) -> bool:
+    """If the pod's own nodes are drained, a node counts as empty although other replacement pods have moved there."""
+    sources = (record.pod.source for record in attempt.pods_on([node]) if is_movable(record))
+    return all(source and not source.spec.node_name and attempt.is_drained for source in sources)
+
+
+def _count_text(nodes: Sequence[str], noun: str) -> str:
+    return f"{plural(len(nodes), noun)} ({'such as ' * (len(nodes) > 1)}{nodes[0]})"
+
+
+def _cordoned(nodes: Sequence[str], idle: Sequence[str]) -> Remark:
+    owners = (NamedObject(kind="Node", name=node) for node in nodes[:_MAX_NODES])
+    return Remark(
+        "CordonedNodes",
+        f"only a cordon keeps the pod off {_count_text(idle, 'empty node') if idle else nodes_phrase(nodes)}",
+        f"Uncordon {nodes_phrase(idle)}, unless work on them is unfinished" if idle else "",
+        tuple(Setting(object=owner, path="/spec/unschedulable") for owner in owners),
+    )
+
+
+def _mislabeled(
+    reason: ReasonGroup, fitting: Sequence[str], idle: Sequence[str], attempt: FailedAttempt
+) -> Iterator[Remark]:
+    """Describe the nodes that have nearly the selected label. A used node with a similar value is another pool."""
+    key = reason.cause.key
+    value = (attempt.decision.pod.pod.spec.node_selector or {}).get(key, "")
+    candidates = dict.fromkeys([*idle, *(node for node in fitting if key not in attempt.node(node).metadata.labels)])
+    near_labels = {node: _near_label(key, value, attempt.node(node).metadata.labels) for node in candidates}
+    if label := next(filter(None, near_labels.values()), ""):
+        nodes = [node for node in candidates if near_labels[node] == label]
+        noun = "empty node" if set(idle).issuperset(nodes) else "node"
+        yield Remark(
+            "MislabeledNodes",
+            f"{_count_text(nodes, noun)} would fit it, but the label there is {label}, not {key}={value}",
+            f"Set {key}={value} on the {plural(len(nodes), noun)} and in the node pool's labels, "
+            f"or change the nodeSelector to {label}",
+        )
+
+
+def _near_label(key: str, value: str, labels: Mapping[str, str]) -> str:
+    if key in labels:
+        return f"{key}={labels[key]}" if closest_name(labels[key], [value]) else ""
+    name = key.rpartition("/")[2].lower()
+    for other_key in (each for each in labels if labels[each] == value):
+        other_name = other_key.rpartition("/")[2].lower()
+        if name in other_name or other_name in name or closest_name(other_name, [name]):
+            return f"{other_key}={value}"
+    return ""
+
+
+def with_mislabeled_nodes(cause: FilterRejection) -> FilterRejection:
+    """Blame the label of nodes that would take the pod, if the selector works for other nodes."""
+    if cause.code == CauseCode.NODE_SELECTOR or all(each.code != "MislabeledNodes" for each in cause.surroundings):
+        return cause
+    outlives_template = cause.origins.outlives_template
+    return replace(
+        cause,
+        code="MislabeledNodes",
+        is_decisive=True,
+        rules_out=_HIDE_MISLABELING,
+        needs_pod_deletion=outlives_template,
+    )

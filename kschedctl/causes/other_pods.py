@@ -1,0 +1,231 @@
+"""Rules about other pods: topology spread, pod affinity and anti-affinity, and host ports."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+import numpy as np
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.objects.apps import Deployment, StatefulSet
+from kschedctl.objects.core import Namespace
+from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.phrases import format_names, lower_first, plural
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.report_object import Setting
+from kschedctl.objects.selectors import SelectorError, parse_label_selector
+from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, ZONE
+from kschedctl.scheduler.cache.affinity_terms import AffinityTerm
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.scheduler.plugins.explanations.spread import domain_name
+from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.controllers import is_daemon_set_pod
+from kschedctl.workloads.pod_template import template_path
+from kschedctl.workloads.stateful_set_update import keeps_pending_pods
+
+_NOUNS: Final = {HOSTNAME: "node", ZONE: "zone", BETA_ZONE: "zone"}
+
+
+class TooFewDomains(BlockCause, frozen=True, kw_only=True):
+    """A spread constraint or an anti-affinity needs more values of its topology key than the nodes have.
+
+    Attributes:
+        topology_key: The key.
+        values: Its values on the eligible nodes.
+        node_count: The number of those nodes.
+        needed: The number of values that the rule needs.
+        spreads_over_zones: Whether another constraint decides the zone of a new node.
+    """
+
+    topology_key: str
+    values: list[str]
+    node_count: int
+    needed: int
+    spreads_over_zones: bool
+
+    @property
+    def _is_spread(self) -> bool:
+        return self.code == CauseCode.SPREAD_MIN_DOMAINS
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        key, values = self.topology_key, self.values
+        supply = f"the eligible nodes have only {format_names(values, 4)}"
+        supply = (
+            f"all {self.node_count} eligible nodes are {values[0]}" if len(values) == 1 < self.node_count else supply
+        )
+        if self._is_spread:
+            return f"a spread constraint's minDomains needs {self.needed} values of {key}, but {supply}"
+        replicas = plural(self.needed, "replica")
+        return f"required pod anti-affinity needs a different {key} for each of {replicas}, but {supply}"
+
+    def summary(self) -> str:
+        """See `BlockCause.summary`."""
+        rule = "a spread constraint's minDomains" if self._is_spread else "required pod anti-affinity"
+        return f"{rule} needs more values of {self.topology_key} than the nodes have"
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        new_node = "a node with another value" + " in a zone with the fewest replicas" * self.spreads_over_zones
+        if self._is_spread:
+            return f"Lower minDomains to {len(self.values)}, or add {new_node}"
+        change = f"set the topologyKey to {HOSTNAME}" if self.node_count >= self.needed else "make the rule preferred"
+        rollout = "use strategy Recreate" if self.owner and self.owner.kind == "Deployment" else "delete them all"
+        return (
+            f"Add {new_node}, or {change}. Running pods keep the old rule and repel new ones, so {rollout} for that "
+            "change (a short outage)"
+        )
+
+
+def too_few_domains(facts: PodFacts) -> TooFewDomains | None:
+    """Detect a rule that the eligible nodes cannot satisfy, whatever runs on them."""
+    code, key, spec = facts.main.cause.code, facts.main.cause.key, facts.pod.pod.spec
+    if code not in (CauseCode.POD_ANTI_AFFINITY, CauseCode.SPREAD_MIN_DOMAINS) or key == HOSTNAME:
+        return None
+    workload = _replicated_owner(facts)
+    values = sorted({node.metadata.labels.get(key, "") for node in facts.blocked_nodes})
+    if workload is None or not values or "" in values:
+        return None
+    hard = [each for each in spec.topology_spread_constraints if each.when_unsatisfiable == "DoNotSchedule"]
+    if is_spread := code == CauseCode.SPREAD_MIN_DOMAINS:
+        needed = max((each.min_domains or 1 for each in hard if each.topology_key == key), default=0)
+    else:
+        needed = (workload.spec.replicas or 1) * _repels_itself(workload, spec, key)
+    if needed <= len(values):
+        return None
+    return TooFewDomains(
+        code=code,
+        owner=named(workload),
+        field=f"spec.template.spec.{'topologySpreadConstraints' if is_spread else 'affinity.podAntiAffinity'}",
+        needs_pod_deletion=is_spread and isinstance(workload, StatefulSet) and keeps_pending_pods(workload),
+        topology_key=key,
+        values=values,
+        node_count=len(facts.blocked_nodes),
+        needed=needed,
+        spreads_over_zones=ZONE in {each.topology_key for each in hard} - {key},
+    )
+
+
+def _replicated_owner(facts: PodFacts) -> Deployment | StatefulSet | None:
+    chain = facts.ownership.owner_chain(facts.pod.pod.source) if facts.pod.pod.source else ()
+    owners = map(facts.ownership.workload, chain)
+    return next((each for each in owners if isinstance(each, Deployment | StatefulSet)), None)
+
+
+def _repels_itself(workload: Deployment | StatefulSet, spec: PodSpec, key: str) -> bool:
+    rules = spec.affinity.pod_anti_affinity if spec.affinity else None
+    try:
+        return any(
+            term.topology_key == key
+            and parse_label_selector(term.label_selector).matches(workload.spec.template.metadata.labels)
+            for term in (rules.required if rules else ())
+        )
+    except SelectorError:
+        return False
+
+
+def emptiest_domains(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Yield the domains with the fewest matching pods, if the main reason is the skew."""
+    main, reasons, decision = attempt.main, attempt.reasons, attempt.decision
+    if main.cause.code != CauseCode.SPREAD_SKEW or attempt.origins.daemon_set or decision.pre_filter_phase is None:
+        return
+    names = decision.cluster.nodes.names
+    for counts in decision.pre_filter_phase.states.get(PLUGIN_NAME) or ():
+        column = counts.constraint.column
+        if counts.constraint.topology_key != main.cause.key:
+            continue
+        is_emptiest = counts.eligible_domains & (counts.counts == counts.minimum)
+        rows = np.flatnonzero(counts.eligible & np.append(is_emptiest, False)[column.codes])
+        nodes = {names[row] for row in rows if row < len(names)}
+        obstacles = [each for each in reasons if each.cause != main.cause and not nodes.isdisjoint(each.nodes)]
+        if not obstacles:
+            continue
+        domains = sorted(domain_name(column.values[code]) for code in np.flatnonzero(is_emptiest))
+        noun, pods = _NOUNS.get(main.cause.key, "domain"), plural(counts.minimum, "matching pod")
+        subject = f"{noun}s {format_names(domains, 2)} count" if domains[1:] else f"{noun} {domains[0]} counts"
+        texts = format_names(list(dict.fromkeys(map(_obstacle_text, obstacles))), 2)
+        yield Remark("EmptiestDomain", f"{subject} for skew with {pods}, but the pod cannot run there: {texts}")
+
+
+def _obstacle_text(reason: ReasonGroup) -> str:
+    code, key = reason.cause.code, reason.cause.key
+    if code == CauseCode.UNTOLERATED_TAINT:
+        return f"taint {key}"
+    if code == CauseCode.INSUFFICIENT_RESOURCE:
+        return f"not enough free {key}"
+    return "cordoned" if code == CauseCode.CORDONED else lower_first(reason.text)
+
+
+def host_port_origin(_cause: Cause, pod: AdmittedPod, _objects: ObjectStore) -> Iterator[Origin]:
+    """Yield the setting that makes a host port of a port that does not look like one."""
+    if pod.spec.host_network:
+        yield Origin(remarks=(Remark("HostNetwork", "hostNetwork: true makes each containerPort a host port"),))
+
+
+def port_daemon_set(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Yield the DaemonSet that holds a host port, unless the pod belongs to one too."""
+    cause = attempt.main.cause
+    if cause.code != CauseCode.HOST_PORT or cause.name or is_daemon_set_pod(attempt.decision.pod.pod):
+        return
+    for record in (each for each in attempt.pods_on(attempt.nodes[:1]) if is_daemon_set_pod(each.pod)):
+        ports = (each for container in record.pod.spec.containers for each in container.ports)
+        if any(f"{each.host_port}/{each.protocol or 'TCP'}" == cause.key for each in ports):
+            yield Remark(
+                "PortHolder",
+                f"{attempt.owner_of(record)} holds it, and would on new nodes too",
+                "Remove hostPort and expose the pod through a Service. If it needs a host port, use another one",
+            )
+            return
+
+
+def _selects(term: AffinityTerm, record: PodRecord, attempt: FailedAttempt) -> bool:
+    namespace = attempt.cluster.objects.find(Namespace, record.namespace)
+    return term.matches(record.namespace, namespace.metadata.labels if namespace else {}, record.pod.labels)
+
+
+def repelling_workloads(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Yield the other workloads whose anti-affinity selects the pod."""
+    if attempt.main.cause.code != CauseCode.EXISTING_POD_ANTI_AFFINITY:
+        return
+    pod, owners, keys = attempt.decision.pod, set[WorkloadKey](), set[str]()
+    for record in attempt.pods_on(attempt.cluster.nodes.names):
+        for term in (each for each in record.pod_class.terms.required_anti if _selects(each, pod, attempt)):
+            owners.add(attempt.owner_of(record))
+            keys.update(requirement.key for requirement in term.selector.requirements)
+    if others := sorted(owners - {attempt.owner_of(pod)}, key=str):
+        names, labels = format_names(list(map(str, others)), 2), pod.pod.labels
+        selected = ", ".join(f"{key}={labels[key]}" for key in sorted(keys) if key in labels)
+        yield Remark(
+            "RepellingWorkload",
+            f"the podAntiAffinity of {names} selects this pod" + f" by its label {selected}" * bool(selected),
+            f"Narrow the podAntiAffinity of {names} if it is not meant for this pod, or add a node",
+            tuple(
+                Setting(
+                    object=named(each), path=pointer(*template_path(each.kind), "spec", "affinity", "podAntiAffinity")
+                )
+                for each in others[:2]
+            ),
+        )
+
+
+def matches_in_other_namespaces(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Yield the namespaces of the pods that an affinity would match, if it searched there."""
+    terms = attempt.decision.pod.pod_class.terms.required if attempt.main.cause.code == CauseCode.POD_AFFINITY else ()
+    for term in terms:
+        records = attempt.pods_on(attempt.cluster.nodes.names)
+        matches = [record for record in records if term.selector.matches(record.pod.labels)]
+        if matches and not any(_selects(term, record, attempt) for record in matches):
+            names = format_names(sorted({record.namespace for record in matches}), 3)
+            yield Remark(
+                "OtherNamespace",
+                f"the matching pods run in namespace {names}, which the affinity term does not search",
+                f"Add {names} to the namespaces of the podAffinity term",
+            )
+            return

@@ -1,0 +1,191 @@
+"""Volumes that do not get provisioned: a recorded failure, a lack of capacity, or the order of a release."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from kschedctl.causes.base import BlockCause, named
+from kschedctl.causes.facts import PodFacts
+from kschedctl.objects.node import Node
+from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.selectors import SelectorError, parse_label_selector
+from kschedctl.objects.storage import CsiStorageCapacity, PersistentVolumeClaim, StorageClass
+from kschedctl.objects.units import format_resource_amount
+from kschedctl.products.deploy_tools import Phase
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.scheduler.volumes.claims import claim_class_name
+from kschedctl.scheduler.volumes.provisioning import volume_limit
+from kschedctl.workloads.release import ReleaseStep
+
+
+class ProvisioningFailed(BlockCause, frozen=True, kw_only=True):
+    """A provisioner has recorded that it cannot create the volume of a PVC."""
+
+    code: str = "Provisioning"
+    is_decisive: bool = True
+    rules_out: frozenset[str] = frozenset({"storage-class", "new-volume", "new-class"})
+    claim: str
+    message: str
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        return f"PVC {self.claim} cannot be provisioned" + f": {self.message}" * bool(self.message)
+
+    def summary(self) -> str:
+        """See `BlockCause.summary`."""
+        return "a volume cannot be provisioned"
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        return f"Resolve the recorded failure of PVC {self.claim} in its StorageClass or provisioner"
+
+
+def failed_provisioning(facts: PodFacts) -> ProvisioningFailed | None:
+    """Detect a recorded failure. The PV controller also records one whenever no static PV matches."""
+    record = next((each for each in facts.records if each.reason == "ProvisioningFailed"), None)
+    if record is None or facts.symptom.code == "StaticBinding":
+        return None
+    return ProvisioningFailed(owner=named(record.subject), claim=record.subject.name, message=record.message)
+
+
+class ReleaseOrder(BlockCause, frozen=True, kw_only=True):
+    """The release creates a PVC in a `step` that waits for the pod that needs it."""
+
+    code: str = "ReleaseOrder"
+    field: str = "metadata.annotations"
+    is_decisive: bool = True
+    has_all_fixes: bool = True
+    name: str
+    step: ReleaseStep
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        tool = self.step.tool
+        when = f"only after this {tool.name} hook has finished"
+        if tool.has_waves:
+            when = f"in {tool.name} sync wave {self.step.wave} of a later step, which waits for this pod"
+        return f"the pod needs {self.name}, but the release creates it {when}"
+
+    def summary(self) -> str:
+        """See `BlockCause.summary`."""
+        return "the release creates a PVC only after the pod that needs it"
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        tool = self.step.tool
+        if tool.has_waves:
+            return f"Give {self.name} this pod's hook phase and a {tool.weights[0]} no later than its own"
+        hint = f"Make {self.name} an earlier hook (the same {next(iter(tool.hooks))}, with a lower {tool.weights[0]})"
+        return hint + ", or run the hook after the install" * (self.step.phase is Phase.MAIN)
+
+
+def release_order(facts: PodFacts) -> ReleaseOrder | None:
+    """Detect a PVC that is applied too late."""
+    if all(reason.cause.code != CauseCode.PVC_UNUSABLE for reason in facts.reasons):
+        return None
+    needed = {(reason.cause.kind, reason.cause.namespace, reason.cause.name) for reason in facts.reasons}
+    for step in facts.later_steps:
+        for obj in (obj for obj in step.objects if (type(obj).__name__, obj.namespace, obj.name) in needed):
+            return ReleaseOrder(owner=named(obj), name=f"{type(obj).__name__} {obj.name}", step=step)
+    return None
+
+
+class ClaimTooLarge(BlockCause, frozen=True, kw_only=True):
+    """A PVC requests more than its driver publishes for any eligible node."""
+
+    code: str = CauseCode.STORAGE_CAPACITY
+    field: str = "spec.resources.requests.storage"
+    claim: PersistentVolumeClaim
+    size: str
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        request = self.claim.spec.resources.requests.get("storage")
+        return (
+            f"not enough storage capacity for PVC {self.claim.name}: it requests {request}, and StorageClass "
+            f"{claim_class_name(self.claim)} has at most {self.size} for an eligible node"
+        )
+
+    def summary(self) -> str:
+        """See `BlockCause.summary`."""
+        return "not enough storage capacity for a PVC on any eligible node"
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        name = claim_class_name(self.claim)
+        return f"Add storage capacity for StorageClass {name}, or recreate the PVC with at most {self.size}"
+
+
+class NoCapacityPublished(BlockCause, frozen=True, kw_only=True):
+    """A driver publishes no capacity for the eligible nodes, or zero. The scheduler takes both for a full disk."""
+
+    code: str = CauseCode.STORAGE_CAPACITY
+    field: str = "spec.storageCapacity"
+    claim: str
+    storage_class: StorageClass
+    is_zero: bool
+    publishes_any: bool
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        return f"{self.summary()}, so PVC {self.claim} fits at no size"
+
+    def summary(self) -> str:
+        """See `BlockCause.summary`."""
+        amount = "only zero capacity" if self.is_zero else "no CSIStorageCapacity"
+        return (
+            f"CSIDriver {self.storage_class.provisioner} has storageCapacity: true, but publishes {amount} for "
+            f"StorageClass {self.storage_class.name}{' on the eligible nodes' * self.publishes_any}"
+        )
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        driver = self.storage_class.provisioner
+        if self.is_zero:
+            return (
+                f"Free or add storage for StorageClass {self.storage_class.name}. If its disks are not full, check "
+                "the driver's storage configuration"
+            )
+        if self.publishes_any:
+            return f"Check that {driver} runs and has storage on those nodes, or let the pod use nodes where it does"
+        return (
+            f"Check the logs, version and --enable-capacity flag of the provisioner of {driver}, or set "
+            "storageCapacity: false, which gives up capacity checks. If kubectl get csistoragecapacities -A lists "
+            "some, add them to the input"
+        )
+
+
+def storage_capacity(facts: PodFacts) -> BlockCause | None:
+    """Compare a PVC with what its driver publishes for the eligible nodes."""
+    objects, cause = facts.session.cluster.objects, facts.main.cause
+    if cause.code != CauseCode.STORAGE_CAPACITY or not (nodes := facts.blocked_nodes):
+        return None
+    claim = objects.find(PersistentVolumeClaim, cause.name, cause.namespace)
+    if claim is None or (storage_class := objects.find(StorageClass, claim_class_name(claim))) is None:
+        return None
+    published = [
+        each for each in objects.all(CsiStorageCapacity).values() if each.storage_class_name == storage_class.name
+    ]
+    by_size = sorted(published, key=lambda each: -(volume_limit(each) or 0))
+    labels = {label for node in nodes for label in node.metadata.labels.items()}
+    largest = next((each for each in by_size if _covers(each, nodes, labels)), None)
+    if largest is not None and (limit := volume_limit(largest)):
+        return ClaimTooLarge(owner=named(claim), claim=claim, size=format_resource_amount("storage", limit))
+    return NoCapacityPublished(
+        owner=NamedObject(kind="CSIDriver", name=storage_class.provisioner),
+        is_decisive=not published,
+        claim=claim.name,
+        storage_class=storage_class,
+        is_zero=largest is not None,
+        publishes_any=bool(published),
+    )
+
+
+def _covers(capacity: CsiStorageCapacity, nodes: Sequence[Node], labels: set[tuple[str, str]]) -> bool:
+    if capacity.node_topology is None or not labels.issuperset(capacity.node_topology.match_labels.items()):
+        return False
+    try:
+        selector = parse_label_selector(capacity.node_topology)
+    except SelectorError:
+        return False
+    return any(selector.matches(node.metadata.labels) for node in nodes)

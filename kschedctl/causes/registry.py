@@ -1,0 +1,82 @@
+"""The detectors of all topics. In each list, an earlier entry takes precedence."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import Final
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.causes import (
+    cluster_changes,
+    cordons,
+    jobs,
+    node_agents,
+    node_selection,
+    other_pods,
+    pools,
+    provisioning,
+    resources,
+    rollouts,
+    volumes,
+)
+from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+
+DETECTORS: Final[list[Callable[[PodFacts], BlockCause | None]]] = [
+    provisioning.failed_provisioning,
+    provisioning.release_order,
+    rollouts.old_revision,
+    provisioning.storage_capacity,
+    other_pods.too_few_domains,
+    jobs.job_deadlock,
+    node_agents.missing_agent,
+    jobs.whole_job,
+]
+"""Find a cause behind what the filters show. A new cause is registered here."""
+
+REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [rollouts.with_old_pods, pools.with_scale_up]
+"""Add to whichever cause was found. All of them run."""
+
+ATTEMPT_DETECTORS: Final[list[Callable[[FailedAttempt], BlockCause | None]]] = [
+    cluster_changes.lost_zone,
+    node_selection.wrong_effect,
+    node_agents.unready_nodes,
+    cordons.stuck_drain,
+]
+"""Find a cause that the reasons of a pod that could move would misstate. They run for every attempt that fails."""
+
+TRACERS: Final[Mapping[str, Callable[[Cause, AdmittedPod, ObjectStore], Iterator[Origin]]]] = {
+    CauseCode.INSUFFICIENT_RESOURCE: resources.request_origin,
+    CauseCode.NODE_SELECTOR: node_selection.selector_origin,
+    CauseCode.NODE_AFFINITY: node_selection.affinity_origin,
+    CauseCode.UNTOLERATED_TAINT: node_selection.taint_origin,
+    CauseCode.HOST_PORT: other_pods.host_port_origin,
+    CauseCode.NO_MATCHING_VOLUME: volumes.unmatched_claim_origin,
+    CauseCode.PVC_UNUSABLE: volumes.unusable_claim_origin,
+    CauseCode.VOLUME_TOPOLOGY: volumes.topology_origin,
+}
+"""Trace a reason to the object that sets it. The first result counts, and the work does not grow with the cluster."""
+
+ORIGIN_REFINERS: Final[list[Callable[[Origin, FailedAttempt], Origin]]] = [
+    volumes.with_lost_location,
+    node_selection.with_open_zones,
+    cordons.with_cordon_purpose,
+]
+"""Add what the nodes show to the origin of the main reason."""
+
+REMARKERS: Final[list[Callable[[FailedAttempt], Iterator[Remark]]]] = [
+    resources.daemon_overhead,
+    node_selection.shared_fault,
+    other_pods.emptiest_domains,
+    cluster_changes.zone_share,
+    cluster_changes.growth,
+    resources.largest_consumer,
+    other_pods.repelling_workloads,
+    other_pods.port_daemon_set,
+    other_pods.matches_in_other_namespaces,
+    cordons.retired_pool,
+    node_selection.near_nodes,
+]
+"""Describe the surroundings of a filter's cause. Each sees the remarks of those before it."""

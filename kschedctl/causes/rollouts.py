@@ -1,0 +1,214 @@
+"""Old pods that keep a rollout from continuing: those that are in the way, and those that stay pending."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Final
+
+from kschedctl.causes.base import BlockCause, FixCandidate, Remark
+from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
+from kschedctl.objects.apps import Deployment, ReplicaSet, StatefulSet
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.simulation.session import Session
+from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existing_pod
+from kschedctl.workloads import Workload, WorkloadKey, replica_count
+from kschedctl.workloads.replica_sets import is_same_template
+from kschedctl.workloads.stateful_set import REVISION_LABEL, expand_stateful_set, pod_ordinal
+from kschedctl.workloads.stateful_set_update import is_deleted_by_update, uses_on_delete_strategy
+
+_MAX_SINGLE_TRIALS: Final = 3
+
+
+class OldRevision(BlockCause, frozen=True, kw_only=True):
+    """A pending StatefulSet pod would fit with the current template ("forced rollback" upstream).
+
+    Attributes:
+        pod: The pod.
+        stateful_set: The name of its StatefulSet.
+        node: Where its replacement fits.
+        is_outdated: Whether the question changes the template.
+        symptom: What stops the pod with its old spec.
+    """
+
+    code: str = "OldRevision"
+    field: str = f"metadata.labels.{REVISION_LABEL}"
+    is_decisive: bool = True
+    has_all_fixes: bool = True
+    pod: NamedObject
+    stateful_set: str
+    node: str
+    is_outdated: bool
+    symptom: BlockCause
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        return f"{self.pod.name} is from an old revision of StatefulSet {self.stateful_set}"
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        yield Remark(
+            "NotReplaced", "the current template fits, but the controller does not replace a pod that is not ready"
+        )
+        yield from islice(self.symptom.facts_after("with the old spec"), 1)
+
+    def summary(self) -> str:
+        """See `BlockCause.summary`."""
+        return "a StatefulSet does not replace its pending pod of an old revision"
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        return f"Delete pod {self.pod.namespace}/{self.pod.name}" + " after applying the template" * self.is_outdated
+
+    def candidates(self) -> Iterator[FixCandidate]:
+        """See `BlockCause.candidates`."""
+        note = f"it is recreated from the current template, and fits on {self.node}"
+        yield FixCandidate(self.hint(), self.pod, note=note, node=self.node)
+
+
+def old_revision(facts: PodFacts) -> OldRevision | None:
+    """Detect a pending pod that its StatefulSet does not replace."""
+    session, pod, owner = facts.session, facts.pod.pod, facts.pod.pod.metadata.controller
+    if owner is None or owner.kind != "StatefulSet" or pod.node_name:
+        return None
+    stateful_set, ordinal = session.cluster.objects.find(StatefulSet, owner.name, pod.namespace), pod_ordinal(pod.name)
+    if stateful_set is None or (existing := session.find(pod.namespace, pod.name)) is None or existing.pod.node_name:
+        return None
+    is_current = pod.labels.get(REVISION_LABEL, "") == stateful_set.status.update_revision != ""
+    is_updated = uses_on_delete_strategy(stateful_set) or is_deleted_by_update(stateful_set, ordinal)
+    if (is_current and not facts.is_outdated) or not is_updated:
+        return None
+    if (node := _selected_node(session, expand_stateful_set(stateful_set, [ordinal]).pods[0])) is None:
+        return None
+    target = NamedObject(kind="Pod", namespace=pod.namespace, name=pod.name)
+    return OldRevision(
+        owner=target,
+        pod=target,
+        stateful_set=owner.name,
+        node=node,
+        is_outdated=facts.is_outdated,
+        symptom=facts.symptom,
+    )
+
+
+class OldPods(Remark, frozen=True, kw_only=True):
+    """The old `pods` of a `workload`, without which the new pod fits on `node`.
+
+    The limits are those of a Deployment's strategy, as numbers of pods.
+    """
+
+    workload: WorkloadKey
+    pods: list[str]
+    node: str
+    are_terminating: bool
+    replicas: int | None
+    max_surge: int | None
+    max_unavailable: int | None
+
+
+def with_old_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:
+    """Name the old-revision pods without which the pod fits, verified by scheduling it again."""
+    if facts.main.too_large or facts.main.cause.code in NODE_EXCLUDING_CAUSES or not (found := _in_the_way(facts)):
+        return cause
+    key, pods, node = found
+    workload, names = facts.ownership.workload(key), sorted(each.name for each in pods)
+    max_surge, max_unavailable = _surge_limits(workload)
+    are_terminating = all(each.pod.is_terminating for each in pods)
+    if facts.is_settled and (are_terminating or max_unavailable):
+        return cause  # the rollout has removed what it may
+    noun, verb = ("predecessors", "are") if pods[1:] else ("predecessor", "is")
+    old_pods = OldPods(
+        "OldPods",
+        f"this {'new' if max_surge == 0 else 'surge'} pod is blocked by its own {noun}: it fits on {node} once "
+        f"{format_names(names, 2)} {verb} gone",
+        settings=(Setting(path="/spec/strategy"),),
+        workload=key,
+        pods=names,
+        node=node,
+        are_terminating=are_terminating,
+        replicas=None if workload is None else replica_count(workload),
+        max_surge=max_surge,
+        max_unavailable=max_unavailable,
+    )
+    return cause.with_remarks(old_pods, _strategy_remark(old_pods))
+
+
+def _strategy_remark(old: OldPods) -> Remark:
+    """Say what the workload's update strategy does about its old pods."""
+    title = f"{old.workload.kind} {old.workload.name}"
+    if old.are_terminating:
+        subject = "predecessors are" if old.pods[1:] else "predecessor is"
+        return Remark("Terminating", f"the {subject} already terminating, so waiting is enough", "Wait")
+    if old.max_unavailable:
+        text = f"{title} may remove {old.max_unavailable} of {old.replicas} replicas first, so this may be temporary"
+        return Remark("Strategy", text, "Check the whole rollout with kschedctl simulate")
+    text = "maxUnavailable resolves to 0, so no ready old pod is removed" if old.max_unavailable == 0 else ""
+    downtime = " (causes downtime)" if old.replicas is not None and old.replicas <= len(old.pods) else ""
+    hint = f"To remove old pods first, set maxSurge: 0 and maxUnavailable: {len(old.pods)} on {title}{downtime}"
+    return Remark("Strategy", text, hint)
+
+
+def _surge_limits(workload: Workload | None) -> tuple[int | None, int | None]:
+    from kschedctl.simulation.controllers.deployment import resolve_fenceposts  # `explain` needs no other controller
+
+    if not isinstance(workload, Deployment):
+        return None, None
+    replicas, strategy = replica_count(workload) or 0, workload.spec.strategy
+    return (0, replicas) if strategy and strategy.type == "Recreate" else resolve_fenceposts(workload, replicas)
+
+
+def _in_the_way(facts: PodFacts) -> tuple[WorkloadKey, list[PodRecord], str] | None:
+    """Return the workload, a small set of its old pods that is enough, and the node. Prefer terminating pods."""
+    pod = facts.pod.pod.source
+    if pod is None or (owner := pod.metadata.controller) is None or owner.kind not in ("ReplicaSet", "DaemonSet"):
+        return None
+    key = next((each for each in facts.ownership.owner_chain(pod) if each.kind in ("Deployment", "DaemonSet")), None)
+    if key is None or not (pods := _old_pods(facts, pod, key)) or (node := _node_without(facts, pods)) is None:
+        return None
+    on_node = [each for each in pods if each.pod.node_name == node]
+    singles = ([each] for each in (on_node or pods)[:_MAX_SINGLE_TRIALS])
+    for subset in ([each for each in pods if each.pod.is_terminating], *singles, on_node):
+        if 0 < len(subset) < len(pods) and (other_node := _node_without(facts, subset)) is not None:
+            return key, subset, other_node
+    return key, pods, node
+
+
+def _revision(pod: Pod) -> tuple[str, str]:
+    owner = pod.metadata.controller
+    return owner.name if owner else "", pod.metadata.labels.get(REVISION_LABEL, "")
+
+
+def _old_pods(facts: PodFacts, pod: Pod, key: WorkloadKey) -> list[PodRecord]:
+    """List the workload's bound pods from earlier revisions than `pod`."""
+    table, ownership = facts.session.cluster.pods, facts.ownership
+    siblings = [
+        (each, _revision(source) != _revision(pod))
+        for each in table.records
+        if each.namespace == pod.namespace and each is not facts.pod
+        if (source := each.pod.source) is not None and key in ownership.owner_chain(source)
+    ]
+    if facts.is_extra_replica and all(differs for _, differs in siblings):
+        return []  # the workload is not being rolled out
+    others = [each for each, differs in siblings if differs and table.node[each.id] >= 0]
+    workload, replica_set = ownership.workload(key), ownership.workload(ownership.owner_chain(pod)[0])
+    if isinstance(workload, Deployment) and isinstance(replica_set, ReplicaSet):
+        return others if is_same_template(workload.spec.template, replica_set.spec.template) else []
+    created = pod.metadata.creation_timestamp
+    return [each for each in others if not created or (each.pod.metadata.creation_timestamp or "") <= created]
+
+
+def _node_without(facts: PodFacts, records: Sequence[PodRecord]) -> str | None:
+    with facts.session.cluster.fork():
+        for record in records:
+            remove_existing_pod(facts.session, record)
+        return _selected_node(facts.session, facts.pod)
+
+
+def _selected_node(session: Session, pod: Pod | PodRecord) -> str | None:
+    with evaluate_pod(session, pod) as decision:
+        return decision.selected_node if isinstance(decision, Decision) else None

@@ -1,0 +1,189 @@
+"""What is wrong in a drain, for the summary: what blocks evictions, and what the cordon does to replacements."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.reports.document import NEXT_STEP_LABEL, Fact
+from kschedctl.reports.drain.model import SEVERAL_BUDGETS, Drain, HeldByBudget
+from kschedctl.reports.grouping import grouped
+from kschedctl.reports.sentences import join_names
+from kschedctl.reports.simulate.model import PendingGroup
+from kschedctl.reports.simulate.problems import pod_problems
+from kschedctl.reports.suggest.fixes import not_verified
+from kschedctl.reports.suggest.model import SuggestionReport
+from kschedctl.reports.suggest.remedies import has_change, is_complete
+from kschedctl.reports.summary import Problem, cause_facts, step_rows
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.stages import BlockCode
+
+_QUOTA_HINT: Final = (
+    "Raise the ResourceQuota before draining, to at least its usage plus the replacement pods' requests. It rejects "
+    "them even after the old pods terminate, so it may have changed since those pods started"
+)
+
+
+def drain_causes(report: Drain) -> list[Fact]:
+    """Return the causes: what blocks evictions first, then what stops replacement pods."""
+    waiting = {each.pod for each in report.waits_for_removal}
+    pending = [group for group in report.pending if not waiting.issuperset(group.pods)]
+    is_consequence = bool(report.pending or report.not_created)
+    blocked = list(_waiting_pdbs(report))
+    return [
+        *cause_facts(_own_problems(report)),
+        *cause_facts(pod_problems(report, pending)),
+        *(
+            Fact("blocked", each.facts) if is_consequence and not each.cause else cause_facts([each])[0]
+            for each in blocked
+        ),
+    ]
+
+
+def drain_fixes(report: Drain) -> Iterator[tuple[str, str]]:
+    """Yield labeled rows with the fixes and next steps."""
+    # If a PDB blocks the drain, the nodes never become empty, so the pending pods need another fix.
+    waiting = {each.pod for each in report.waits_for_removal if not report.deadlocks}
+    pending = [_before_draining(group) for group in report.pending if not waiting.issuperset(group.pods)]
+    by_quota = {group.workload for group in report.not_created if group.blocked_by_quota}
+    replacements = (
+        replace(each, hint=_QUOTA_HINT) if each.name in by_quota and each.kind == BlockCode.QUOTA else each
+        for each in pod_problems(report, pending)
+    )
+    problems = [*_own_problems(report), *_waiting_pdbs(report), *_nodes_to_keep(report), *replacements]
+    yield from step_rows(problems, report.remedies)
+    yield from ((NEXT_STEP_LABEL, not_verified(text)) for text in _lasting_advice(report))
+
+
+def _own_problems(report: Drain) -> Iterator[Problem]:
+    if names := [pod.full_name for pod in report.treated("refuse")]:
+        have, them = ("has", "it") if len(names) == 1 else ("have", "them")
+        yield Problem([f"{join_names(names)} {have} no controller; --force would delete {them} permanently"])
+    for pdbs in grouped((pdb for pdb in report.deadlocks if pdb.overlapping), lambda pdb: tuple(pdb.pods)):
+        text = f"Cannot evict {join_names(pdbs[0].pods)}: {SEVERAL_BUDGETS} ({join_names([p.budget for p in pdbs])})"
+        yield _with_advice(Problem([text]), pdbs, report)
+    own_fault = (pdb for pdb in report.deadlocks if not (pdb.overlapping or pdb.waits_for))
+    for pdbs in grouped(own_fault, lambda pdb: pdb.why):
+        yield _with_advice(Problem(_pdb_facts(pdbs[0]), key=pdbs[0].why, label=f"PDB {pdbs[0].budget}"), pdbs, report)
+        for pdb in pdbs[1:]:
+            yield Problem([pdb.why], key=pdb.why, label=f"PDB {pdb.budget}", fixes=_pdb_fixes(pdb, report))
+    yield from _spread_wait(report)
+    for setting, pods in _returning_by_setting(report).items():
+        keep = "" if setting == "spec.nodeName" else ", and tolerate only the taints that it needs"
+        yield Problem(
+            [
+                f"{join_names(pods)} would be recreated on a drained node",
+                f"{setting} in the pod template bypasses the cordon",
+            ],
+            hint=f"Remove {setting} from the template of {join_names(pods, 2)}{keep}",
+        )
+
+
+def _pdb_facts(pdb: HeldByBudget) -> list[str]:
+    main, *others = pdb.facts or [pdb.why]
+    awaited = [pod for pod in pdb.waits_for if pod != pdb.already_pending]
+    waiting = [f"it is waiting for {join_names(awaited)} to be scheduled"] if awaited else []
+    return [f"PDB {pdb.budget} {main}", f"it keeps {join_names(pdb.pods)} from being evicted", *others, *waiting]
+
+
+def _pdb_fixes(pdb: HeldByBudget, report: Drain) -> list[SuggestionReport]:
+    is_changed = has_change(report.remedies, f"PodDisruptionBudget {pdb.budget}")
+    return [] if is_changed else [fix for fix in report.suggestions if fix.unblocks == pdb.budget]
+
+
+def _with_advice(problem: Problem, pdbs: Sequence[HeldByBudget], report: Drain) -> Problem:
+    """Add the fixes of the first PDB, and the advice for those that have none."""
+    fixed = {fix.unblocks for fix in report.suggestions}
+    unfixed = [pdb for pdb in pdbs if pdb.next_step and pdb.budget not in fixed]
+    hint = unfixed[0].next_step if unfixed else ""
+    if others := [pdb.budget for pdb in unfixed if pdb.next_step != hint and not pdb.cause]:
+        hint += f". Do the same for {join_names(others, 3)}"
+    return replace(problem, hint=hint, fixes=[fix for pdb in pdbs[:1] for fix in _pdb_fixes(pdb, report)])
+
+
+def _waiting_pdbs(report: Drain) -> Iterator[Problem]:
+    """Yield the PDBs that block evictions as a consequence of pending pods."""
+    pdbs = [pdb for pdb in report.deadlocks if pdb.waits_for and not pdb.overlapping]
+    if len(pdbs) == 1:
+        yield _with_advice(Problem(_pdb_facts(pdbs[0])), pdbs, report)
+        return
+    deadlocked = [pdb for pdb in pdbs if pdb.cause and pdb.cause.code == "Deadlock"]
+    for same in grouped(deadlocked, lambda pdb: pdb.cause and pdb.cause.text):
+        assert same[0].cause is not None
+        yield _with_advice(Problem(same[0].cause.lines(), cause=same[0].cause), same, report)
+    if others := [pdb for pdb in pdbs if pdb not in deadlocked]:
+        names = join_names([pdb.budget for pdb in others])
+        text = f"PDBs {names} allow no further evictions while some of their pods are pending"
+        yield _with_advice(Problem([text]), others, report)
+
+
+def _spread_wait(report: Drain) -> Iterator[Problem]:
+    if not (pods := report.waits_for_removal):
+        return
+    keys = " and ".join(dict.fromkeys(key for pod in pods for key in pod.topology_keys))
+    noun, verb = ("node", "is") if len(report.nodes) == 1 else ("nodes", "are")
+    until = "" if report.blocked else f" until the drained {noun} {verb} deleted or uncordoned"
+    yield Problem(
+        [
+            f"{join_names([pod.pod for pod in pods], 2)} cannot be rescheduled{until}",
+            f"topology spread over {keys} still counts the cordoned {noun}, where the fewest replicas run, so any "
+            "other node would exceed maxSkew",
+            *["do not delete a node that still runs blocked pods"] * report.blocked,
+        ]
+    )
+
+
+def _returning_by_setting(report: Drain) -> dict[str, list[str]]:
+    pods_by_setting: dict[str, list[str]] = {}
+    for pod in report.returning:  # reports of earlier releases lack the setting
+        pods_by_setting.setdefault(report.return_settings.get(pod, "a toleration or spec.nodeName"), []).append(pod)
+    return pods_by_setting
+
+
+def _nodes_to_keep(report: Drain) -> Iterator[Problem]:
+    """Name the nodes whose pods cannot leave because of their volumes, if the drain has other nodes."""
+    workloads = {
+        group.workload
+        for group in report.pending
+        if not group.suggestions and any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in group.reasons)
+    }
+    nodes = sorted({pod.node for pod in report.pods if pod.workload in workloads and pod.placed_on is None})
+    if 0 < len(nodes) < len(report.nodes):
+        names = join_names(sorted(workloads))
+        yield Problem(
+            [], hint=f"To keep {names} running, leave {join_names(nodes, 5)} out of the drain and simulate again"
+        )
+
+
+def _lasting_advice(report: Drain) -> Iterator[str]:
+    """Yield the advice that holds beside a verified fix."""
+    is_self_inflicted = any(group.cause and group.cause.code == CauseCode.CORDONED for group in report.pending)
+    has_batch = report.deadlocks and report.nodes[1:] and not report.upgrade
+    if is_self_inflicted and has_batch and is_complete(report.remedies):
+        yield "If the nodes return, try one at a time instead: --replace --max-surge 0 --max-unavailable 1"
+    if report.treated("refuse"):
+        yield "Ask the owners of the pods without a controller to move them, or to agree to --force"
+    if report.waits_for_removal and not report.deadlocks:
+        yield (
+            "If the drained nodes are being retired, delete them once they are empty. "
+            "If not, the wait ends when you uncordon them"
+        )
+        is_offered = any(change.kind == "spread-relax" for remedy in report.remedies for change in remedy.changes)
+        if not is_offered and all(pod.avoided_by_honor for pod in report.waits_for_removal):
+            yield (
+                "To avoid the wait, set nodeTaintsPolicy: Honor in the spread constraint before draining "
+                "(a template change, which can restart the pods)"
+            )
+
+
+def _before_draining(pending_group: PendingGroup) -> PendingGroup:
+    """Say that a spread constraint has to change first, as pods that are already pending keep the old one."""
+    fixes = [
+        replace(fix, text=f"{fix.text} before draining")
+        if any(change.kind in ("spread-relax", "spread-drop") for change in fix.changes)
+        else fix
+        for fix in pending_group.suggestions
+    ]
+    return replace(pending_group, suggestions=fixes)

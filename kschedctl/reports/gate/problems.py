@@ -1,0 +1,75 @@
+"""What is wrong in the scenarios of a gate, for the summary."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import format_names
+from kschedctl.reports.document import Fact
+from kschedctl.reports.gate.model import GateFinding, ScenarioResult
+from kschedctl.reports.gate.sentences import failure_text, outcome_text, place_text
+from kschedctl.reports.model import SourcePlace
+from kschedctl.reports.simulate.problems import volume_conflicts
+from kschedctl.reports.summary import Problem, cause_facts
+from kschedctl.reports.verdicts import capitalized
+from kschedctl.whatif.scenarios.check_results import OMITTED
+
+
+def failures(scenario: ScenarioResult) -> list[str]:
+    """Say in a few words what fails."""
+    return list(dict.fromkeys(problem.kind for problem in _problems(scenario, in_repository=False)))
+
+
+def gate_causes(scenarios: Sequence[ScenarioResult], *, in_repository: bool = False) -> list[Fact]:
+    """Return each cause once, with its scenarios if there are several. See `place_text` for `in_repository`."""
+    causes: dict[object, tuple[Fact, list[str]]] = {}
+    for scenario in scenarios:
+        for fact in cause_facts(_problems(scenario, in_repository=in_repository), by_size=False):
+            causes.setdefault((*fact.texts, *fact.nested_lines), (fact, []))[1].append(scenario.name)
+    return [
+        replace(fact, texts=[f"In {format_names(names, 3)}: {fact.texts[0]}"]) if scenarios[1:] else fact
+        for fact, names in causes.values()
+    ]
+
+
+def _problems(scenario: ScenarioResult, *, in_repository: bool) -> Iterator[Problem]:
+    """Yield the blockers, then the findings of each expectation."""
+    if scenario.error is not None:
+        yield Problem([outcome_text(scenario)])
+    locate = partial(place_text, scenario, in_repository=in_repository)
+    for blocker in scenario.blockers:
+        location, kind = locate(blocker.source or scenario.source), capitalized(blocker.summary)
+        yield Problem(
+            [blocker.message], key=blocker.code, kind=kind, label=", ".join(blocker.workloads[:1]), location=location
+        )
+    conflicts = volume_conflicts(scenario.simulation) if scenario.simulation else []
+    explained = {workload for blocker in conflicts for workload in blocker.workloads}
+    unscheduled = {
+        each.cause for rule in scenario.expectations if rule.rule == "schedulable" for each in rule.findings
+    }
+    for expectation in scenario.expectations:
+        kind = capitalized(failure_text(expectation, scenario.simulation)) if expectation.findings else ""
+        for finding in (part for each in expectation.findings for part in each.parts or [each]):
+            problem = _problem(finding, expectation.title, kind, locate)
+            if expectation.rule == "max-pending" and finding.cause in unscheduled:
+                yield replace(problem, is_background=True)  # it is about the same pods
+            elif not (finding.cause == "rollout" and finding.workload in explained):
+                yield problem
+
+
+def _problem(finding: GateFinding, title: str, kind: str, locate: Callable[[SourcePlace], str]) -> Problem:
+    # Each PDB is a cause of its own, with its own nodes and fix.
+    cause, is_omission = finding.message if finding.cause in ("", "PDB") else finding.cause, finding.cause == OMITTED
+    return Problem(
+        finding.facts or [finding.summary or finding.message],
+        key=(title, cause, finding.change == "existing"),
+        kind=kind,
+        label=finding.workload or "",
+        pods=finding.pods,
+        cells={"if lost": " and ".join(finding.failed)} if finding.failed else {},
+        location="" if is_omission else locate(finding.source),
+        is_background=is_omission,
+    )

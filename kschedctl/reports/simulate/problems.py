@@ -1,0 +1,212 @@
+"""What is wrong in a report on many pods, for the summary."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Container, Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
+
+from kschedctl.causes.filter_wording import STEP_BY_OUTCOME
+from kschedctl.causes.reasons import main_reason
+from kschedctl.objects.phrases import lower_first, plural
+from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.cause.build import cause_of_reasons
+from kschedctl.reports.document import CAUSE_LABEL, NEXT_STEP_LABEL
+from kschedctl.reports.kueue.document import kueue_next_step
+from kschedctl.reports.model import Caveat
+from kschedctl.reports.next_steps import SHARED_VOLUME_ROLLOUT, caveat_steps
+from kschedctl.reports.quota_increases import QuotaIncrease
+from kschedctl.reports.refusal_advice import refusal_hint
+from kschedctl.reports.sentences import join_names
+from kschedctl.reports.simulate import sentences
+from kschedctl.reports.simulate.model import NotCreatedGroup, PendingGroup, RefusedGroup, Simulation
+from kschedctl.reports.simulate.other_schedulers import pending_message
+from kschedctl.reports.suggest.remedies import RemedyReport
+from kschedctl.reports.summary import Problem, step_rows
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.stages import BlockCode
+
+if TYPE_CHECKING:
+    from kschedctl.reports.drain.model import Drain
+
+_NEW_POD_STATES: Final = {"Unschedulable": "is unschedulable", "NotCreated": "cannot be created"}
+_NODE_NAME_HINT: Final = (
+    "Unless the pods need that node's data or hardware, remove spec.nodeName to let the scheduler choose"
+)
+
+
+def pending_problems(groups: Iterable[PendingGroup]) -> Iterator[Problem]:
+    """Yield a problem for each workload with pending pods."""
+    for group in groups:
+        cause = group.cause or cause_of_reasons(group.reasons)
+        hint = (group.held_by and kueue_next_step(group.held_by.code)) or STEP_BY_OUTCOME.get(group.outcome, "")
+        main = main_reason(group.reasons) if group.reasons else None
+        is_shortage = main is not None and main.cause.code == CauseCode.INSUFFICIENT_RESOURCE
+        is_advised = not group.already_pending or (cause is not None and cause.decisive)
+        problem = Problem(
+            cause.lines() if cause else [pending_message(group)],
+            key=cause and (cause.key or cause.summary),
+            kind=cause.code if cause else "",
+            request=(main.cause.key, main.needs or 0) if main and is_shortage else None,
+            is_background=group.already_pending,
+            hint=hint if is_advised else "",
+            cause=cause if is_advised else None,
+            fixes=group.suggestions,
+        )
+        names = [group.workload, *group.other_workloads]
+        for name, count in zip(names, group.workload_pods or [group.count], strict=False):
+            subject = name + " (already pending)" * group.already_pending
+            yield replace(problem, subject=subject, name=name, pods=count)
+
+
+def uncreated_problems(
+    groups: Iterable[NotCreatedGroup], increases: Sequence[QuotaIncrease] = (), rolling: Container[str] = ()
+) -> Iterator[Problem]:
+    """Yield a problem for each workload whose pods are not created. `rolling` are those in a rollout."""
+    for group in groups:
+        reason, namespace = group.blocked_by, named_workload(group.workload).namespace or ""
+        yield Problem(
+            [sentences.waiting_text(group)],
+            group.workload,
+            key=(reason.code, reason.kind, reason.namespace, reason.name)
+            if reason and reason.name
+            else group.waits_for,
+            kind=reason.code if reason else "",
+            name=group.workload,
+            pods=group.count,
+            hint=refusal_hint(reason, namespace, increases, in_rollout=group.workload in rolling) if reason else "",
+        )
+
+
+def rejected_problems(groups: Iterable[RefusedGroup]) -> Iterator[Problem]:
+    """Yield a problem for each workload whose pods a kubelet rejects."""
+    for group in groups:
+        facts, name = sentences.kubelet_rejection_facts(group), group.workload
+        yield Problem(facts, name, group.reason, "kubelet", name, group.count, hint=_NODE_NAME_HINT)
+
+
+def split_waiting_replicas(
+    not_created: Sequence[NotCreatedGroup], others: Iterable[PendingGroup | RefusedGroup]
+) -> tuple[list[NotCreatedGroup], list[tuple[str, str]]]:
+    """Return the groups with a cause of their own, and rows for replicas that wait for an earlier one that has one."""
+
+    def is_waiting(group: NotCreatedGroup) -> bool:
+        return group.blocked_by is not None and group.blocked_by.code == BlockCode.EARLIER_REPLICA
+
+    explained = {each.workload for each in others} | {each.workload for each in not_created if not is_waiting(each)}
+    followers = [each for each in not_created if is_waiting(each) and each.workload in explained]
+    return [each for each in not_created if each not in followers], sentences.not_created_rows(followers)
+
+
+def pod_problems(report: Simulation | Drain, pending: Iterable[PendingGroup]) -> list[Problem]:
+    """Return why pods are not created, are rejected by a kubelet, or stay pending. Gangs come before their pods."""
+    not_created, _ = split_waiting_replicas(report.not_created, [*report.pending, *report.refused])
+    increases, rollouts = (report.quota_increases, report.rollouts) if isinstance(report, Simulation) else ((), ())
+    gangs = [
+        Problem(
+            [f"PodGroup {group.name} needs {plural(group.min_count or 0, 'pod')} at once: {group.message}"],
+            kind="gang",
+            pods=group.wanted,
+            fixes=[replace(fix, text=f"{group.name}: {fix.text}") for fix in group.suggestions[:1]]
+            + group.suggestions[1:],
+        )
+        for group in report.groups
+        if (group.min_count and not group.satisfied) or group.suggestions
+    ]
+    return [
+        *uncreated_problems(not_created, increases, {rollout.workload for rollout in rollouts}),
+        *rejected_problems(report.refused),
+        *gangs,
+        *pending_problems(pending),
+    ]
+
+
+def volume_conflicts(report: Simulation) -> list[Caveat]:
+    """Return the blockers that are the cause of a stuck rollout, and that end if it completes."""
+    stuck = {rollout.workload for rollout in report.rollouts if rollout.stuck}
+    return [
+        caveat
+        for caveat in report.cluster.caveats
+        if caveat.blocks and caveat.code == "multi-attach" and not stuck.isdisjoint(caveat.workloads)
+    ]
+
+
+def stuck_rollouts(
+    report: Simulation, workloads: Collection[str] | None = None, *, with_reasons: bool = True
+) -> Iterator[tuple[str, str]]:
+    """Yield how far each stuck rollout got. A gate passes the `workloads` that its findings are about.
+
+    It is a cause, unless it only follows from that of a new pod.
+    """
+    unscheduled = (pod for pod in reversed(report.pods) if pod.outcome in _NEW_POD_STATES)
+    clauses = {
+        pod.workload: f": new pod {pod.name} {_NEW_POD_STATES[pod.outcome]}"
+        for pod in unscheduled
+        if pod.origin == "new"
+    }
+    clauses |= {
+        name: f". {SHARED_VOLUME_ROLLOUT}" for blocker in volume_conflicts(report) for name in blocker.workloads
+    }
+    invalid = (group.workload for group in report.pending if group.outcome == "Invalid")
+    clauses |= dict.fromkeys(invalid, ": the API server rejects its new pods")
+    for rollout in report.rollouts:
+        if rollout.stuck and (workloads is None or rollout.workload in workloads):
+            progress_text = f"{rollout.updated} updated, {rollout.old} old"
+            state = f"{rollout.workload} is {sentences.rollout_state(report)} ({progress_text})"
+            if rollout.workload in clauses:
+                yield "rollout", state + clauses[rollout.workload]
+            else:
+                yield CAUSE_LABEL, f"{state}: {rollout.stuck}" if with_reasons else state
+
+
+def stranded_victims(report: Simulation) -> Iterator[tuple[str, str]]:
+    """Say that preemption is why pods that run now are pending afterward."""
+    pending_workloads = {group.workload for group in report.pending if group.outcome == "Unschedulable"}
+    victim_workloads = [
+        victim.workload
+        for victim in report.evictions
+        if victim.recreated and not victim.placed_on and victim.workload in pending_workloads
+    ]
+    if victim_workloads:
+        pods_text = (
+            f"{plural(len(victim_workloads), 'running pod')} of {join_names(list(dict.fromkeys(victim_workloads)), 2)}"
+        )
+        yield CAUSE_LABEL, f"{pods_text} would be evicted by higher-priority pods and then stay pending"
+
+
+def unexplained_groups(report: Simulation, codes: Container[str] = ("priority-class-missing",)) -> list[PendingGroup]:
+    """Return the pending pods, except the invalid ones that a blocker with one of these codes explains."""
+    blockers = (each for each in report.cluster.caveats if each.blocks and each.code in codes)
+    explained = {name for each in blockers for name in each.workloads}
+    return [group for group in report.pending if not (group.outcome == "Invalid" and group.workload in explained)]
+
+
+def simulation_steps(
+    report: Simulation, workloads: Collection[str] | None = None, remedies: Sequence[RemedyReport] = ()
+) -> Iterator[tuple[str, str]]:
+    """Yield a simulation's fixes. A gate passes the `workloads` of its findings, and its own `remedies`."""
+    remedies = remedies or report.remedies
+    pending = unexplained_groups(report, ("priority-class-missing", "limit-range-rejected"))  # these have a step
+    pending = [group for group in pending if _includes_any_workload(group, workloads, report)]
+    names = {name for group in pending for name in (group.workload, *group.other_workloads)}
+    problems = pod_problems(report, pending)
+    names |= {"", *(workloads or ())}
+    problems = [each for each in problems if workloads is None or each.name in names]
+    rows = list(step_rows(problems, remedies))
+    if remedies and volume_conflicts(report) and [each.kind for each in remedies[0].changes] == ["rollout"]:
+        rows[0] = NEXT_STEP_LABEL, f"or {lower_first(rows[0][1])}"  # it follows the blocker's step
+    yield from rows
+    yield from ((NEXT_STEP_LABEL, step) for step in caveat_steps(report.cluster.caveats) if report.fits)
+
+
+def note_rows(report: Simulation) -> list[tuple[str, str]]:
+    """Return the notes that may need action."""
+    return [("note", note) for note in report.notes if note not in (*report.next_steps, *report.background_notes)]
+
+
+def _includes_any_workload(group: PendingGroup, workloads: Collection[str] | None, report: Simulation) -> bool:
+    if workloads is None or group.workload in workloads:
+        return True
+    group_pod_names = set(group.pods)
+    return any(pod.workload in workloads and f"{pod.namespace}/{pod.name}" in group_pod_names for pod in report.pods)
