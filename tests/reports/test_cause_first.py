@@ -148,5 +148,5 @@ def test_gate_explains_why_zone_loss_is_not_survived(report):
 
     out = " ".join(cli.run("gate", "gate.json", "-c", "cluster.json").stdout.split())
 
-    assert re.search(r"cannot be rescheduled: for example, \S+ not enough free cpu .*\(requests", out)
+    assert re.search(r"pods? of \S+ cannot be rescheduled: not enough free cpu .*\(requests", out)
     assert re.search(r"Next step: Add \d .*verified", out)

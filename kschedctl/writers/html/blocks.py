@@ -94,7 +94,9 @@ def _fact_lines(fact: Fact) -> Iterator[Markup]:
     if fact.nested_lines:
         yield _render_nested_list(fact.nested_lines)
     if fact.table:
-        yield _render_table(fact.table)
+        # Open tables would push the next step off the first screen.
+        title = f"{sentence_case(fact.table.columns[0].title)} ({len(fact.table.rows)})"
+        yield element("details", element("summary", title), _render_table(fact.table))
 
 
 def _render_nested_list(lines: Sequence[tuple[int, str]]) -> Markup:
