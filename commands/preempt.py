@@ -88,6 +88,7 @@ def preempt(
             observer_for(report),
             changes=PreparedChanges.from_options(changes, option_order(context)),
             selector=selector,
+            every_failure=True,
             timings=timings,
             with_resizes=True,
             allowed=report.allowed,

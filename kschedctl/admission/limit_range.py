@@ -5,13 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from functools import partial
+from math import ceil
+from operator import gt, lt
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import with_defaults
+from kschedctl.admission.refused_fields import containers_by_path, field_tokens, resource_setting
 from kschedctl.admission.rejection import FieldProblem
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, LimitRangeItem
+from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import (
@@ -21,7 +26,8 @@ from kschedctl.objects.pod_requests import (
     container_totals,
     parse_quantities,
 )
-from kschedctl.objects.quantity import ZERO, parse_quantity
+from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
+from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.storage import PersistentVolumeClaim
 
 
@@ -53,28 +59,64 @@ def _with_default_resources(limits: ResourceList, requests: ResourceList, contai
     return replace(container, resources=resources)
 
 
+class Violation(NamedTuple):
+    """A bound of a LimitRange that a pod breaks.
+
+    Attributes:
+        limit_range: The LimitRange.
+        rule: The path of the bound, which ends with its kind and its resource.
+        subject: The container or the pod, in words.
+        field: The request or limit that breaks it.
+        amount: The bound that would admit it. None if it is not set, so that none does.
+        text: The API server's message.
+    """
+
+    limit_range: LimitRange
+    rule: tuple[str, str, int, str, str]
+    subject: str
+    field: Setting
+    amount: Quantity | None
+    text: str
+
+
+def limit_range_violations(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> Iterator[Violation]:
+    """Check a defaulted pod against the minimums, maximums and ratios."""
+    for limit_range in limit_ranges:
+        for index, item in enumerate(limit_range.spec.limits):
+            for subject, path, requests, limits in _subjects(item.type, spec):
+                for kind, name, side, amount, text in _violations(item, requests, limits):
+                    field = Setting(path=path + pointer("resources", side, name))
+                    field = field if path else resource_setting(spec, side, name)
+                    yield Violation(limit_range, ("spec", "limits", index, kind, name), subject, field, amount, text)
+
+
+def _subjects(item_type: str, spec: PodSpec) -> Iterator[tuple[str, str, Resources, Resources]]:
+    """Yield what an item applies to: in words, as a path, and with its requests and limits."""
+    for path, each in containers_by_path(spec).items() if item_type == "Container" else ():
+        resources = each.resources
+        yield f"container {each.name}", path, parse_quantities(resources.requests), parse_quantities(resources.limits)
+    if item_type == "Pod":
+        requests, limits = container_totals(spec, container_requests), container_totals(spec, container_limits)
+        if spec.resources is not None:
+            requests |= parse_quantities(spec.resources.requests)
+            limits |= parse_quantities(spec.resources.limits)
+        yield "the pod", "", requests, limits
+
+
 def limit_range_problems(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> list[FieldProblem]:
     """Check a defaulted pod against LimitRange minimums and maximums, with the API server's messages."""
     problems: dict[str, FieldProblem] = {}
-    for limit_range, limit_item in ((each, item) for each in limit_ranges for item in each.spec.limits):
-        violations: list[tuple[str, str, str]] = []
-        if limit_item.type == "Container":
-            for container in (*spec.containers, *spec.init_containers):
-                resources = container.resources
-                requests, limits = parse_quantities(resources.requests), parse_quantities(resources.limits)
-                violations += [(f"container {container.name}", *v) for v in _violations(limit_item, requests, limits)]
-        elif limit_item.type == "Pod":
-            requests, limits = (container_totals(spec, container_requests), container_totals(spec, container_limits))
-            if spec.resources is not None:
-                requests |= parse_quantities(spec.resources.requests)
-                limits |= parse_quantities(spec.resources.limits)
-            violations += [("the pod", *each) for each in _violations(limit_item, requests, limits)]
-        for subject, field, text in violations:
-            setting = f"{field} of LimitRange {limit_range.full_name}"
-            hint = f"Set requests and limits on {subject} that satisfy {setting}, or relax it"
-            origin = f"{subject} violates {setting}"
-            problems.setdefault(text, FieldProblem("", f"forbidden: {text}", hint, limit_range.name, origin))
+    for limit_range, rule, subject, field, _, text in limit_range_violations(spec, limit_ranges):
+        setting = f"{rule[-2]}.{rule[-1]} of LimitRange {limit_range.full_name}"
+        hint = f"Set requests and limits on {subject} that satisfy {setting}, or relax it"
+        origin, settings = f"{subject} violates {setting}", (_setting(limit_range, *rule), field)
+        problems.setdefault(text, FieldProblem("", f"forbidden: {text}", hint, limit_range.name, origin, settings))
     return list(problems.values())
+
+
+def _setting(limit_range: LimitRange, *path: str | int) -> Setting:
+    owner = NamedObject(kind="LimitRange", namespace=limit_range.namespace, name=limit_range.name)
+    return Setting(object=owner, path=pointer(*path))
 
 
 def with_default_limit_origin(
@@ -106,7 +148,9 @@ def _default_limit_problem(
                     f"max.{resource} of LimitRange {other.full_name} and set a limit of at least {request}"
                 )
         origin = f"container {container} sets no {resource} limit, so {setting} applies"
-        return replace(problem, hint=hint, limit_range=limit_range.name, origin=origin)
+        rule = _setting(limit_range, "spec", "limits", limit_range.spec.limits.index(item), field, resource)
+        settings = Setting(path=pointer(*field_tokens(problem.path), resource)), rule
+        return replace(problem, hint=hint, limit_range=limit_range.name, origin=origin, settings=settings)
     return problem
 
 
@@ -127,32 +171,27 @@ def pvc_limit_range_problem(claim: PersistentVolumeClaim, limit_ranges: Sequence
     return ""
 
 
-def _violations(limit_item: LimitRangeItem, requests: Resources, limits: Resources) -> Iterator[tuple[str, str]]:
-    """Yield the item's field and the API server's message for each violation."""
-    for resource_name, raw_bound in limit_item.min.items():
-        violation_text = f"minimum {resource_name} usage per {limit_item.type} is {raw_bound}"
-        minimum = parse_quantity(raw_bound)
-        if resource_name not in requests:
-            yield f"min.{resource_name}", f"{violation_text}.  No request is specified"
-        elif requests[resource_name] < minimum:
-            yield f"min.{resource_name}", f"{violation_text}, but request is {requests[resource_name]}"
-        elif resource_name in limits and limits[resource_name] < minimum:
-            yield f"min.{resource_name}", f"{violation_text}, but limit is {limits[resource_name]}"
-    for resource_name, raw_bound in limit_item.max.items():
-        violation_text = f"maximum {resource_name} usage per {limit_item.type} is {raw_bound}"
-        maximum = parse_quantity(raw_bound)
-        if resource_name not in limits:
-            yield f"max.{resource_name}", f"{violation_text}.  No limit is specified"
-        elif limits[resource_name] > maximum:
-            yield f"max.{resource_name}", f"{violation_text}, but limit is {limits[resource_name]}"
-        elif resource_name in requests and requests[resource_name] > maximum:
-            yield f"max.{resource_name}", f"{violation_text}, but request is {requests[resource_name]}"
-    for resource_name, raw_bound in limit_item.max_limit_request_ratio.items():
-        field = f"maxLimitRequestRatio.{resource_name}"
-        violation_text = f"{resource_name} max limit to request ratio per {limit_item.type} is {raw_bound}"
-        request, limit = requests.get(resource_name, ZERO).nano, limits.get(resource_name, ZERO).nano
+def _violations(
+    item: LimitRangeItem, requests: Resources, limits: Resources
+) -> Iterator[tuple[str, str, str, Quantity | None, str]]:
+    """Yield the kind of each broken bound, its resource, the side and amount that break it, and the message."""
+    for kind, bounds, breaks, sides in (
+        ("min", item.min, lt, {"request": requests, "limit": limits}),
+        ("max", item.max, gt, {"limit": limits, "request": requests}),
+    ):
+        for name, bound in bounds.items():
+            text, required = f"{kind}imum {name} usage per {item.type} is {bound}", next(iter(sides))
+            amounts = ((side, each[name]) for side, each in sides.items() if name in each)
+            if name not in sides[required]:
+                yield kind, name, f"{required}s", None, f"{text}.  No {required} is specified"
+            elif broken := next((each for each in amounts if breaks(each[1], parse_quantity(bound))), None):
+                yield kind, name, f"{broken[0]}s", broken[1], f"{text}, but {broken[0]} is {broken[1]}"
+    for name, bound in item.max_limit_request_ratio.items():
+        kind, text = "maxLimitRequestRatio", f"{name} max limit to request ratio per {item.type} is {bound}"
+        request, limit = requests.get(name, ZERO).nano, limits.get(name, ZERO).nano
         if not request or not limit:
-            missing_field = "limit" if request else "request"
-            yield field, f"{violation_text}, but no {missing_field} is specified or {missing_field} is 0"
-        elif limit * 10**9 > request * parse_quantity(raw_bound).nano:
-            yield field, f"{violation_text}, but provided ratio is {Decimal(limit) / request:.6f}"
+            side = "limit" if request else "request"
+            yield kind, name, f"{side}s", None, f"{text}, but no {side} is specified or {side} is 0"
+        elif limit * 10**9 > request * parse_quantity(bound).nano:
+            ratio = Decimal(limit) / request
+            yield kind, name, "limits", parse_quantity(ceil(ratio)), f"{text}, but provided ratio is {ratio:.6f}"

@@ -4,6 +4,10 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from kschedctl.admission.refused_fields import field_tokens
+from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.report_object import Setting
+
 
 class FieldProblem(Struct, frozen=True):
     """One validation or admission error."""
@@ -18,6 +22,8 @@ class FieldProblem(Struct, frozen=True):
     """The name of the LimitRange that causes the error, if one does."""
     origin: str = ""
     """A clause that names the setting of that LimitRange, which the API server's message does not."""
+    settings: tuple[Setting, ...] = ()
+    """That setting, and the field of the pod that conflicts with it."""
 
     def __str__(self) -> str:
         return f"{self.path}: {self.message}" if self.path else self.message
@@ -37,6 +43,15 @@ class AdmissionRejection(Struct, frozen=True):
     def limit_range_error(self) -> FieldProblem | None:
         """The first error that a LimitRange causes, if any."""
         return next((error for error in self.errors if error.limit_range), None)
+
+    @property
+    def settings(self) -> tuple[Setting, ...]:
+        """The fields behind the errors."""
+        return tuple(
+            each
+            for error in self.errors
+            for each in error.settings or ([Setting(path=pointer(*field_tokens(error.path)))] if error.path else ())
+        )
 
     @property
     def explained(self) -> str:

@@ -6,16 +6,27 @@ from collections.abc import Iterator, Mapping
 from itertools import groupby
 from typing import Final
 
+from kschedctl.admission.limit_range import Violation, apply_limit_ranges, limit_range_violations
 from kschedctl.advice.change_step import ChangeStep, Steps
+from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
 from kschedctl.causes.suspect import SuspectField, Tokens
 from kschedctl.objects.core import LimitRange, ResourceQuota
-from kschedctl.objects.json_patch import add_op, add_with_parents, apply_patch, pointer
+from kschedctl.objects.json_patch import (
+    add_op,
+    add_with_parents,
+    apply_patch,
+    pointer,
+    remove_op,
+    split_pointer,
+    to_document,
+    value_at,
+)
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.quantity import Quantity
 from kschedctl.objects.units import format_quantity
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.tracked_pod import TrackedPod
@@ -98,24 +109,57 @@ def request_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             )
 
 
-def limit_range_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
-    """Raise the maximum of a LimitRange to the largest container that it refuses."""
-    refused = list(_refused_workloads(failures))
-    for limit_range in failures.results[0].api_state.all(LimitRange) if refused else ():
-        specs = [pod_template(workload).spec for key, _, workload in refused if key.namespace == limit_range.namespace]
-        resources = [each.resources for spec in specs for each in (*spec.init_containers, *spec.containers)]
-        operations, texts = [], []
-        for index, rule in enumerate(limit_range.spec.limits):
-            for name, maximum in rule.max.items() if rule.type == "Container" else ():
-                amounts = (side[name] for each in resources for side in (each.requests, each.limits) if name in side)
-                if (largest := max(maximum, maximum, *amounts, key=parse_quantity)) != maximum:
-                    operations.append(add_op(largest, "spec", "limits", index, "max", name))
-                    texts.append(f"{name}: {largest} (now {maximum})")
-        if operations:
-            target = Reference("LimitRange", limit_range.namespace, limit_range.name)
-            text = f"Raise max in LimitRange {limit_range.full_name} to {' and '.join(texts)}"
-            changes = (JsonPatch(target.path, tuple(operations)),)
-            yield (ChangeStep("quota", text, changes, subject=target.path, consequence="ask the LimitRange's owner"),)
+def limit_range_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
+    """Raise a request to the minimum of a LimitRange, or else widen the LimitRange to admit the pods.
+
+    A workload that has pods met the earlier LimitRange, and a lower limit could stop its containers.
+    """
+    bounds: dict[tuple[Reference, Tokens], tuple[Violation, Quantity | None]] = {}
+    for key, _, workload in _refused_workloads(failures):
+        ranges = [each for each in failures.results[0].api_state.all(LimitRange) if each.namespace == key.namespace]
+        for each in limit_range_violations(apply_limit_ranges(pod_template(workload).spec, ranges), ranges):
+            if each.rule[-2] == "min" and not failures.definitions.cluster.descendant_pods(key):
+                yield (_minimum_step(trials, key, each),)
+            rule = Reference("LimitRange", key.namespace, each.limit_range.name), each.rule
+            amounts = [each.amount, bounds.get(rule, (each, each.amount))[1]]
+            widest = None if None in amounts else (min if each.rule[-2] == "min" else max)(filter(None, amounts))
+            bounds[rule] = each, widest
+    if bounds:
+        yield tuple(_widening_step(target, *bound) for (target, _), bound in bounds.items())
+
+
+def _bound_of(violation: Violation) -> str:
+    return str(value_at(to_document(violation.limit_range), pointer(*violation.rule)))
+
+
+def _minimum_step(trials: Trials, key: WorkloadKey, violation: Violation) -> ChangeStep:
+    question, minimum = trials.question, _bound_of(violation)
+    path = (*template_path(key.kind), *split_pointer(violation.field.path))
+    operation = add_with_parents(question.what_changed.document(key), minimum, *path)
+    return ChangeStep(
+        "request",
+        f"Raise {'.'.join(path[-2:])} of {violation.subject} to {minimum}",
+        tuple(patch_changes(Reference(*key), [operation], question.definitions)),
+        consequence="the pods reserve more",
+        workloads=frozenset([key]),
+        places=(str(key),),
+        evidence=(SuspectField(key, pointer(*path)),),
+    )
+
+
+def _widening_step(target: Reference, violation: Violation, amount: Quantity | None) -> ChangeStep:
+    *_, kind, name = violation.rule
+    place, now = f"LimitRange {violation.limit_range.full_name}", _bound_of(violation)
+    text = f"{'Lower' if kind == 'min' else 'Raise'} {kind} in {place} to {name}: {amount} (now {now})"
+    operation = remove_op(*violation.rule) if amount is None else add_op(str(amount), *violation.rule)
+    return ChangeStep(
+        "quota",
+        f"Remove {kind}.{name} from {place}" if amount is None else text,
+        (JsonPatch(target.path, (operation,)),),
+        subject=f"{target.path} {kind}.{name}",
+        risk=None if amount else Risk.TRADE_OFF,
+        consequence="ask the LimitRange's owner",
+    )
 
 
 def _refused_workloads(failures: Failures) -> Iterator[tuple[WorkloadKey, TrackedPod, Workload]]:

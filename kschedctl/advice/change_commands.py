@@ -32,9 +32,12 @@ _IMMUTABLE_KINDS: Final = ("PersistentVolumeClaim", "ResourceClaim", "ResourceCl
 
 def is_recreated_by(change: Change) -> bool:
     """Return whether a change is a patch of an immutable field, for which its object must be recreated."""
-    if not isinstance(change, JsonPatch) or reference_key(change.reference).kind not in _IMMUTABLE_KINDS:
+    if not isinstance(change, JsonPatch):
         return False
-    return not all(operation["path"].startswith("/metadata/") for operation in change.operations)
+    kind, paths = reference_key(change.reference).kind, [each["path"] for each in change.operations]
+    if kind == "PersistentVolume":
+        return any(path.startswith("/spec/nodeAffinity") for path in paths)
+    return kind in _IMMUTABLE_KINDS and not all(path.startswith("/metadata/") for path in paths)
 
 
 def change_target(change: Change) -> Reference | None:

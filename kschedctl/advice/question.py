@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
 
 from msgspec import Struct
@@ -16,6 +16,7 @@ from kschedctl.causes.what_changed import WhatChanged
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.report_object import Setting
 from kschedctl.objects.well_known import ZONE
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -94,6 +95,8 @@ class Review(Struct, frozen=True):
 
     parts: Sequence[FailedPart] = ()
     is_blocked: bool = False
+    refused: Mapping[WorkloadKey, Sequence[Setting]] = {}
+    """The workloads that a check refuses although the simulation gives them their pods, with the fields at fault."""
 
     @property
     def passes(self) -> bool:

@@ -33,7 +33,7 @@ from kschedctl.advice.question_steps import (
     uncordon_steps,
 )
 from kschedctl.advice.screen import Suggestion
-from kschedctl.advice.suspect_steps import culprit_candidates, slip_steps, undo_steps
+from kschedctl.advice.suspect_steps import culprit_candidates, refusal_fix, slip_steps, undo_steps
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, RUNS_FOR_ORDERS, Trials
 from kschedctl.advice.verifier import Verification
 from kschedctl.advice.workload_steps import nodes_may_help, workload_repairs, workload_steps
@@ -82,8 +82,10 @@ class FixSearch:
     def for_question(self, review: Review) -> list[Fix]:
         """Return the best fix for a failed question, and then single changes that would do instead."""
         trials = self.trials
-        if not review.parts or trials.question.review_cycles > MAX_CYCLES or trials.runs_left < MIN_RUNS:
+        if trials.question.review_cycles > MAX_CYCLES or trials.runs_left < MIN_RUNS:
             return []
+        if not review.parts:
+            return list(filter(None, [refusal_fix(trials, review)]))
         fix, blocked = self._solve(review.parts, _GENERATORS), trials.failures(review.parts).blocked
         if not fix.steps or (blocked and blocked <= fix.remaining):
             return []
@@ -106,8 +108,9 @@ class FixSearch:
         own = list(filter(None, map(confirmation.confirm, confirmation.own_candidates())))
         if blocked.screen is None:
             return own
-        found = culprit_candidates(self.trials, confirmation.part, blocked.workload)
-        fixes = _distinct(blocked.screen.run(confirmation.confirm, [*found, *own]), confirmation)
+        found = list(culprit_candidates(self.trials, confirmation.part, blocked.workload))
+        # A change that looks meant may rank too low for the list, but the cause names it.
+        fixes = _distinct([*blocked.screen.run(confirmation.confirm, [*found, *own]), *found], confirmation)
         slips = [fix for fix in fixes[:1] if fix.changes[0].kind in ("revert", "typo")]
         for candidate in self._autoscaler_candidates(confirmation, scale_up):
             if (fix := confirmation.confirm(candidate)) and not fix.verification.unscheduled_replicas:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
 from typing import Final
@@ -10,18 +10,18 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.change_commands import Definitions
-from kschedctl.advice.change_step import ChangeStep, Steps
+from kschedctl.advice.change_step import ChangeStep, Fix, Steps
 from kschedctl.advice.costs import fix_cost
 from kschedctl.advice.fix_kinds import FIX_KINDS
 from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.patch_target import deployment_source
-from kschedctl.advice.question import FailedPart, Failures, WholeQuestion
+from kschedctl.advice.question import FailedPart, Failures, Review, WholeQuestion
 from kschedctl.advice.screen import Suggestion
 from kschedctl.advice.trials import MIN_RUNS, Trials
 from kschedctl.advice.verifier import Verification
-from kschedctl.advice.workload_changes import deletion_clause, patch_changes
+from kschedctl.advice.workload_changes import deletion_clause, patch_changes, pod_deletions
 from kschedctl.advice.workload_steps import for_cause
-from kschedctl.causes.suspect import Suspect
+from kschedctl.causes.suspect import WITNESSES, Suspect
 from kschedctl.errors import UsageError
 from kschedctl.objects.json_patch import add_with_parents, apply_patch
 from kschedctl.whatif.changes.object_changes import JsonPatch
@@ -51,11 +51,35 @@ def culprits(
                 yield step, list(dict.fromkeys(pod.node for pod in own_pods if pod.node))
 
 
+def refusal_fix(trials: Trials, review: Review) -> Fix | None:
+    """Correct a suspect of each workload that a check refuses. Only the whole question shows whether that works."""
+    question, refused, steps = trials.question, frozenset(review.refused), list[ChangeStep]()
+    for key, settings in islice(review.refused.items(), _MAX_WORKLOADS):
+        suspects = [*question.what_changed.suspects(key), *question.what_changed.removals(key, settings)]
+        paths = tuple(each.path for each in settings)
+        for suspect in sorted(suspects, key=lambda each: not _is_near(each, paths))[:_MAX_SUSPECTS]:
+            step = replace(_step(suspect, key, question.definitions), workloads=frozenset([key]))
+            if key in review.refused and trials.runs_left and question.definitions.can_make(step.changes):
+                with suppress(UsageError):
+                    trial = trials.review((*steps, step))
+                    if not trial.parts and trial.refused.keys() <= review.refused.keys() - {key}:
+                        review, steps = trial, [*steps, step]
+    remaining = frozenset(review.refused)
+    return Fix(tuple(steps), review.passes, remaining, helps=refused - remaining) if steps else None
+
+
+def _is_near(suspect: Suspect, paths: Sequence[str]) -> bool:
+    return any(path.rpartition("/")[0] in suspect.evidence[0].path for path in paths)
+
+
 def _step(suspect: Suspect, key: WorkloadKey, definitions: Definitions) -> ChangeStep:
     evidence = suspect.evidence[0]
     owner = Reference(*evidence.owner)
     changes = suspect.changes or tuple(patch_changes(owner, suspect.operations, definitions))
-    kind = "undo" if suspect.looks_meant else "revert" if evidence.source else "typo"
+    if owner.kind in ("RuntimeClass", "LimitRange"):  # admission applies them only to new pods
+        changes += tuple(pod_deletions(definitions.pending_pods(Reference(*key))))
+    meant_kind = "setting" if (owner.kind, evidence.source) == ("Node", WITNESSES) else "undo"
+    kind = meant_kind if suspect.looks_meant else "revert" if evidence.source else "typo"
     live_object = definitions.live_object(owner) if definitions.file_of(owner) is None else None
     source = deployment_source(live_object) if live_object else ""
     step = ChangeStep(
@@ -69,7 +93,7 @@ def _step(suspect: Suspect, key: WorkloadKey, definitions: Definitions) -> Chang
 
 def _note(step: ChangeStep) -> str:
     field = step.evidence[0]
-    if field.owner.kind == "Node":
+    if field.owner.kind == "Node" and step.kind != "setting":
         return "also set it where the nodes are configured"
     is_guessed_amount = step.kind == "typo" and "/resources/" in field.path and field.now[:1].isdecimal()
     return "the unit is a guess, so check actual usage" if is_guessed_amount else FIX_KINDS[step.kind].consequence

@@ -119,12 +119,13 @@ def _addition(obj: TopLevel) -> AddObject:
 def _renewals(target: PatchTarget, definitions: Definitions) -> list[Change]:
     """Return what replaces the pending pods without changing their spec."""
     if target.target.kind != "Pod":
-        return _deletions(definitions.pending_pods(target.target))
+        return pod_deletions(definitions.pending_pods(target.target))
     is_live = definitions.file_of(target.target) is None and definitions.live_object(target.target)
     return [JsonPatch(target.target.path, (add_op({}, "status"),))] if is_live else []
 
 
-def _deletions(pods: Iterable[Pod]) -> list[Change]:
+def pod_deletions(pods: Iterable[Pod]) -> list[Change]:
+    """Return the changes that delete some pods."""
     return [Delete(Reference("Pod", pod.namespace, pod.name).path) for pod in pods]
 
 
@@ -161,7 +162,7 @@ def patch_changes(target: Reference, operations: Sequence[Operation], definition
     if isinstance(obj, CronJob):
         return [*changes, *(_job_changes(target, operations, definitions) if is_live else ())]
     keeps_pods = target.kind in _KEEP_PENDING_PODS or (isinstance(obj, DaemonSet) and uses_on_delete_strategy(obj))
-    return [*changes, *_deletions(definitions.pending_pods(target) if keeps_pods else ())]
+    return [*changes, *pod_deletions(definitions.pending_pods(target) if keeps_pods else ())]
 
 
 def _job_changes(cron_job: Reference, operations: Sequence[Operation], definitions: Definitions) -> Iterator[Change]:

@@ -34,6 +34,8 @@ def workload_repairs(trials: Trials, failures: Failures) -> Iterator[Steps]:
                 kind = fix.changes[0].kind
                 if has_trait(kind, Trait.CAPACITY) or (kind == "rollout" and len(failures.workloads) > 1):
                     break
+                if kind == "toleration" and trials.question.what_changed.has_new_taint(key):
+                    break  # somebody wants the pods off those nodes
                 if step := _confirmed_step(fix, confirmation):
                     yield from for_cause(step, key, keys, failures, alone=are_few)
                     break

@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from kschedctl.causes.suspect import Suspect, SuspectField, Tokens, field_label, value_text
 from kschedctl.objects.json_patch import Operation, add_with_parents, pointer, remove_op, replace_op, value_at
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.replica_sets import HASH_LABEL
@@ -172,6 +173,8 @@ def _undo_text(group: Sequence[_Difference]) -> str:
         dict.fromkeys(field_label(each.path[:-1] if each.path[-1] == "-" else each.path) for each in group)
     )
     if old is None:
+        if new and _is_named(new):
+            return f"Remove {format_names([each['name'] for each in new])} from {label}"
         entry = new["name"] if _is_named([new]) else value_text(new)
         return f"Remove {entry} from {label}" if isinstance(path[-1], int) else f"Remove {label}"
     if new is not None:

@@ -1,4 +1,4 @@
-"""Find the values in a pod spec that name nothing in the cluster, but nearly do.
+"""Find the values in an object that name nothing in the cluster, but nearly do.
 
 What a value may name follows from the conventions of the API, such as `key` beside `values`, or `...Name`.
 """
@@ -20,8 +20,9 @@ from kschedctl.objects.core import Namespace, PriorityClass
 from kschedctl.objects.json_patch import add_op, pointer, remove_op, replace_op
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.quantity import Quantity, parse_quantity
+from kschedctl.objects.storage import PersistentVolume
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, REGION, ZONE
 from kschedctl.products.accelerators import names_accelerator
 from kschedctl.simulation.session import Session
@@ -29,7 +30,7 @@ from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.workload import pod_template
 
 _DISTINGUISHING_PARTS = re.compile(r"[a-z]{0,8}\d[a-z\d.]*|\b[a-z]\b|(?:ss|hd)d|[cgt]pu|xlarge")
-_KIND_BY_NOUN: Final = {"claim": "PersistentVolumeClaim"}
+_KIND_BY_NOUN: Final = {"claim": "PersistentVolumeClaim", "volume": "PersistentVolume"}
 _LABEL_MAPS: Final = ("nodeSelector", "matchLabels")
 _OTHER_SELECTORS: Final = ("labelSelector", "namespaceSelector", "selector")
 _LARGE_AMOUNT: Final = re.compile(r"(\d{3,9})(|G|Gi)")
@@ -75,6 +76,14 @@ class Vocabulary:
         """The values of each taint."""
         return _by_key(
             (each.key, each.value) for node in self._session.cluster.nodes.objects for each in node.spec.taints
+        )
+
+    @cached_property
+    def volume_labels(self) -> _Values:
+        """The values of each label of PersistentVolumes."""
+        volumes = (*self._session.cluster.objects.all(PersistentVolume).values(), *self._added)
+        return _by_key(
+            item for each in volumes if isinstance(each, PersistentVolume) for item in each.metadata.labels.items()
         )
 
     @cached_property
@@ -133,7 +142,7 @@ def _by_key(items: Iterable[tuple[str, str]]) -> _Values:
     return values
 
 
-def near_misses(owner: WorkloadKey, spec: PodSpec, prefix: Tokens, vocabulary: Vocabulary) -> list[Suspect]:
+def near_misses(owner: WorkloadKey, spec: Struct, prefix: Tokens, vocabulary: Vocabulary) -> list[Suspect]:
     """Return a correction for each value that is nearly right. `prefix` is the path of `spec` in its owner."""
     return list(_Walk(owner, vocabulary).struct(spec, prefix))
 
@@ -147,7 +156,7 @@ class _Walk(Struct, frozen=True):
             yield from self._amounts(obj, path)
             return
         for attribute, field in zip(obj.__struct_fields__, obj.__struct_encode_fields__, strict=True):
-            value = getattr(obj, attribute)
+            value = None if field in ("metadata", "status") else getattr(obj, attribute)
             if isinstance(value, dict) and field in _LABEL_MAPS:
                 yield from self._label_map(value, (*path, field))
             items = enumerate(value) if isinstance(value, tuple) else [(None, value)]
@@ -161,6 +170,8 @@ class _Walk(Struct, frozen=True):
     def _labels_for(self, path: Tokens) -> _Values:
         if "tolerations" in path:
             return self.vocabulary.taints
+        if self.owner.kind == "PersistentVolumeClaim":
+            return self.vocabulary.volume_labels
         selects_others = any(isinstance(token, str) and token in _OTHER_SELECTORS for token in path)
         return self.vocabulary.other_labels if selects_others else self.vocabulary.node_labels
 
@@ -172,8 +183,14 @@ class _Walk(Struct, frozen=True):
                 yield self._suspect(f"Change {label} {value} to {right}", path, value, right)
         elif field in ("value", "values") and key:
             known = self._labels_for(path).get(key, set())
-            if known.isdisjoint(getattr(parent, "values", ())) and (right := _closest_value(value, known)):
+            if not known.isdisjoint(getattr(parent, "values", ())):
+                return
+            if right := _closest_value(value, known):
                 yield self._suspect(f"Change {_section(path)} {key} from {value} to {right}", path, value, right)
+            elif known and self.owner.kind == "StorageClass" and path[-1] == 0:  # as it is, no node can use the class
+                evidence, values = SuspectField(self.owner, pointer(*path[:-1])), sorted(known)
+                text = f"Set {key} in {_section(path)} to that of the nodes ({format_names(values)})"
+                yield Suspect(text, (evidence,), (replace_op(values, *path[:-1]),))
         elif (names := self.vocabulary.names(field, self.owner.namespace)) and (right := _closest_value(value, names)):
             yield self._suspect(f"Change {field} from {value} to {right}", path, value, right)
 
@@ -212,9 +229,9 @@ class _Walk(Struct, frozen=True):
 
 
 def _section(path: Tokens) -> str:
-    """Name the part of the pod spec that a path leads into."""
-    tokens = path[len(path) - path[::-1].index("spec") :]
-    return str(tokens[1] if tokens[0] == "affinity" else tokens[0])
+    """Name the part of the spec that a path leads into."""
+    tokens = path[len(path) - path[::-1].index("spec") :] if "spec" in path else path
+    return str(tokens[1] if tokens[0] in ("affinity", "scheduling") else tokens[0])
 
 
 def _in_smaller_unit(amounts: Mapping[str, str], largest: Quantity) -> dict[str, str]:

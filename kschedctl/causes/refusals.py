@@ -90,7 +90,7 @@ _REFUSALS: Final = (
         "Restore the Service and pods behind that webhook; the controller then retries",
     ),
     Refusal(
-        re.compile(" usage per "),
+        re.compile(" (?:usage|request ratio) per "),
         "limit-range-rejected",
         "LimitRange",
         "/spec/limits",

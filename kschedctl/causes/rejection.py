@@ -51,11 +51,15 @@ _LEAF_BY_CODE: Final[Mapping[str, tuple[str, ...]]] = {
     CauseCode.PVC_UNUSABLE: ("persistentVolumeClaim", "claimName"),
 }
 """The field within the entry that a reason points to."""
-_NODE_PATH_BY_CODE: Final[Mapping[str, str]] = {
-    CauseCode.UNTOLERATED_TAINT: "/spec/taints",
-    CauseCode.CORDONED: "/spec/unschedulable",
-    CauseCode.TOO_MANY_PODS: "/status/allocatable/pods",
+_NODE_FIELD_BY_CODE: Final[Mapping[str, tuple[str, str]]] = {
+    CauseCode.UNTOLERATED_TAINT: ("Node", "/spec/taints"),
+    CauseCode.CORDONED: ("Node", "/spec/unschedulable"),
+    CauseCode.TOO_MANY_PODS: ("Node", "/status/allocatable/pods"),
+    CauseCode.INSUFFICIENT_RESOURCE: ("Node", "/status/allocatable{}"),
+    CauseCode.SPREAD_LABEL: ("Node", "/metadata/labels{}"),
+    CauseCode.VOLUME_ATTACH_LIMIT: ("CSINode", "/spec/drivers"),
 }
+"""The other side of a conflict. The key of the reason takes the place of `{}`."""
 _ONE_POD_EACH: Final = (CauseCode.POD_ANTI_AFFINITY, CauseCode.HOST_PORT, CauseCode.SPREAD_MIN_DOMAINS)
 _MAX_NODES: Final = 5
 _MAX_ZONES: Final = 6
@@ -211,7 +215,8 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         others = [setting for remark in self.surroundings for setting in remark.settings]
         yield from _settings_of(*self.narrowing.obstacles[0], self.origin, others)
         for limit in reversed(self.narrowing.limits):
-            yield from _settings_of(limit, limit.nodes, _origin_of(limit, self.origins))
+            if limit.cause.code != CauseCode.UNTOLERATED_TAINT:  # it reserves nodes that the pod is not meant for
+                yield from _settings_of(limit, limit.nodes, _origin_of(limit, self.origins))
 
     def candidates(self) -> Iterator[FixCandidate]:
         """See `BlockCause.candidates`."""
@@ -379,11 +384,14 @@ def _settings_of(
     code = reason.cause.code
     if origin.owner is not None and origin.field:
         yield Setting(object=origin.owner, path=origin.pointer)
+    yield from (setting for remark in origin.remarks for setting in remark.settings)
     if reason.field_path and code != CauseCode.CORDONED:
         leaf = _LEAF_BY_CODE.get(code, ()) if isinstance(reason.field_path[-1], int) else ()
         yield Setting(path=pointer(*reason.field_path, *leaf))
     yield from others
-    if path := _NODE_PATH_BY_CODE.get(code):
-        yield from (Setting(object=NamedObject(kind="Node", name=node), path=path) for node in nodes[:_MAX_NODES])
+    if code in _NODE_FIELD_BY_CODE and (reason.too_large or code != CauseCode.INSUFFICIENT_RESOURCE):
+        kind, path = _NODE_FIELD_BY_CODE[code]
+        path = path.format(pointer(reason.cause.key))
+        yield from (Setting(object=NamedObject(kind=kind, name=node), path=path) for node in nodes[:_MAX_NODES])
     if code in _ONE_POD_EACH:
         yield Setting(path="/spec/replicas")

@@ -6,6 +6,8 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable, pods_by_owner
@@ -16,9 +18,9 @@ from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import parse_quantities, to_resource_units
+from kschedctl.objects.pod_requests import parse_quantities, pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO, Quantity
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
@@ -36,11 +38,20 @@ def request_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iter
     resource, spec = cause.key, pod.spec
     yield from _default_request(resource, pod, objects)
     parts = request_parts_text(resource, spec)
-    yield Origin(
+    origin = Origin(
         remarks=(Remark("RequestParts", f"the {resource} request comes from {parts}"),) if parts else (),
         setters=request_setters(resource, spec),
         overhead=to_resource_units(resource, parse_quantities(spec.overhead).get(resource, ZERO)),
     )
+    if spec.runtime_class_name and 2 * origin.overhead > to_resource_units(
+        resource, pod_requests(spec).get(resource, ZERO)
+    ):
+        owner, path = (
+            NamedObject(kind="RuntimeClass", name=spec.runtime_class_name),
+            ("overhead", "podFixed", resource),
+        )
+        origin = replace(origin, owner=owner, field=".".join(path), path=pointer(*path))
+    yield origin
 
 
 def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:

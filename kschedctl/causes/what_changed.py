@@ -6,32 +6,32 @@ on nodes that no longer suit them.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from itertools import islice
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 
 from kschedctl.causes.differences import undone_differences
 from kschedctl.causes.near_misses import Vocabulary, near_misses
-from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField
-from kschedctl.objects.apps import ReplicaSet
-from kschedctl.objects.core import Namespace
-from kschedctl.objects.json_patch import add_op, apply_patch, pointer, to_document, value_at
+from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField, value_text
+from kschedctl.causes.witnesses import Witnesses
+from kschedctl.objects.apps import ReplicaSet, StatefulSet
+from kschedctl.objects.core import Namespace, RuntimeClass
+from kschedctl.objects.json_patch import add_op, apply_patch, pointer, remove_op, split_pointer, to_document, value_at
+from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.tolerations import is_tolerated, tolerates
-from kschedctl.objects.well_known import INSTANCE_TYPE
+from kschedctl.objects.report_object import Setting
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.scheduler.volumes.claims import claim_class_name, volume_class_name
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.sources.embedded_template import embedded_template_path
-from kschedctl.whatif.changes.changes import LabelNodes
-from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.changes.changes import TaintNodes
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.pod_template import template_path
@@ -39,6 +39,8 @@ from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.revisions import outdated_pods
 from kschedctl.workloads.stateful_set import REVISION_LABEL
 from kschedctl.workloads.workload import pod_template
+
+T = TypeVar("T", bound=TopLevel)
 
 _SET_BY_OTHERS: Final = ("nodeName", "hostname", "subdomain", "priority", "preemptionPolicy", "overhead", "volumes")
 """What controllers and admission put in the spec of a pod, whatever its template says."""
@@ -50,7 +52,7 @@ class WhatChanged:
 
     def __init__(self, session: Session, cluster: Store, release: ManifestSet, base: ManifestSet | None) -> None:
         self._session, self._cluster, self._release = session, cluster, release
-        self._vocabulary = Vocabulary(session, release.objects)
+        self._vocabulary, self._witnesses = Vocabulary(session, release.objects), Witnesses(session, cluster)
         self._manifests = {_key(each): each for each in release.objects}
         self._base = {_key(each): each for each in base.objects} if base else {}
         self._suspects: dict[WorkloadKey, list[Suspect]] = {}
@@ -67,9 +69,26 @@ class WhatChanged:
             self._suspects[key] = sorted(unique.values(), key=lambda each: each.looks_meant)
         return self._suspects[key]
 
+    def has_new_taint(self, key: WorkloadKey) -> bool:
+        """Return whether the nodes of a workload were tainted after its pods were scheduled, and for no other pod."""
+        return any(isinstance(change, TaintNodes) for each in self.suspects(key) for change in each.changes)
+
+    def removals(self, key: WorkloadKey, settings: Iterable[Setting]) -> Iterator[Suspect]:
+        """Yield the removal of each refused field of a security context, of which a snapshot has no earlier value."""
+        for setting in settings:
+            path = (*template_path(key.kind), *split_pointer(setting.path))
+            value = value_at(self.document(key), pointer(*path))
+            # Without its privileges, such a container is sure to fail.
+            if value is not None and "securityContext" in path and path[-1] != "privileged":
+                label = ".".join(map(str, path[path.index("securityContext") :]))
+                evidence = SuspectField(key, pointer(*path), label, value_text(value))
+                yield Suspect(f"Remove {label}: {evidence.now}", (evidence,), (remove_op(*path),), looks_meant=True)
+
     def document(self, key: WorkloadKey) -> Any:
         """Return the document that a patch of an object applies to."""
         obj = self._manifests.get(key) or self._cluster.ownership.workload(key)
+        if obj is None and (kind := find_kind(key.kind)):
+            obj = self._cluster.find(kind.type, key.name, key.namespace)
         return obj and (self._written.get(id(obj)) or to_document(obj))
 
     @cached_property
@@ -83,13 +102,48 @@ class WhatChanged:
         differences = [
             each for old, source in self._versions(key, obj) for each in self._undone(key, old, obj, source)
         ]
+        running = [pod for pod in self._cluster.descendant_pods(key) if pod.spec.node_name]
+        in_others = [
+            *(
+                each
+                for pod in running[:1]
+                for old, now in self._witnesses.earlier_policies(pod, spec)
+                for each in self._undone(_key(now), _fields(old), now, WITNESSES)
+            ),
+            *(
+                each
+                for other in islice(self._references(spec, key.namespace, obj), _MAX_OTHER_OBJECTS)
+                for each in near_misses(_key(other), other, (), self._vocabulary)
+            ),
+        ]
         return [
             *(each for each in differences if not each.looks_meant and _replaces_values(each)),
-            *self._changed_taints(spec),
+            *self._witnesses.changed_taints(spec),
             *near_misses(key, spec, (*template_path(key.kind), "spec"), self._vocabulary),
-            *self._lost_labels(spec),
+            *self._witnesses.lost_labels(spec),
+            *(replace(each, text=f"{each.text} in {each.evidence[0].owner}") for each in in_others),
             *differences,
+            *self._witnesses.added_taints(running),
+            *self._witnesses.deleted_classes(running, spec),
         ]
+
+    def _references(self, spec: PodSpec, namespace: str, obj: TopLevel) -> Iterator[TopLevel]:
+        """Yield the RuntimeClass and the unbound PVCs of a workload, with their StorageClasses and available PVs."""
+        sources = filter(None, (each.persistent_volume_claim for each in spec.volumes))
+        found = (self._find(PersistentVolumeClaim, each.claim_name, namespace) for each in sources)
+        claims = [each for each in found if each and each.status.phase != "Bound"]
+        templates = obj.spec.volume_claim_templates if isinstance(obj, StatefulSet) else ()
+        classes = dict.fromkeys(map(claim_class_name, (*claims, *templates)))
+        volumes = (*self._cluster.all(PersistentVolume), *self._manifests.values()) if classes else ()
+        yield from filter(None, [self._find(RuntimeClass, spec.runtime_class_name or ""), *claims])
+        yield from filter(None, (self._find(StorageClass, name) for name in classes))
+        for each in volumes:
+            if isinstance(each, PersistentVolume) and not each.spec.claim_ref and volume_class_name(each) in classes:
+                yield each
+
+    def _find(self, kind: type[T], name: str, namespace: str = "") -> T | None:
+        applied = self._manifests.get(WorkloadKey(kind.__name__, namespace, name))
+        return applied if isinstance(applied, kind) else self._cluster.find(kind, name, namespace)
 
     @cached_property
     def _changes_to_others(self) -> list[Suspect]:
@@ -143,45 +197,6 @@ class WhatChanged:
         replica_set = self._cluster.find(ReplicaSet, owner.name, key.namespace)
         return value_at(to_document(replica_set), "/spec/template/spec") if replica_set else None
 
-    @cached_property
-    def _nodes(self) -> Mapping[str, Node]:
-        """The nodes as they were loaded. What the user's own changes do to them is no slip."""
-        return {each.name: each for each in self._session.autoscaling.loaded.objects if isinstance(each, Node)}
-
-    def _changed_taints(self, spec: PodSpec) -> Iterator[Suspect]:
-        """Yield the taints whose value a pod tolerated, as pods that were scheduled with the same toleration show."""
-        for toleration in (each for each in spec.tolerations if each.value):
-            index_by_node = {
-                name: index
-                for name, node in self._nodes.items()
-                for index, taint in enumerate(node.spec.taints)
-                if taint.key == toleration.key and taint.effect == "NoSchedule"
-                if not is_tolerated(spec.tolerations, taint)
-                and tolerates(toleration, replace(taint, value=toleration.value))
-            }
-            taints = {name: self._nodes[name].spec.taints[index] for name, index in index_by_node.items()}
-            values: dict[Taint, set[str]] = {}
-            for pod in self._cluster.pods_on(list(taints)) if taints else ():
-                own = (each.value for each in pod.spec.tolerations if each.key == toleration.key and each.value)
-                values.setdefault(taints[pod.spec.node_name], set()).update(own)
-            for taint, tolerated in values.items():
-                if tolerated == {toleration.value}:  # a pod that names the current value shows that it is meant
-                    places = {name: index for name, index in index_by_node.items() if taints[name] == taint}
-                    yield _restore_taint(taint, toleration.value, places)
-
-    def _lost_labels(self, spec: PodSpec) -> Iterator[Suspect]:
-        """Yield the labels that a pod needs, for the nodes whose running pods were scheduled because of them."""
-        nodes = self._nodes
-        for label in _required_labels(spec):
-            unlabeled = {name: node for name, node in nodes.items() if label[0] not in node.metadata.labels}
-            pods = self._cluster.pods_on(list(unlabeled)) if unlabeled else ()
-            hosts = sorted({pod.spec.node_name for pod in pods if label in _required_labels(pod.spec)})
-            shapes = {_shape(nodes[name]) for name in hosts}
-            twins = sorted(name for name, node in unlabeled.items() if name not in hosts and _shape(node) in shapes)
-            are_reserved = all(nodes[name].spec.taints for name in twins)
-            for others in ([], twins if are_reserved else twins[:1])[: 1 + bool(twins)] if hosts else ():
-                yield _restore_label(*label, hosts, others)
-
 
 def _key(obj: TopLevel) -> WorkloadKey:
     return WorkloadKey(
@@ -221,49 +236,3 @@ def _as_template(pod_spec: Any, template_spec: Any, kind: str) -> Any:
         each for each in tolerations if each in own or not each.get("key", "").startswith("node.kubernetes.io/")
     ]
     return {name: value for name, value in spec.items() if value != []}
-
-
-def _required_labels(spec: PodSpec) -> list[tuple[str, str]]:
-    """Return the labels that every node of a pod must have."""
-    required = spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
-    terms = required.node_selector_terms if required else ()
-    expressions = terms[0].match_expressions if len(terms) == 1 else ()
-    single_values = (
-        (each.key, each.values[0]) for each in expressions if each.operator == "In" and len(each.values) == 1
-    )
-    return [*(spec.node_selector or {}).items(), *single_values]
-
-
-def _shape(node: Node) -> object:
-    return node.spec.taints, node_pool(node), node.metadata.labels.get(INSTANCE_TYPE)
-
-
-def _restore_label(key: str, value: str, hosts: Sequence[str], others: Sequence[str]) -> Suspect:
-    text = f"Restore label {key}={value} on {_nodes_text(hosts)}, where pods that select it still run"
-    text += f", and set it on {plural(len(others), 'similar node')} ({format_names(others, 2)})" if others else ""
-    path, names = pointer("metadata", "labels", key), (*hosts, *others)
-    evidence = (
-        SuspectField(WorkloadKey("Node", "", name), path, f"label {key}", "", value, WITNESSES) for name in names
-    )
-    return Suspect(text, tuple(evidence), changes=tuple(LabelNodes(name, key, value) for name in names))
-
-
-def _restore_taint(taint: Taint, value: str, index_by_node: Mapping[str, int]) -> Suspect:
-    names, paths = (
-        sorted(index_by_node),
-        {name: ("spec", "taints", index, "value") for name, index in index_by_node.items()},
-    )
-    evidence = (
-        SuspectField(
-            WorkloadKey("Node", "", name), pointer(*paths[name]), f"taint {taint.key}", taint.value, value, WITNESSES
-        )
-        for name in names
-    )
-    changes = (JsonPatch(f"Node/{name}", (add_op(value, *paths[name]),)) for name in names)
-    return Suspect(
-        f"Set taint {taint.key} back to {value} on {_nodes_text(names)}", tuple(evidence), changes=tuple(changes)
-    )
-
-
-def _nodes_text(names: Sequence[str]) -> str:
-    return f"node {names[0]}" if len(names) == 1 else f"{len(names)} nodes ({format_names(names, 2)})"

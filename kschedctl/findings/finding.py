@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from kschedctl.errors import Place
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.report_object import Setting
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
 
@@ -66,9 +67,11 @@ class CheckResult(Struct, frozen=True):
         place: Place | None = None,
         blocks: Iterable[WorkloadKey] = (),
         next_step: str = "",
+        settings: Iterable[Setting] = (),
     ) -> Finding:
         """Return a finding of this check."""
-        return Finding(self, weight or self.weight, message, tuple(objects), place, tuple(blocks), next_step)
+        weight = weight or self.weight
+        return Finding(self, weight, message, tuple(objects), place, tuple(blocks), next_step, tuple(settings))
 
 
 class Finding(Struct, frozen=True):
@@ -82,6 +85,7 @@ class Finding(Struct, frozen=True):
         source_location: The location of the first object in the manifests.
         blocks: The workloads that get no running pods because of it.
         next_step: What to do, if the evidence allows a more specific step than the check's.
+        settings: The fields at fault. One without an object is the pod's.
     """
 
     check: CheckResult
@@ -91,6 +95,7 @@ class Finding(Struct, frozen=True):
     source_location: Place | None = None
     blocks: tuple[WorkloadKey, ...] = ()
     next_step: str = ""
+    settings: tuple[Setting, ...] = ()
 
     @property
     def summary(self) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final, TypeVar
 
 from msgspec.structs import replace
@@ -17,7 +17,9 @@ from kschedctl.operations.blocked_pods import blocked_at_end
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.fix_reports import ReportedFix, reported_fix
 from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.drain.model import Drain
+from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.pending_inspection import cause_of_pod
 from kschedctl.reports.suggest.build import mark_verified_for_one_pod, pdb_fix_report, suggestion_reports
@@ -84,6 +86,16 @@ def whole_question(
     )
 
 
+def review_of_checks(caveats: Iterable[Caveat], *, is_blocked: bool = False) -> Review:
+    """Return the review of a simulation that succeeds, given the findings about it."""
+    blockers = [each for each in caveats if each.blocks]
+    refused = ((named_workload(name), each) for each in blockers if each.settings for name in each.workloads)
+    return Review(
+        is_blocked=is_blocked or bool(blockers),
+        refused={WorkloadKey(key.kind, key.namespace or "", key.name): each.settings for key, each in refused},
+    )
+
+
 class Advice:
     """The fixes for a question, and for its single workloads and PDBs. They share one search.
 
@@ -127,9 +139,7 @@ class Advice:
         if not result.succeeds:
             return Review([self._part])
         cluster, settled = self._prepared.cluster, replace(self._prepared, release=inputs.release).settled(result)
-        return Review(
-            is_blocked=any(caveat.blocks for caveat in (*cluster.summary.caveats, *cluster.caveats(settled)))
-        )
+        return review_of_checks([*cluster.summary.caveats, *cluster.caveats(settled)])
 
     @best_effort
     def _for_question(self) -> list[ReportedFix]:

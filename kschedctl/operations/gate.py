@@ -287,7 +287,8 @@ def _run_scenario(
     sources = repository_sources(gate_result, scenario, manifest_set, stdin_stream.reopen)
     gate_result = replace(gate_result, repository_sources=list(sources))
     fixes: list[FixReport] = []
-    if cluster.options.fixes and not all(check_result.passed for check_result in check_results):
+    is_refused = any(each.settings for each in gate_result.blockers)
+    if cluster.options.fixes and (is_refused or not all(check_result.passed for check_result in check_results)):
         from kschedctl.operations.scenario_fixes import scenario_advice, with_preemption_note
 
         advice = scenario_advice(baseline, result, check_results, gate_result.blockers, excused_caveats)

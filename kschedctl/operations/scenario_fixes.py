@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl.advice.fix_kinds import Proof
 from kschedctl.advice.question import FailedPart, Review, TrialInputs
 from kschedctl.objects.node import Node
-from kschedctl.operations.fixes import Advice
+from kschedctl.operations.fixes import Advice, review_of_checks
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.grouping import taking_turns
@@ -69,11 +69,13 @@ def scenario_advice(
         # Failures and drains are worked on once the release itself completes, and the headroom last.
         parts = parts or [part for outcome in failed for part in _trial_parts(outcome, expectations, result)]
         parts = parts or [FailedPart(main, headroom=headroom) for headroom in _headrooms(failed, expectations)]
-        if failed or result is first:
-            return Review(parts, is_blocked=bool(failed) and not parts)
+        if failed:
+            return Review(parts, is_blocked=not parts)
+        if result is first:
+            return review_of_checks(blockers)
         settled = replace(prepared, release=trial.release).settled(result)
-        has_blocker = any(each.blocks and each.code not in known for each in cluster.caveats(settled))
-        return Review(is_blocked=stays_blocked or has_blocker)
+        caveats = (each for each in cluster.caveats(settled) if each.code not in known)
+        return review_of_checks(caveats, is_blocked=stays_blocked)
 
     trial_kinds = (expectations.survives_nodes, expectations.survives_zones, expectations.evicts_pods)
     review_cycles = len(cluster.session.loaded_pods) * sum(map(bool, trial_kinds))

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import force_setattr, replace
 
+from kschedctl.admission.refused_fields import WORKLOAD_FIELDS
 from kschedctl.causes.refusals import find_refusal
 from kschedctl.causes.suspect import WITNESSES
 from kschedctl.objects.json_patch import pointer
@@ -27,8 +28,6 @@ _PATH_BY_KIND: Final = {
 """Where the objects that refuse pods have their rules."""
 _MAX_SETTINGS: Final = 12
 _MAX_CHANGE_ROWS: Final = 2
-WORKLOAD_FIELDS: Final = ("/spec/replicas", "/spec/strategy")
-"""The paths in a setting of the pod that are those of its workload."""
 
 
 class DiagnosedReport(Report, frozen=True, kw_only=True):
@@ -70,13 +69,13 @@ def named_workload(name: str) -> NamedObject:
 def cause_of_finding(finding: Caveat) -> BlockedCause:
     """Return the cause that a finding states, with the rules of the objects that it names."""
     objects = (each for each in finding.objects if each.kind in _PATH_BY_KIND)
-    settings = [Setting(object=each, path=_PATH_BY_KIND[each.kind]) for each in objects]
+    settings = [*finding.settings, *(Setting(object=each, path=_PATH_BY_KIND[each.kind]) for each in objects)]
     if finding.stage != "create" or (refusal := find_refusal(finding.message)) is None:
         return BlockedCause(code=finding.code, text=finding.message, settings=settings)
     namespace = named_workload(finding.workloads[0]).namespace if finding.workloads else None
     if (culprit := refusal.culprit(finding.message, namespace or "default")) is not None:
         named = NamedObject(kind=culprit.kind, namespace=culprit.namespace or None, name=culprit.name)
-        settings.insert(0, Setting(object=named, path=refusal.path))
+        settings.insert(1, Setting(object=named, path=refusal.path))
     elif not refusal.kind:
         settings.insert(0, Setting(path=refusal.path))
     return BlockedCause(code=refusal.code, text=finding.message, settings=settings)
@@ -99,7 +98,7 @@ def _in_workload(setting: Setting, workload: NamedObject) -> Setting:
     if setting.object is not None:
         return setting
     is_built_in = workload.kind == "Pod" or any(workload.kind == each.__name__ for each in WORKLOAD_TYPES)
-    is_of_pod = setting.path not in WORKLOAD_FIELDS
+    is_of_pod = not setting.path.startswith(WORKLOAD_FIELDS)
     prefix = pointer(*template_path(workload.kind)) if is_built_in and is_of_pod else ""
     return replace(setting, object=workload, path=prefix + setting.path if is_built_in else "")
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 from msgspec.structs import replace
 
-from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
 from kschedctl.reports.blocked import cause_of_finding
 from kschedctl.reports.model import (
     BlockedCause,
@@ -36,15 +36,17 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
     name: Annotated[str | None, doc("Its name.")] = None
     message: Annotated[str, doc("The reason in words.")]
     unset_fields: Annotated[list[str], doc("The requests and limits that a quota demands and the pods lack.")] = []
+    settings: Annotated[list[Setting], doc("The fields behind a refusal, if they are known.")] = []
 
     def failure(self, workloads: Iterable[str] = (), source: SourcePlace | None = None) -> Caveat:
         """Return it as a finding."""
         blocking_objects = (
             [NamedObject(kind=self.kind, namespace=self.namespace, name=self.name)] if self.kind and self.name else []
         )
-        return failure(
+        found = failure(
             self.code, self.message, self.stage, objects=blocking_objects, workloads=workloads, source=source
         )
+        return replace(found, settings=self.settings)
 
 
 def blocked_by(block_reason: BlockReason | None) -> BlockedBy | None:
@@ -60,6 +62,7 @@ def blocked_by(block_reason: BlockReason | None) -> BlockedBy | None:
         name=name,
         message=block_reason.message,
         unset_fields=list(block_reason.unset_fields),
+        settings=list(block_reason.settings),
     )
 
 
@@ -74,6 +77,7 @@ def blocked_by_caveat(caveat: Caveat) -> BlockedBy:
         namespace=blocker.namespace if blocker else None,
         name=blocker.name if blocker else None,
         message=caveat.message,
+        settings=caveat.settings,
     )
 
 

@@ -66,6 +66,7 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
     source: Annotated[SourcePlace | None, doc("The responsible line in the manifests, if known.")] = None
     summary: Annotated[str, doc("A clause for headlines. May be empty.")] = ""
     next_step: Annotated[str, doc("What to do about it. May be empty.")] = ""
+    settings: Annotated[list[Setting], doc("The fields behind a refusal, if they are known.")] = []
 
     def __post_init__(self) -> None:
         # Reports of earlier releases have no weight.

@@ -80,6 +80,7 @@ def caveat_of(finding: Finding, allowed_caveat_ids: Collection[str] = ()) -> Cav
         source=None if finding.source_location is None else SourcePlace.of(finding.source_location),
         summary=finding.summary,
         next_step=note_step if is_note else finding.next_step or finding.check.next_step,
+        settings=list(finding.settings),
     )
 
 

@@ -180,10 +180,12 @@ class PodCreation:
 
     def _reject_pod(self, tracked_pod: TrackedPod, pod: Pod, admission_rejection: AdmissionRejection) -> None:
         """Record that the API server rejects a pod. It is not retried."""
-        rejecting_object = _rejecting_object(pod, admission_rejection)
+        rejecting_object, settings = _rejecting_object(pod, admission_rejection), admission_rejection.settings
         if self._api_state.uncreated_pods[tracked_pod.key]:  # a copy, so the input itself is valid
             wait_text = f"admission, which now rejects its spec ({admission_rejection.explained})"
-            tracked_pod.blocked = BlockReason(Stage.CREATE, BlockCode.ADMISSION, rejecting_object, wait_text)
+            tracked_pod.blocked = BlockReason(
+                Stage.CREATE, BlockCode.ADMISSION, rejecting_object, wait_text, (), settings
+            )
             return
         tracked_pod.outcome, tracked_pod.message, tracked_pod.invalid_field = (
             Outcome.INVALID,
@@ -192,7 +194,7 @@ class PodCreation:
         )
         stage = Stage.APPLY if rejecting_object is None else Stage.CREATE
         tracked_pod.blocked = self._earlier_replica_block(pod) or BlockReason(
-            stage, BlockCode.INVALID, rejecting_object or tracked_pod.workload, tracked_pod.message
+            stage, BlockCode.INVALID, rejecting_object or tracked_pod.workload, tracked_pod.message, (), settings
         )
 
     def _admit_pod(self, pod: Pod, *, is_copy: bool) -> AdmittedPod | AdmissionRejection:

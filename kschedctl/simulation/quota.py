@@ -15,6 +15,8 @@ from kschedctl.admission.quota import (
     missing_required_resources,
     total_usage,
 )
+from kschedctl.admission.refused_fields import quota_settings
+from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
@@ -117,12 +119,22 @@ class QuotaLedger:
                 containers = (f"{'init ' * (name in init_names)}container {name}" for name in missing.values())
                 fields = f"{', '.join(missing)} in {' and '.join(dict.fromkeys(containers))}"
                 reason_text = f"{fields}, which ResourceQuota {quota.full_name} requires"
-                return _over_quota(quota.namespace, quota.name, reason_text, tuple(missing))
+                return self._over_quota(quota, reason_text, pod, tuple(missing), are_unset=True)
             if (shortfall := first_exceeded_entry(quota, self.used(quota), total_usage(quota, [pod]))) is not None:
                 hard_limit, used_amount, requested_amount = shortfall.formatted_amounts
                 amounts_text = f"{shortfall.name}: {used_amount} of {hard_limit} used, {requested_amount} requested"
-                return _over_quota(quota.namespace, quota.name, f"ResourceQuota {quota.full_name} ({amounts_text})")
+                return self._over_quota(
+                    quota, f"ResourceQuota {quota.full_name} ({amounts_text})", pod, [shortfall.name]
+                )
         return None
+
+    def _over_quota(
+        self, quota: ResourceQuota, text: str, pod: AdmittedPod, entries: Sequence[str], *, are_unset: bool = False
+    ) -> BlockReason:
+        key, controller = WorkloadKey("ResourceQuota", quota.namespace, quota.name), pod.metadata.controller
+        owner = controller and self._cluster.objects.find(StatefulSet, controller.name, pod.namespace)
+        settings = quota_settings(quota, entries, pod.spec, owner, are_unset=are_unset)
+        return BlockReason(Stage.CREATE, BlockCode.QUOTA, key, text, tuple(entries) if are_unset else (), settings)
 
     def exceeded_limits(
         self, pods: Sequence[tuple[AdmittedPod, int]], *, counts_objects: bool = True
@@ -159,7 +171,13 @@ class QuotaLedger:
 
     def admit_objects(self, pod: AdmittedPod, context: AdmissionContext) -> BlockReason | None:
         """Count the new PVCs and ReplicaSet that a pod needs, unless one is rejected."""
-        return _object_block(pod.namespace, self.objects.admit(pod, self.quotas_in(pod.namespace), context))
+        quotas = self.quotas_in(pod.namespace)
+        if (rejection := self.objects.admit(pod, quotas, context)) is None or not rejection.by_quota:
+            return _object_block(pod.namespace, rejection)
+        quota = next(each for each in quotas if each.name == rejection.name)
+        return self._over_quota(
+            quota, rejection.text, pod, [each.name for each in self.objects.shortages(quota, [pod])]
+        )
 
     def max_sets(self, pods: Sequence[AdmittedPod], set_limit: int) -> int:
         """Return how many times a set of pods can be created, up to a limit."""
@@ -195,15 +213,8 @@ def stops_slowly(pod: Pod) -> bool:
 def _object_block(namespace: str, rejection: ObjectRejection | None) -> BlockReason | None:
     if rejection is None:
         return None
-    if rejection.by_quota:
-        return _over_quota(namespace, rejection.name, rejection.text)
-    limit_range = WorkloadKey("LimitRange", namespace, rejection.name)
-    return BlockReason(Stage.CREATE, BlockCode.ADMISSION, limit_range, rejection.text)
-
-
-def _over_quota(namespace: str, quota_name: str, reason_text: str, unset_fields: tuple[str, ...] = ()) -> BlockReason:
-    quota = WorkloadKey("ResourceQuota", namespace, quota_name)
-    return BlockReason(Stage.CREATE, BlockCode.QUOTA, quota, reason_text, unset_fields)
+    kind, code = ("ResourceQuota", BlockCode.QUOTA) if rejection.by_quota else ("LimitRange", BlockCode.ADMISSION)
+    return BlockReason(Stage.CREATE, code, WorkloadKey(kind, namespace, rejection.name), rejection.text)
 
 
 def multiply(quantity: Quantity, multiplier: int) -> Quantity:

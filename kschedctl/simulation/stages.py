@@ -7,6 +7,7 @@ from typing import ClassVar
 
 from msgspec import Struct
 
+from kschedctl.objects.report_object import Setting
 from kschedctl.workloads import WorkloadKey
 
 
@@ -78,6 +79,7 @@ class BlockReason(Struct, frozen=True):
             object does, as when every node fails a filter.
         text: The details. If `is_waiting`, they continue the words "waits for".
         unset_fields: The requests and limits that a quota demands and the pod does not set.
+        settings: The fields at fault. One without an object is the pod's.
     """
 
     stage: Stage
@@ -85,6 +87,7 @@ class BlockReason(Struct, frozen=True):
     blocker: WorkloadKey | None
     text: str
     unset_fields: tuple[str, ...] = ()
+    settings: tuple[Setting, ...] = ()
 
     @property
     def is_waiting(self) -> bool:

@@ -12,6 +12,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.admission.refused_fields import recorded_settings
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.kinds import kind_of
@@ -151,7 +152,9 @@ def model_refusal(records: Records, session: Session, controller: Workload) -> B
     if isinstance(admitted_pod, AdmissionRejection):
         error = admitted_pod.limit_range_error
         limit_range = WorkloadKey("LimitRange", pod.namespace, error.limit_range) if error else None
-        return BlockReason(Stage.CREATE, BlockCode.ADMISSION, limit_range, admitted_pod.explained)
+        return BlockReason(
+            Stage.CREATE, BlockCode.ADMISSION, limit_range, admitted_pod.explained, (), admitted_pod.settings
+        )
     reason = session.quotas.block_reason(admitted_pod)
     if reason is None and isinstance(controller, StatefulSet):
         claims = expand_stateful_set(controller, ordinals=[_first_missing_ordinal(records, controller)]).others
@@ -276,7 +279,7 @@ def _missing_pods(records: Records, session: Session, controller: Workload, stuc
         return Shortfall(workload, BlockReason(Stage.CREATE, BlockCode.EARLIER_REPLICA, key_of(earlier_pod), text))
     if (refusal := records.refusal(controller)) is not None:
         shortfall = _with_injector(_recorded(workload, Stage.CREATE, "failed-create", refusal), session, controller)
-        return _with_limit_range(shortfall, session, _next_pod(records, controller))
+        return _with_settings(shortfall, session, _next_pod(records, controller), controller)
     if not _was_observed(controller) or any(pod.is_terminating for pod in pods):
         return None
     if (reason := model_refusal(records, session, controller)) is not None:
@@ -399,15 +402,18 @@ def _with_injector(shortfall: Shortfall, session: Session, controller: Workload)
     return replace(shortfall, reason=reason)
 
 
-def _with_limit_range(shortfall: Shortfall, session: Session, pod: Pod | None) -> Shortfall:
-    """Name the LimitRange behind a recorded refusal, if the simulated API server gives the same message."""
-    if pod is None or not isinstance(rejection := session.admit(pod), AdmissionRejection):
+def _with_settings(shortfall: Shortfall, session: Session, pod: Pod | None, controller: Workload) -> Shortfall:
+    """Name the fields behind a recorded refusal, and its LimitRange if the simulation gives the same message."""
+    if pod is None:
         return shortfall
-    error, reason = rejection.limit_range_error, shortfall.reason
+    admitted, reason = session.admit(pod), shortfall.reason
+    error = admitted.limit_range_error if isinstance(admitted, AdmissionRejection) else None
     if error is None or error.message.rpartition(": ")[2] not in reason.text:
-        return shortfall
+        spec = pod.spec if isinstance(admitted, AdmissionRejection) else admitted.spec
+        settings = recorded_settings(reason.text, pod.namespace, spec, controller)
+        return replace(shortfall, reason=replace(reason, settings=settings))
     limit_range, text = WorkloadKey("LimitRange", pod.namespace, error.limit_range), f"{reason.text}; {error.origin}"
-    return replace(shortfall, reason=BlockReason(reason.stage, reason.code, limit_range, text))
+    return replace(shortfall, reason=BlockReason(reason.stage, reason.code, limit_range, text, (), error.settings))
 
 
 def _recorded(workload: WorkloadKey, stage: Stage, code: str, record: Record) -> Shortfall:

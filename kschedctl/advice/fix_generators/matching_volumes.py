@@ -9,7 +9,8 @@ from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_generators.claim_sources import ClaimSource
 from kschedctl.advice.fix_kinds import Risk, risk_of_reduction
 from kschedctl.advice.fix_step import ControllerEffect, FixStep, ObjectCreation, ObjectPatch, Reference
-from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op, to_document
+from kschedctl.causes.suspect import value_text
+from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op, replace_op, to_document
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta, ResourceList
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import (
@@ -25,10 +26,12 @@ from kschedctl.objects.storage import (
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.volumes.claims import claim_class_name
+from kschedctl.scheduler.volumes.near_misses import near_misses
 from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
 
 _MAX_SIZES: Final = 2
 _MAX_NODES: Final = 2
+_MAX_VOLUMES: Final = 5
 
 
 def volume_match_fixes(
@@ -48,10 +51,25 @@ def volume_match_fixes(
         missing_labels = {k: v for k, v in labels.items() if volume.metadata.labels.get(k) != v}
         if missing_labels and volume.spec.claim_ref is None:
             yield _label_volume(volume, missing_labels)
+    yield from _match_volume(context, claim, claim_source)
     yield from _shrink_claim(context, claim, claim_source, class_volumes)
     storage_class = context.cluster.objects.find(StorageClass, class_name, "")
     if storage_class is not None and storage_class.provisioner == NO_PROVISIONER:
         yield from _create_local_volume(context, claim, labels, node_rows)
+
+
+def _match_volume(context: FixContext, claim: PersistentVolumeClaim, source: ClaimSource) -> Iterator[FixStep]:
+    """Give the PVC the mode of an available volume that differs from it in no other way."""
+    for miss in near_misses(claim, context.cluster.objects, _MAX_VOLUMES):
+        if miss.field in ("accessModes", "volumeMode") and miss.volume.spec.claim_ref is None:
+            value = to_document(miss.volume)["spec"].get(miss.field, "Filesystem")
+            yield FixStep(
+                "claim",
+                f"Set {miss.field}: {value_text(value)} in {source.label}, as PV {miss.volume.name} has",
+                source.edits((replace_op if miss.field == "accessModes" else add_op)(value, "spec", miss.field)),
+                note=source.note or "recreates the unbound PVC, which gets the data of that PV",
+                dedup_key=f"mode of {claim.name}",
+            )
 
 
 def _is_released(context: FixContext, volume: PersistentVolume) -> bool:

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from msgspec.structs import replace
-
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.quota import (
     first_exceeded_entry,
@@ -14,6 +12,7 @@ from kschedctl.admission.quota import (
     total_usage,
     usage_outside_input,
 )
+from kschedctl.admission.refused_fields import quota_settings
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SinglePod
@@ -51,21 +50,21 @@ def exceeded_quotas(pods: Iterable[PodRecord], cluster: ClusterState) -> Iterato
             new_pods_by_namespace.setdefault(pod_record.namespace, []).append(pod_record)
     for (namespace, _), quota in cluster.objects.all(ResourceQuota).items():
         new_pods = new_pods_by_namespace.get(namespace)
-        if new_pods and (reason := _rejection_message(quota, new_pods, cluster)):
-            lacks_fields = any(any(missing_required_resources(quota, each.pod.spec)) for each in new_pods)
-            check = replace(QUOTA_EXCEEDED, next_step=_SET_FIELDS_STEP) if lacks_fields else QUOTA_EXCEEDED
-            yield check.finding(reason, [workload_key(quota)])
+        if new_pods and (finding := _rejection(quota, new_pods, cluster)):
+            yield finding
 
 
-def _rejection_message(quota: ResourceQuota, new_pods: list[PodRecord], cluster: ClusterState) -> str:
-    """Say why a quota rejects the pods, or return an empty string."""
+def _rejection(quota: ResourceQuota, new_pods: list[PodRecord], cluster: ClusterState) -> Finding | None:
     charged_pods = [pod_record.pod for pod_record in new_pods if matches_scopes(quota, pod_record.pod)]
     for pod in charged_pods:
         if missing := dict(missing_required_resources(quota, pod.spec)):
-            return (
+            return QUOTA_EXCEEDED.finding(
                 f"ResourceQuota {quota.full_name} requires {', '.join(missing)} on every container. The API server "
                 f"would reject {pod.full_name} because container {min(missing.values())} does not set "
-                f"{'them' if len(missing) > 1 else 'it'}"
+                f"{'them' if len(missing) > 1 else 'it'}",
+                [workload_key(quota)],
+                next_step=_SET_FIELDS_STEP,
+                settings=quota_settings(quota, missing, pod.spec, are_unset=True),
             )
     new_pod_ids, node_row_by_pod = {pod_record.id for pod_record in new_pods}, cluster.pods.node
     known_pods: list[AdmittedPod] = []
@@ -85,14 +84,16 @@ def _rejection_message(quota: ResourceQuota, new_pods: list[PodRecord], cluster:
         total_usage(quota, charged_pods),
     )
     if shortfall is None:
-        return ""
+        return None
     pods_title = (
         charged_pods[0].full_name
         if len(charged_pods) == 1
         else f"{charged_pods[0].full_name} and {len(charged_pods) - 1} more"
     )
     hard_limit_text, used_text, requested = shortfall.formatted_amounts
-    return (
+    return QUOTA_EXCEEDED.finding(
         f"The API server would reject {pods_title} for exceeding ResourceQuota {quota.full_name} "
-        f"({shortfall.name}: {used_text} of {hard_limit_text} used, {requested} requested)"
+        f"({shortfall.name}: {used_text} of {hard_limit_text} used, {requested} requested)",
+        [workload_key(quota)],
+        settings=quota_settings(quota, [shortfall.name], charged_pods[0].spec),
     )

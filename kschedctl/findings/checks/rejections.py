@@ -6,7 +6,6 @@ an object, and a cluster can exempt pods from Pod Security admission.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Sequence
 from difflib import get_close_matches
 from functools import cached_property
@@ -19,20 +18,24 @@ from kschedctl.admission.dry_run import DryRunOutcome, DryRunResults
 from kschedctl.admission.limit_range import pvc_limit_range_problem
 from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL, VERSION_LABEL, security_violations
+from kschedctl.admission.refused_fields import field_tokens, recorded_settings
 from kschedctl.admission.rejection import AdmissionRejection, FieldProblem
 from kschedctl.admission.update_validation import expansion_problem, update_problems
 from kschedctl.admission.validation.field import Field
 from kschedctl.admission.validation.manifests import manifest_problems
+from kschedctl.causes.base import named
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, CreatedPods
 from kschedctl.objects.apps import Job, StatefulSet
 from kschedctl.objects.core import LimitRange, Namespace, PriorityClass, ResourceQuota, RuntimeClass
+from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.report_object import Setting
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.simulation.stages import Stage
@@ -130,7 +133,7 @@ def rejected_objects(manifests: AppliedObjects) -> Iterator[Finding]:
             f"{api_object.kind} {'/'.join(filter(None, object_key(api_object)))}" for api_object in objects
         ]
         object_keys = [WorkloadKey(workload_key(api_object).kind, *object_key(api_object)) for api_object in objects]
-        path = [int(part) if part.isdecimal() else part for part in re.findall(r"\w+", rejection.errors[0].path)]
+        path = field_tokens(rejection.errors[0].path)
         yield APPLY_REJECTED.finding(
             ". ".join(
                 filter(
@@ -141,6 +144,7 @@ def rejected_objects(manifests: AppliedObjects) -> Iterator[Finding]:
             place=manifests.release.locate_field(workload_key(objects[0]), tuple(path)),
             blocks=[workload_key(obj) for obj in objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))],
             next_step=_recreation_step(objects) if manifests.cached(_ManifestValidator).is_immutable(objects) else "",
+            settings=[Setting(object=named(key), path=pointer(*path)) for key in object_keys[:1] if path],
         )
 
 
@@ -220,7 +224,7 @@ def pod_security(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
     if not applied_workloads.workloads:
         return
     validation = applied_workloads.manifests.cached(_ManifestValidator)
-    workloads_by_reason = dict[str, list[WorkloadKey]]()
+    workloads_by_reason, settings_by_reason = dict[str, list[WorkloadKey]](), dict[str, tuple[Setting, ...]]()
     for api_object in validation.without_ignored_hooks(applied_workloads.workloads):
         spec = (api_object if isinstance(api_object, Pod) else pod_template(api_object)).spec
         enforced_level = validation.namespace_label(api_object.namespace, ENFORCE_LABEL)
@@ -238,6 +242,7 @@ def pod_security(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
         if has_pods and (violations := security_violations(spec.written, enforced_level, server_version, version)):
             reason = f'violates PodSecurity "{enforced_level}:{version}": {", ".join(violations)}'
             workloads_by_reason.setdefault(reason, []).append(workload_key(api_object))
+            settings_by_reason[reason] = recorded_settings(reason, api_object.namespace, spec)
     for reason, workload_keys in workloads_by_reason.items():
         blocked_workloads = [
             rejected_key
@@ -251,6 +256,7 @@ def pod_security(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
             place=applied_workloads.manifests.release.locate_field((blocked_workloads or workload_keys)[0]),
             blocks=blocked_workloads,
             next_step=host_access_step(reason, workload_keys[0].namespace),
+            settings=settings_by_reason[reason],
         )
 
 
@@ -310,6 +316,7 @@ def limit_range_rejections(created: CreatedPods) -> Iterator[Finding]:
                 f"LimitRange {pod.namespace}/{error.limit_range} rejects the new pods of {workload}",
                 [workload],
                 blocks=[workload],
+                settings=rejection.settings,
             )
 
 

@@ -6,7 +6,9 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.causes.base import named
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.report_object import Setting
 from kschedctl.reports.drain.model import SEVERAL_BUDGETS, Drain, DrainedPod, HeldByBudget, WaitsForRemoval
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.free_capacity.build import node_capacities_before_after
@@ -132,9 +134,18 @@ def _other_reasons(drain_result: DrainSimulation) -> dict[WorkloadKey, BlockReas
                 else f"PDB {blocking_pdb_state.name} allows no disruption"
             )
             reason_by_workload[drained_pod.workload] = BlockReason(
-                Stage.EVICT, BlockCode.DISRUPTION_BUDGET, pdb_key, block_message
+                Stage.EVICT, BlockCode.DISRUPTION_BUDGET, pdb_key, block_message, (), _pdb_settings(drained_pod)
             )
     return reason_by_workload
+
+
+def _pdb_settings(pod: PodOnDrainedNode) -> tuple[Setting, ...]:
+    first, *others = (each.source for each in pod.blocking_pdbs)
+    if others:
+        return tuple(Setting(object=named(each), path="/spec/selector") for each in (first, *others))
+    if first.spec.min_available is None:
+        return (Setting(object=named(first), path="/spec/maxUnavailable"),)
+    return Setting(object=named(first), path="/spec/minAvailable"), Setting(path="/spec/replicas")
 
 
 def _drained_pod_report(drained_pod: PodOnDrainedNode) -> DrainedPod:

@@ -21,6 +21,8 @@ class NearMiss(NamedTuple):
     volume: PersistentVolume
     kind: Literal["released", "taken", "unfit"]
     text: str
+    field: str = "claimRef"
+    """The field of the spec in which the two differ, as the PVC names it."""
 
 
 def static_volumes(class_name: str, objects: ObjectStore) -> list[PersistentVolume]:
@@ -51,7 +53,7 @@ def near_misses(claim: PersistentVolumeClaim, objects: ObjectStore, max_count: i
 
 def _near_miss(volume: PersistentVolume, claim: PersistentVolumeClaim, objects: ObjectStore) -> NearMiss | None:
     if mismatch := _mismatch(volume, claim):
-        return NearMiss(volume, "unfit", mismatch)
+        return NearMiss(volume, "unfit", *mismatch)
     if (reference := volume.spec.claim_ref) is None:
         return None
     name = f"PVC {reference.namespace}/{reference.name}"
@@ -65,22 +67,22 @@ def _near_miss(volume: PersistentVolume, claim: PersistentVolumeClaim, objects: 
     return NearMiss(volume, "taken", f"is {'bound to' if volume.status.phase == 'Bound' else 'reserved for'} {name}")
 
 
-def _mismatch(volume: PersistentVolume, claim: PersistentVolumeClaim) -> str:
+def _mismatch(volume: PersistentVolume, claim: PersistentVolumeClaim) -> tuple[str, str] | None:
     """Follow the checks of upstream `FindMatchingVolume` that concern neither reservations nor nodes."""
     spec, wanted, reference = volume.spec, claim.spec, volume.spec.claim_ref
     if volume_capacity(volume) < requested_storage(claim):
-        return "is too small"
+        return "is too small", "resources.requests.storage"
     if (mode := spec.volume_mode or _FILESYSTEM) != (wanted.volume_mode or _FILESYSTEM):
-        return f"has volumeMode {mode}"
+        return f"has volumeMode {mode}", "volumeMode"
     if (spec.volume_attributes_class_name or "") != (wanted.volume_attributes_class_name or ""):
-        return "has another volumeAttributesClassName"
+        return "has another volumeAttributesClassName", "volumeAttributesClassName"
     if volume.metadata.deletion_timestamp:
-        return "is being deleted"
+        return "is being deleted", ""
     if missing_modes := sorted(set(wanted.access_modes).difference(spec.access_modes)):
-        return f"lacks access mode {', '.join(missing_modes)}"
+        return f"lacks access mode {', '.join(missing_modes)}", "accessModes"
     is_reserved = reference is not None and (reference.namespace, reference.name) == (claim.namespace, claim.name)
     selector = None if is_reserved else wanted.selector
     if selector and not parse_label_selector(selector).matches(volume.metadata.labels):
         labels = ",".join(f"{key}={value}" for key, value in selector.match_labels.items())
-        return f"does not match the PVC's selector {labels}".rstrip()
-    return ""
+        return f"does not match the PVC's selector {labels}".rstrip(), "selector"
+    return None

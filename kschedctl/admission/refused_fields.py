@@ -1,0 +1,105 @@
+"""Find the fields behind a refusal: the rule, and the field of the workload that breaks it. Either may be at fault.
+
+A setting without an object is a field of the pod, or one of `WORKLOAD_FIELDS`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.containers import Container
+from kschedctl.objects.core import ResourceQuota
+from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.report_object import NamedObject, Setting
+
+WORKLOAD_FIELDS: Final = ("/spec/replicas", "/spec/strategy", "/spec/volumeClaimTemplates")
+_QUOTA_MESSAGE: Final = re.compile(r"(?:exceeded|failed) quota: ([\w.-]+)(?:, requested: (\S+),|: must specify (.*))")
+_SECURITY_DETAIL: Final = re.compile(r"\(([^()]*)\)")
+_SECURITY_FIELD: Final = re.compile(r"securityContext(?:\.\w+)+|\b(?:runAsUser|hostPort|hostNetwork|hostPID|hostIPC)")
+
+
+def field_tokens(field_path: str) -> list[str | int]:
+    """Split a path as the API server writes it, such as `spec.containers[0].resources.limits[example.com/gpu]`."""
+    parts = (key or name for key, name in re.findall(r"\[([^\]]*)\]|([^.\[]+)", field_path))
+    return [int(part) if part.isdecimal() else part for part in parts]
+
+
+def containers_by_path(spec: PodSpec) -> dict[str, Container]:
+    """Return the containers of a pod by their JSON Pointers."""
+    lists = {"containers": spec.containers, "initContainers": spec.init_containers}
+    return {pointer("spec", field, i): each for field, items in lists.items() for i, each in enumerate(items)}
+
+
+def resource_setting(spec: PodSpec, side: str, resource: str) -> Setting:
+    """Return the largest of a pod's `requests` or `limits` for a resource."""
+    amounts = {
+        path: parse_quantity(getattr(each.resources, side).get(resource, 0))
+        for path, each in containers_by_path(spec).items()
+    }
+    return Setting(path=max(amounts, key=amounts.__getitem__, default="") + pointer("resources", side, resource))
+
+
+def quota_settings(
+    quota: ResourceQuota, entries: Iterable[str], spec: PodSpec, owner: object = None, *, are_unset: bool = False
+) -> tuple[Setting, ...]:
+    """Return each of a quota's `entries` with the field that it counts. `owner` is the pod's controller."""
+    named = NamedObject(kind="ResourceQuota", namespace=quota.namespace, name=quota.name)
+    return tuple(
+        each
+        for entry in entries
+        for each in (
+            Setting(object=named, path=pointer("spec", "hard", entry)),
+            *_counted_fields(entry, spec, owner, are_unset=are_unset),
+        )
+    )
+
+
+def _counted_fields(entry: str, spec: PodSpec, owner: object, *, are_unset: bool) -> Iterator[Setting]:
+    side = "limits" if entry.startswith("limits.") else "requests"
+    resource, containers = entry.removeprefix(f"{side}."), containers_by_path(spec)
+    lacking = [path for path, each in containers.items() if resource not in getattr(each.resources, side)]
+    if are_unset:
+        yield from (Setting(path=path + pointer("resources", side, resource)) for path in lacking[:1])
+        return
+    if len(lacking) < len(containers):
+        yield resource_setting(spec, side, resource)
+    elif entry.endswith("requests.storage") and isinstance(owner, StatefulSet) and owner.spec.volume_claim_templates:
+        sizes = [
+            parse_quantity(each.spec.resources.requests.get("storage", 0))
+            for each in owner.spec.volume_claim_templates
+        ]
+        yield Setting(path=f"/spec/volumeClaimTemplates/{sizes.index(max(sizes))}/spec/resources/requests/storage")
+    yield Setting(path="/spec/replicas")
+
+
+def recorded_settings(message: str, namespace: str, spec: PodSpec, owner: object = None) -> tuple[Setting, ...]:
+    """Return the fields that the API server's message about a quota or Pod Security names."""
+    if match := _QUOTA_MESSAGE.search(message):
+        quota = ResourceQuota(metadata=ObjectMeta(name=match[1], namespace=namespace))
+        entries = re.findall(r"([^,=]+)=", match[2]) if match[2] else re.findall(r"([\w.]+) for:", match[3])
+        return quota_settings(quota, entries, spec, owner, are_unset=not match[2])
+    details = _SECURITY_DETAIL.findall(message.partition("violates PodSecurity")[2])
+    return tuple(Setting(path=path) for each in details for path in _insecure_fields(each, spec))
+
+
+def _insecure_fields(detail: str, spec: PodSpec) -> Iterator[str]:
+    """Read a detail such as `container "app" must not set securityContext.privileged=true`."""
+    names = re.findall(r'"([^"]+)"', re.split(r" must | uses? | set ", detail)[0])
+    if detail.startswith("volume"):
+        paths = [pointer("spec", "volumes", i) for i, each in enumerate(spec.volumes) if each.name in names]
+        yield from paths or ["/spec/volumes"]  # a snapshot has only the volumes that affect scheduling
+    containers = {path: each for path, each in containers_by_path(spec).items() if each.name in names}
+    for field in dict.fromkeys(_SECURITY_FIELD.findall(detail)):
+        if field == "hostPort":
+            ports = ((path, i, port) for path, each in containers.items() for i, port in enumerate(each.ports))
+            yield from (f"{path}/ports/{i}/hostPort" for path, i, port in ports if port.host_port)
+        else:
+            tokens = ("securityContext", field) if field == "runAsUser" else field.split(".")
+            is_of_pod = detail.startswith(("pod ", "host"))
+            yield from (path + pointer(*tokens) for path in (["/spec"] if is_of_pod else containers))

@@ -1,0 +1,168 @@
+"""Running pods as witnesses. They were admitted and scheduled, so what would reject them now has changed since."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
+
+from msgspec.structs import replace
+
+from kschedctl.admission.quota import missing_required_resources
+from kschedctl.causes.reasons import STATUS_TAINTS
+from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField
+from kschedctl.objects.core import PriorityClass, ResourceQuota, RuntimeClass
+from kschedctl.objects.json_patch import add_op, pointer
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.tolerations import is_tolerated, tolerates
+from kschedctl.objects.well_known import INSTANCE_TYPE
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.changes import LabelNodes, TaintNodes
+from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
+from kschedctl.workloads import WorkloadKey
+
+
+class Witnesses:
+    """Finds suspects in the nodes and policies of a cluster."""
+
+    def __init__(self, session: Session, cluster: Store) -> None:
+        self._session, self._cluster = session, cluster
+
+    @cached_property
+    def _nodes(self) -> Mapping[str, Node]:
+        """The nodes as they were loaded. What the user's own changes do to them is no slip."""
+        return {each.name: each for each in self._session.autoscaling.loaded.objects if isinstance(each, Node)}
+
+    def changed_taints(self, spec: PodSpec) -> Iterator[Suspect]:
+        """Yield the taints whose value a pod tolerated, as pods that were scheduled with the same toleration show."""
+        for toleration in (each for each in spec.tolerations if each.value):
+            index_by_node = {
+                name: index
+                for name, node in self._nodes.items()
+                for index, taint in enumerate(node.spec.taints)
+                if taint.key == toleration.key and taint.effect == "NoSchedule"
+                if not is_tolerated(spec.tolerations, taint)
+                and tolerates(toleration, replace(taint, value=toleration.value))
+            }
+            taints = {name: self._nodes[name].spec.taints[index] for name, index in index_by_node.items()}
+            values: dict[Taint, set[str]] = {}
+            for pod in self._cluster.pods_on(list(taints)) if taints else ():
+                own = (each.value for each in pod.spec.tolerations if each.key == toleration.key and each.value)
+                values.setdefault(taints[pod.spec.node_name], set()).update(own)
+            for taint, tolerated in values.items():
+                if tolerated == {toleration.value}:  # a pod that names the current value shows that it is meant
+                    places = {name: index for name, index in index_by_node.items() if taints[name] == taint}
+                    yield _restore_taint(taint, toleration.value, places)
+
+    def lost_labels(self, spec: PodSpec) -> Iterator[Suspect]:
+        """Yield the labels that a pod needs, for the nodes whose running pods were scheduled because of them."""
+        nodes = self._nodes
+        for label in _required_labels(spec):
+            unlabeled = {name: node for name, node in nodes.items() if label[0] not in node.metadata.labels}
+            pods = self._cluster.pods_on(list(unlabeled)) if unlabeled else ()
+            hosts = sorted({pod.spec.node_name for pod in pods if label in _required_labels(pod.spec)})
+            shapes = {_shape(nodes[name]) for name in hosts}
+            twins = sorted(name for name, node in unlabeled.items() if name not in hosts and _shape(node) in shapes)
+            are_reserved = all(nodes[name].spec.taints for name in twins)
+            for others in ([], twins if are_reserved else twins[:1])[: 1 + bool(twins)] if hosts else ():
+                yield _restore_label(*label, hosts, others)
+
+    def added_taints(self, running: Sequence[Pod]) -> Iterator[Suspect]:
+        """Yield the taints on the nodes of some pods that no pod there tolerates, so that they reserve nothing."""
+        taints = dict.fromkeys(
+            taint
+            for pod in running
+            if pod.spec.node_name in self._nodes
+            for taint in self._nodes[pod.spec.node_name].spec.taints
+            if taint.effect == "NoSchedule" and not taint.key.startswith(STATUS_TAINTS)
+            if not is_tolerated(pod.spec.tolerations, taint)
+        )
+        for taint in taints:
+            names = sorted(name for name, node in self._nodes.items() if taint in node.spec.taints)
+            if all(each.key != taint.key for pod in self._cluster.pods_on(names) for each in pod.spec.tolerations):
+                label, value = f"taint {taint.key}", f"{taint.value}:{taint.effect}".lstrip(":")
+                keys = (WorkloadKey("Node", "", name) for name in names)
+                yield Suspect(
+                    f"Remove taint {taint} from {_nodes_text(names)}",
+                    tuple(SuspectField(key, "/spec/taints", label, value, "", WITNESSES) for key in keys),
+                    changes=tuple(TaintNodes(name, taint, remove=True) for name in names),
+                    looks_meant=True,
+                )
+
+    def deleted_classes(self, running: Sequence[Pod], template: PodSpec) -> Iterator[Suspect]:
+        """Yield the PriorityClass of a template if it is gone, with the value that it gave a running pod."""
+        name = template.priority_class_name
+        pod = next((each for each in running if each.spec.priority_class_name == name), None)
+        if name and pod and pod.spec.priority is not None and self._cluster.find(PriorityClass, name) is None:
+            fields = {"value": pod.spec.priority, "preemptionPolicy": pod.spec.preemption_policy}
+            manifest = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": name}}
+            yield Suspect(
+                f"Create PriorityClass {name} again, with the value that the running pods have ({pod.spec.priority})",
+                (SuspectField(WorkloadKey("PriorityClass", "", name), ""),),
+                changes=(AddObject(manifest | {key: each for key, each in fields.items() if each is not None}),),
+                looks_meant=True,
+            )
+
+    def earlier_policies(self, pod: Pod, template: PodSpec) -> Iterator[tuple[TopLevel, TopLevel]]:
+        """Yield the RuntimeClass and the quotas of a running pod: as they must have been, and as they are."""
+        if runtime := self._cluster.find(RuntimeClass, pod.spec.runtime_class_name or ""):
+            scheduling, overhead = runtime.scheduling, runtime.overhead
+            if scheduling and not scheduling.node_selector.items() <= (pod.spec.node_selector or {}).items():
+                added = (pod.spec.node_selector or {}).items() - (template.node_selector or {}).items()
+                scheduling = replace(scheduling, node_selector=dict(sorted(added)))
+            overhead = overhead and replace(overhead, pod_fixed=pod.spec.overhead)
+            yield replace(runtime, scheduling=scheduling, overhead=overhead), runtime
+        for quota in (each for each in self._cluster.all(ResourceQuota) if each.namespace == pod.namespace):
+            unset = dict(missing_required_resources(quota, pod.spec))
+            hard = {name: amount for name, amount in quota.spec.hard.items() if name not in unset}
+            yield replace(quota, spec=replace(quota.spec, hard=hard)), quota
+
+
+def _required_labels(spec: PodSpec) -> list[tuple[str, str]]:
+    """Return the labels that every node of a pod must have."""
+    required = spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
+    terms = required.node_selector_terms if required else ()
+    expressions = terms[0].match_expressions if len(terms) == 1 else ()
+    single_values = (
+        (each.key, each.values[0]) for each in expressions if each.operator == "In" and len(each.values) == 1
+    )
+    return [*(spec.node_selector or {}).items(), *single_values]
+
+
+def _shape(node: Node) -> object:
+    return node.spec.taints, node_pool(node), node.metadata.labels.get(INSTANCE_TYPE)
+
+
+def _restore_label(key: str, value: str, hosts: Sequence[str], others: Sequence[str]) -> Suspect:
+    text = f"Restore label {key}={value} on {_nodes_text(hosts)}, where pods that select it still run"
+    text += f", and set it on {plural(len(others), 'similar node')} ({format_names(others, 2)})" if others else ""
+    path, names = pointer("metadata", "labels", key), (*hosts, *others)
+    evidence = (
+        SuspectField(WorkloadKey("Node", "", name), path, f"label {key}", "", value, WITNESSES) for name in names
+    )
+    return Suspect(text, tuple(evidence), changes=tuple(LabelNodes(name, key, value) for name in names))
+
+
+def _restore_taint(taint: Taint, value: str, index_by_node: Mapping[str, int]) -> Suspect:
+    names, paths = (
+        sorted(index_by_node),
+        {name: ("spec", "taints", index, "value") for name, index in index_by_node.items()},
+    )
+    evidence = (
+        SuspectField(
+            WorkloadKey("Node", "", name), pointer(*paths[name]), f"taint {taint.key}", taint.value, value, WITNESSES
+        )
+        for name in names
+    )
+    changes = (JsonPatch(f"Node/{name}", (add_op(value, *paths[name]),)) for name in names)
+    return Suspect(
+        f"Set taint {taint.key} back to {value} on {_nodes_text(names)}", tuple(evidence), changes=tuple(changes)
+    )
+
+
+def _nodes_text(names: Sequence[str]) -> str:
+    return f"node {names[0]}" if len(names) == 1 else f"{len(names)} nodes ({format_names(names, 2)})"
