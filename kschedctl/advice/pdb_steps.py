@@ -16,11 +16,13 @@ from kschedctl.advice.patch_target import deployment_source
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
 from kschedctl.causes.suspect import SuspectField
-from kschedctl.objects.apps import Deployment
+from kschedctl.objects.apps import Deployment, StatefulSet
+from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.json_patch import Operation, add_op, remove_op, to_document
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.selectors import parse_label_selector
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
@@ -282,7 +284,7 @@ def pdb_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
 
 
 def overlap_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
-    """Delete a PDB if another one also selects all of its pods, and keeps at least as many of them running."""
+    """Narrow a PDB that also selects the pods of another, or else delete one that another makes redundant."""
     overlaps = {
         tuple(pdb.name for pdb in pod.blocking_pdbs): (pod.blocking_pdbs, result.api_state)
         for result in failures.results
@@ -290,6 +292,7 @@ def overlap_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
         if len(pod.blocking_pdbs) > 1
     }
     for pdbs, api_state in overlaps.values():
+        yield from ((step,) for pdb in pdbs for step in _narrowed_selector(api_state, pdb))
         newest_first = sorted(pdbs, key=lambda pdb: pdb.source.metadata.creation_timestamp or "", reverse=True)
         for spare, kept in permutations(newest_first, 2):
             pods = api_state.candidate_pods(spare.source.namespace, spare.selector).values()
@@ -309,3 +312,26 @@ def overlap_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
                 )
                 yield (step,)
                 break
+
+
+def _narrowed_selector(api_state: ApiState, pdb: PdbState) -> Iterator[ChangeStep]:
+    """Yield the selector of the only workload that a PDB is needed for, if it selects the pods of several."""
+    namespace = pdb.source.namespace
+    others = [each for each in api_state.all(PodDisruptionBudget) if each.namespace == namespace]
+    selectors = [parse_label_selector(each.spec.selector) for each in others if each.name != pdb.source.name]
+    pods = [pod for pod in api_state.candidate_pods(namespace, pdb.selector).values() if pdb.selects(pod)]
+    own = {api_state.workload_of(pod) for pod in pods if not any(s.matches(pod.metadata.labels) for s in selectors)}
+    workload = api_state.ownership.workload(own.pop()) if len(own) == 1 else None
+    if (
+        isinstance(workload, Deployment | StatefulSet)
+        and workload.spec.selector
+        and not pdb.source.metadata.controller
+    ):
+        key = WorkloadKey("PodDisruptionBudget", *object_key(pdb.source))
+        yield ChangeStep(
+            "pdb",
+            f"Narrow the selector of PDB {pdb.name} to the pods of {workload_key(workload)}",
+            (JsonPatch(Reference(*key).path, (add_op(to_document(workload.spec.selector), "spec", "selector"),)),),
+            consequence="the other pods keep their own PDBs",
+            evidence=(SuspectField(key, "/spec/selector"),),
+        )

@@ -147,7 +147,9 @@ def _is_same_amount(old: Any, new: Any) -> bool:
 
 def _looks_meant(difference: _Difference, is_known: Callable[[str], bool]) -> bool:
     """Judge a change by its form. A slip loses a setting, mistakes a unit, or names something that does not exist."""
-    _, old, new = difference
+    path, old, new = difference
+    if "tolerations" in path and old is not None:  # they only permit, so nobody narrows one to keep its pods pending
+        return False
     if old is None or new is None:
         return old is None and not (isinstance(new, str) and not _is_choice(new, is_known))
     if (before := _amount(old)) and (now := _amount(new)):

@@ -245,11 +245,16 @@ def _in_smaller_unit(amounts: Mapping[str, str], largest: Quantity) -> dict[str,
 
 
 def _closest_value(value: str, known: Collection[str]) -> str | None:
-    """Like `closest_name`, and also ignore case and punctuation."""
+    """Like `closest_name`, and also ignore case, punctuation and a missing or surplus DNS domain."""
     if value in known:
         return None
-    same_letters = [each for each in known if _letters(each) == _letters(value)]
-    return same_letters[0] if len(same_letters) == 1 else closest_name(value, known)
+    same = [each for each in known if _letters(each) == _letters(value) or _is_same_host(each, value)]
+    return same[0] if len(same) == 1 else closest_name(value, known)
+
+
+def _is_same_host(*names: str) -> bool:
+    short, full = sorted(names, key=len)
+    return full.partition(".")[0] == short and full.count(".") > 1 and "/" not in full
 
 
 def _closest_key(key: str, known: Collection[str]) -> str | None:

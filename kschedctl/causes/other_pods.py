@@ -8,9 +8,11 @@ from typing import Final
 import numpy as np
 
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.refused_fields import containers_by_path
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.suspect import REQUIRED
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import pointer
@@ -30,6 +32,7 @@ from kschedctl.workloads.controllers import is_daemon_set_pod
 from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.stateful_set_update import keeps_pending_pods
 
+_REQUIRED_ANTI: Final = ("spec", "affinity", "podAntiAffinity", REQUIRED)
 _NOUNS: Final = {HOSTNAME: "node", ZONE: "zone", BETA_ZONE: "zone"}
 
 
@@ -175,12 +178,14 @@ def port_daemon_set(attempt: FailedAttempt) -> Iterator[Remark]:
     if cause.code != CauseCode.HOST_PORT or cause.name or is_daemon_set_pod(attempt.decision.pod.pod):
         return
     for record in (each for each in attempt.pods_on(attempt.nodes[:1]) if is_daemon_set_pod(each.pod)):
-        ports = (each for container in record.pod.spec.containers for each in container.ports)
-        if any(f"{each.host_port}/{each.protocol or 'TCP'}" == cause.key for each in ports):
+        containers = containers_by_path(record.pod.spec).items()
+        ports = ((f"{path}/ports/{i}", port) for path, each in containers for i, port in enumerate(each.ports))
+        for path in (path for path, each in ports if f"{each.host_port}/{each.protocol or 'TCP'}" == cause.key):
             yield Remark(
                 "PortHolder",
                 f"{attempt.owner_of(record)} holds it, and would on new nodes too",
                 "Remove hostPort and expose the pod through a Service. If it needs a host port, use another one",
+                (Setting(object=named(attempt.owner_of(record)), path=f"/spec/template{path}/hostPort"),),
             )
             return
 
@@ -194,12 +199,13 @@ def repelling_workloads(attempt: FailedAttempt) -> Iterator[Remark]:
     """Yield the other workloads whose anti-affinity selects the pod."""
     if attempt.main.cause.code != CauseCode.EXISTING_POD_ANTI_AFFINITY:
         return
-    pod, owners, keys = attempt.decision.pod, set[WorkloadKey](), set[str]()
+    pod, owners, keys = attempt.decision.pod, dict[WorkloadKey, int](), set[str]()
     for record in attempt.pods_on(attempt.cluster.nodes.names):
-        for term in (each for each in record.pod_class.terms.required_anti if _selects(each, pod, attempt)):
-            owners.add(attempt.owner_of(record))
-            keys.update(requirement.key for requirement in term.selector.requirements)
-    if others := sorted(owners - {attempt.owner_of(pod)}, key=str):
+        for index, term in enumerate(record.pod_class.terms.required_anti):
+            if _selects(term, pod, attempt):
+                owners[attempt.owner_of(record)] = index
+                keys.update(requirement.key for requirement in term.selector.requirements)
+    if others := sorted(owners.keys() - {attempt.owner_of(pod)}, key=str):
         names, labels = format_names(list(map(str, others)), 2), pod.pod.labels
         selected = ", ".join(f"{key}={labels[key]}" for key in sorted(keys) if key in labels)
         yield Remark(
@@ -207,9 +213,7 @@ def repelling_workloads(attempt: FailedAttempt) -> Iterator[Remark]:
             f"the podAntiAffinity of {names} selects this pod" + f" by its label {selected}" * bool(selected),
             f"Narrow the podAntiAffinity of {names} if it is not meant for this pod, or add a node",
             tuple(
-                Setting(
-                    object=named(each), path=pointer(*template_path(each.kind), "spec", "affinity", "podAntiAffinity")
-                )
+                Setting(object=named(each), path=pointer(*template_path(each.kind), *_REQUIRED_ANTI, owners[each]))
                 for each in others[:2]
             ),
         )

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
-from kschedctl.causes.base import BlockCause, named
+from kschedctl.causes.base import BlockCause, FixCandidate, named
 from kschedctl.causes.facts import PodFacts
+from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node import Node
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.selectors import SelectorError, parse_label_selector
@@ -153,6 +154,14 @@ class NoCapacityPublished(BlockCause, frozen=True, kw_only=True):
             "storageCapacity: false, which gives up capacity checks. If kubectl get csistoragecapacities -A lists "
             "some, add them to the input"
         )
+
+    def candidates(self) -> Iterator[FixCandidate]:
+        """See `BlockCause.candidates`."""
+        if self.owner and not self.publishes_any:
+            text = f"Set storageCapacity: false in CSIDriver {self.owner.name}, unless it is meant to publish capacity"
+            yield FixCandidate(
+                text, self.owner, (add_op(False, "spec", "storageCapacity"),), "gives up capacity checks"
+            )
 
 
 def storage_capacity(facts: PodFacts) -> BlockCause | None:

@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.refused_fields import resource_setting
 from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable, pods_by_owner
 from kschedctl.causes.request_parts import request_parts_text, request_setters
@@ -25,6 +26,7 @@ from kschedctl.objects.units import format_resource_amount
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.replacement_pods import controller_template_spec
 
 _LIMIT_RANGER: Final = "kubernetes.io/limit-ranger"
@@ -173,10 +175,13 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
         yield Remark("LargestConsumer", f"{owner} holds the most ({pods})")
     elif sum(own_amounts) > total * (0.5 if nodes[1:] else _MIN_SHARE_OF_ONE_NODE):
         is_scalable = own_amounts[1:] and owner.kind in ("Deployment", "StatefulSet")
+        spec = next(each for each in attempt.pods_on(nodes) if attempt.owner_of(each) == owner).pod.spec
+        paths = ["/spec/replicas"] if is_scalable else []
+        paths.append(pointer(*template_path(owner.kind)) + resource_setting(spec, "requests", resource).path)
         yield Remark(
             "LargestConsumer",
             f"{owner} holds {text(sum(own_amounts))} of the {text(total)} there ({pods})",
-            settings=(Setting(object=named(owner), path="/spec/replicas"),) if is_scalable else (),
+            settings=tuple(Setting(object=named(owner), path=path) for path in paths),
         )
 
 

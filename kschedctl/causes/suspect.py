@@ -20,6 +20,7 @@ Tokens = tuple[str | int, ...]
 
 WITNESSES: Final = "the running pods"
 """The source of a value that a node must have had, since pods that need it run there."""
+REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 _AMBIGUOUS_NAMES: Final = ("key", "value", "values", "operator", "effect")
 _MAX_VALUE_LENGTH: Final = 120
 

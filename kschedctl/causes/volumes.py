@@ -22,6 +22,7 @@ from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause
 from kschedctl.scheduler.volumes.claims import SELECTED_NODE_ANNOTATION, claim_class_name
+from kschedctl.scheduler.volumes.near_misses import static_volumes
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 
 NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"
@@ -32,6 +33,9 @@ def unmatched_claim_origin(cause: Cause, _: AdmittedPod, objects: ObjectStore) -
     claim = objects.find(PersistentVolumeClaim, cause.name, cause.namespace)
     if claim and (origin := unbound_claim_origin(claim, objects)):
         yield origin
+    volumes = static_volumes(claim_class_name(claim), objects)[:1] if claim else ()
+    # One of them would match, so it is out of reach.
+    yield from (Origin("", named(each), "spec.nodeAffinity") for each in volumes if not each.spec.claim_ref)
 
 
 def unusable_claim_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:

@@ -103,13 +103,10 @@ class WhatChanged:
             each for old, source in self._versions(key, obj) for each in self._undone(key, old, obj, source)
         ]
         running = [pod for pod in self._cluster.descendant_pods(key) if pod.spec.node_name]
+        earlier = [*self._witnesses.earlier_classes(running, obj)]
+        earlier += self._witnesses.earlier_policies(running[0], spec) if running else ()
         in_others = [
-            *(
-                each
-                for pod in running[:1]
-                for old, now in self._witnesses.earlier_policies(pod, spec)
-                for each in self._undone(_key(now), _fields(old), now, WITNESSES)
-            ),
+            *(each for old, now in earlier for each in self._undone(_key(now), _fields(old), now, WITNESSES)),
             *(
                 each
                 for other in islice(self._references(spec, key.namespace, obj), _MAX_OTHER_OBJECTS)
@@ -207,12 +204,9 @@ def _key(obj: TopLevel) -> WorkloadKey:
 def _fields(obj: TopLevel) -> Any:
     """Return what a user sets in an object."""
     document = to_document(obj)
-    return {
-        **document,
-        "metadata": {
-            "labels": document.get("metadata", {}).get("labels", {}) if isinstance(obj, Namespace | Node) else {}
-        },
-    }
+    field = "annotations" if isinstance(obj, StorageClass) else "labels"
+    values = document.get("metadata", {}).get(field, {}) if isinstance(obj, Namespace | Node | StorageClass) else {}
+    return {**document, "metadata": {field: values}}
 
 
 def _effect(suspect: Suspect) -> object:

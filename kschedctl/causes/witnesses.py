@@ -4,26 +4,35 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
+from itertools import product
+from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.admission.quota import missing_required_resources
 from kschedctl.causes.reasons import STATUS_TAINTS
 from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField
-from kschedctl.objects.core import PriorityClass, ResourceQuota, RuntimeClass
+from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.containers import ResourceRequirements
+from kschedctl.objects.core import LimitRange, LimitRangeItem, PriorityClass, ResourceQuota, RuntimeClass
 from kschedctl.objects.json_patch import add_op, pointer
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass, TopologySelectorLabelRequirement
 from kschedctl.objects.tolerations import is_tolerated, tolerates
 from kschedctl.objects.well_known import INSTANCE_TYPE
+from kschedctl.scheduler.volumes.claims import claim_class_name
+from kschedctl.simulation.pvc_binding import DEFAULT_CLASS_ANNOTATION
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import LabelNodes, TaintNodes
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
 from kschedctl.workloads import WorkloadKey
+
+_NO_RESOURCES: Final = ResourceRequirements()
 
 
 class Witnesses:
@@ -107,8 +116,25 @@ class Witnesses:
                 looks_meant=True,
             )
 
+    def earlier_classes(self, running: Sequence[Pod], workload: TopLevel) -> Iterator[tuple[TopLevel, TopLevel]]:
+        """Yield the StorageClasses of a StatefulSet's volumes: as they must have been, and as they are."""
+        templates = workload.spec.volume_claim_templates if isinstance(workload, StatefulSet) else ()
+        has_default = any(map(_is_default_class, self._cluster.all(StorageClass)))
+        for template, pod in product(templates, running):
+            claim = self._cluster.find(PersistentVolumeClaim, f"{template.name}-{pod.name}", pod.namespace)
+            now = self._cluster.find(StorageClass, claim_class_name(claim)) if claim else None
+            if now and template.spec.storage_class_name is None and not has_default:
+                annotations = {**now.metadata.annotations, DEFAULT_CLASS_ANNOTATION: "true"}
+                yield replace(now, metadata=replace(now.metadata, annotations=annotations)), now
+            if now and len(now.allowed_topologies) == 1:
+                nodes = [self._nodes[each.spec.node_name] for each in running if each.spec.node_name in self._nodes]
+                (term,) = now.allowed_topologies
+                expressions = tuple(_with_values_of(each, nodes) for each in term.match_label_expressions)
+                yield replace(now, allowed_topologies=(replace(term, match_label_expressions=expressions),)), now
+                return
+
     def earlier_policies(self, pod: Pod, template: PodSpec) -> Iterator[tuple[TopLevel, TopLevel]]:
-        """Yield the RuntimeClass and the quotas of a running pod: as they must have been, and as they are."""
+        """Yield the RuntimeClass, LimitRanges and quotas of a running pod: as they must have been, and as they are."""
         if runtime := self._cluster.find(RuntimeClass, pod.spec.runtime_class_name or ""):
             scheduling, overhead = runtime.scheduling, runtime.overhead
             if scheduling and not scheduling.node_selector.items() <= (pod.spec.node_selector or {}).items():
@@ -116,10 +142,34 @@ class Witnesses:
                 scheduling = replace(scheduling, node_selector=dict(sorted(added)))
             overhead = overhead and replace(overhead, pod_fixed=pod.spec.overhead)
             yield replace(runtime, scheduling=scheduling, overhead=overhead), runtime
+        written = {each.name: each.resources for each in template.containers}
+        for resources in (each.resources for each in pod.spec.containers if written.get(each.name) == _NO_RESOURCES):
+            for limits in (each for each in self._cluster.all(LimitRange) if each.namespace == pod.namespace):
+                items = tuple(_with_defaults_of(each, resources) for each in limits.spec.limits)
+                yield replace(limits, spec=replace(limits.spec, limits=items)), limits
         for quota in (each for each in self._cluster.all(ResourceQuota) if each.namespace == pod.namespace):
             unset = dict(missing_required_resources(quota, pod.spec))
             hard = {name: amount for name, amount in quota.spec.hard.items() if name not in unset}
             yield replace(quota, spec=replace(quota.spec, hard=hard)), quota
+
+
+def _is_default_class(storage_class: StorageClass) -> bool:
+    return storage_class.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) == "true"
+
+
+def _with_values_of(
+    expression: TopologySelectorLabelRequirement, nodes: Sequence[Node]
+) -> TopologySelectorLabelRequirement:
+    values = sorted(filter(None, (node.metadata.labels.get(expression.key) for node in nodes)))
+    return replace(expression, values=tuple(dict.fromkeys([*expression.values, *values])))
+
+
+def _with_defaults_of(item: LimitRangeItem, resources: ResourceRequirements) -> LimitRangeItem:
+    return replace(
+        item,
+        default={name: resources.limits.get(name, amount) for name, amount in item.default.items()},
+        default_request={name: resources.requests.get(name, amount) for name, amount in item.default_request.items()},
+    )
 
 
 def _required_labels(spec: PodSpec) -> list[tuple[str, str]]:

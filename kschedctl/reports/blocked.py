@@ -56,6 +56,8 @@ def _blocked_workloads(
     for name, cause in (by_name or causes).items():
         workload = named_workload(name)
         settings = [*corrected.get(workload, ()), *(_in_workload(each, workload) for each in cause.settings)]
+        # More replicas usually only bring out another fault.
+        settings[:2] = sorted(settings[:2], key=lambda each: each.path == "/spec/replicas")
         entries.append(Blocked(workload=workload, cause=replace(cause, settings=_most_precise(settings))))
     return entries
 

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.suspect import REQUIRED
 from kschedctl.objects.containers import Container
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import parse_quantities
@@ -62,6 +63,13 @@ def _matching_fields(cause: Cause, pod: Pod | AdmittedPod) -> Iterator[FieldPath
             for index, constraint in enumerate(spec.topology_spread_constraints):
                 if (constraint.topology_key, constraint.when_unsatisfiable) == (cause.key, DO_NOT_SCHEDULE):
                     yield ("topologySpreadConstraints", index)
+        case CauseCode.POD_AFFINITY | CauseCode.POD_ANTI_AFFINITY if spec.affinity:
+            is_anti = cause.code == CauseCode.POD_ANTI_AFFINITY
+            rules = spec.affinity.pod_anti_affinity if is_anti else spec.affinity.pod_affinity
+            terms = enumerate(rules.required if rules else ())
+            yield from (
+                (*_FIXED_FIELDS[cause.code], REQUIRED, i) for i, each in terms if each.topology_key == cause.key
+            )
         case CauseCode.HOST_PORT:
             yield from _host_port_paths(spec, cause.key)
         case _ if cause.kind == "PersistentVolumeClaim":
