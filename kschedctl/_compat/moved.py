@@ -78,6 +78,7 @@ MOVED: Final = {
     "scheduler.framework.versions:version_of": "scheduler.framework.versions:get_version",
     "gating": "operations.gate",
     "gating:gate": "_compat.adapters",
+    "live.cluster_autoscaler": "live.by_name",
     "live.connection:Answer": "live.connection:Response",
     "objects.pod:AwsElasticBlockStore": "objects.pod_volumes",
     "objects.pod:AzureDisk": "objects.pod_volumes",

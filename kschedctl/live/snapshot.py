@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from kschedctl._version import __version__
 from kschedctl.errors import ClusterError
-from kschedctl.live.cluster_autoscaler import get_config_maps
+from kschedctl.live.by_name import get_config_maps, get_leases
 from kschedctl.live.connection import Connection
 from kschedctl.live.discovery import discover_definitions, is_group_missing, server_version, unsupported_versions
 from kschedctl.live.errors import Unavailable
@@ -26,6 +26,7 @@ from kschedctl.objects.kinds import (
     EVENTS,
     KIND_BY_TYPE,
     KINDS,
+    LEASES,
     STORED_KINDS,
     Kind,
 )
@@ -98,11 +99,13 @@ def take_snapshot(
             missing_by_type[kind.type] = missing_kinds.forbidden(
                 kind, f"only namespace {listing.namespace} could be read"
             )
-    if (config_maps := AUTOSCALER_CONFIG_MAPS.type) not in options.given:
-        listings[config_maps], missing_config_map = get_config_maps(
-            reader, listings.get(Deployment, Listing()).objects
-        )
-        missing_by_type |= {config_maps: missing_config_map} if missing_config_map else {}
+    for kind, get_objects in (
+        (AUTOSCALER_CONFIG_MAPS, partial(get_config_maps, objects=listings.get(Deployment, Listing()).objects)),
+        (LEASES, get_leases),
+    ):
+        if kind.type not in options.given:
+            listings[kind.type], missing_by_name = get_objects(reader)
+            missing_by_type |= {kind.type: missing_by_name} if missing_by_name else {}
     if CUSTOM_RESOURCE_DEFINITIONS.type not in options.given:
         custom_types = custom_owner_types(obj for listing in listings.values() for obj in listing.objects)
         listings[CUSTOM_RESOURCE_DEFINITIONS.type] = Listing(discover_definitions(reader, custom_types))

@@ -22,6 +22,7 @@ from kschedctl.objects import (
 )
 from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap
 from kschedctl.objects.events import CoreEvent
+from kschedctl.objects.leases import Lease
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -427,7 +428,12 @@ EVENTS = _namespaced(
 )
 """Not in `KINDS`, because only the latest relevant ones are kept, and none from manifests."""
 
-STORED_KINDS: tuple[Kind, ...] = (*KINDS, AUTOSCALER_CONFIG_MAPS, CUSTOM_RESOURCE_DEFINITIONS, EVENTS)
+LEASES = _namespaced(
+    Lease, "leases.coordination.k8s.io", auxiliary=True, redacted_as=RedactedName.KEPT, stored_since=(0, 7, 0)
+)
+"""Not in `KINDS`, because only those of the control plane are read, by name."""
+
+STORED_KINDS: tuple[Kind, ...] = (*KINDS, AUTOSCALER_CONFIG_MAPS, CUSTOM_RESOURCE_DEFINITIONS, EVENTS, LEASES)
 """The kinds that a snapshot can hold."""
 
 KIND_BY_TYPE: dict[type[TopLevel], Kind] = {k.type: k for k in STORED_KINDS}

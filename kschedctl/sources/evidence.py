@@ -1,4 +1,4 @@
-"""Read what a cluster recorded: Events, CRDs, and when a workload's template last changed.
+"""Read what a cluster recorded: Events, CRDs, Leases, and when a workload's template last changed.
 
 These only add evidence, so a malformed one is ignored, and manifests are not searched for them.
 """
@@ -15,7 +15,8 @@ from msgspec.structs import replace
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.events import PREEMPTED, ROUTINE_REASONS, CoreEvent, InvolvedObject
 from kschedctl.objects.extensions import CustomResourceDefinition
-from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, kind_of
+from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, LEASES, kind_of
+from kschedctl.objects.leases import CONTROL_PLANE_LEASES, Lease
 from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
@@ -40,7 +41,8 @@ _CORE_FIELDS: Final = {
     "deprecatedLastTimestamp": "lastTimestamp",
 }
 _CRD: Final = (CUSTOM_RESOURCE_DEFINITIONS.api_versions[0], CUSTOM_RESOURCE_DEFINITIONS.kind)
-EVIDENCE_TYPES: Final = frozenset({("v1", "Event"), _NEW_EVENT, _CRD})
+_LEASE: Final = (LEASES.api_versions[0], LEASES.kind)
+EVIDENCE_TYPES: Final = frozenset({("v1", "Event"), _NEW_EVENT, _CRD, _LEASE})
 """The `(apiVersion, kind)` pairs that `Evidence.add` takes."""
 _DECODE_ERRORS: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
@@ -60,6 +62,7 @@ class _Managed(msgspec.Struct):
 
 _EVENT_DECODER: Final = msgspec.json.Decoder(CoreEvent)
 _CRD_DECODER: Final = msgspec.json.Decoder(CustomResourceDefinition)
+_LEASE_DECODER: Final = msgspec.json.Decoder(Lease)
 _MANAGED_DECODER: Final = msgspec.json.Decoder(_Managed)
 
 
@@ -69,22 +72,27 @@ def bounded(text: str, max_length: int = MAX_MESSAGE_LENGTH) -> str:
 
 
 class Evidence:
-    """The CRDs, and the latest Event for each object, reason and reporting component."""
+    """The CRDs, the control plane's Leases, and the latest Event for each object, reason and reporting component."""
 
     def __init__(self) -> None:
         self._events: dict[tuple[object, ...], CoreEvent] = {}
         self._definitions: dict[str, CustomResourceDefinition] = {}
+        self._leases: dict[str, Lease] = {}
 
     @property
     def objects(self) -> list[TopLevel]:
-        """The CRDs and Events, each name once."""
-        return [*self._definitions.values(), *{event.full_name: event for event in self._events.values()}.values()]
+        """The objects, each name once."""
+        events = {event.full_name: event for event in self._events.values()}
+        return [*self._definitions.values(), *events.values(), *self._leases.values()]
 
     def add(self, api_version: str, kind: str, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> None:
         """Add an object of one of the `EVIDENCE_TYPES`, given as JSON or generic data."""
         try:
             if (api_version, kind) == _CRD:
                 self._add_definition(_decode(source, _CRD_DECODER))
+                return
+            if (api_version, kind) == _LEASE:
+                self._add_lease(_decode(source, _LEASE_DECODER))
                 return
             if (api_version, kind) == _NEW_EVENT:
                 fields = source if isinstance(source, Mapping) else msgspec.json.decode(source)
@@ -99,6 +107,15 @@ class Evidence:
             self._definitions[definition.name] = replace(
                 definition, api_version=_CRD[0], kind=_CRD[1], metadata=metadata
             )
+
+    def _add_lease(self, lease: Lease) -> None:
+        """Keep the latest of each name, since a component that moves its Lease leaves the old one behind."""
+        renewed_at = epoch_seconds(lease.spec.renew_time)
+        if (lease.namespace, lease.name) not in CONTROL_PLANE_LEASES or renewed_at is None:
+            return
+        if renewed_at >= (epoch_seconds(self._leases.get(lease.name, lease).spec.renew_time) or 0):
+            metadata = ObjectMeta(name=lease.name, namespace=lease.namespace)
+            self._leases[lease.name] = replace(lease, api_version=_LEASE[0], kind=_LEASE[1], metadata=metadata)
 
     def _add_event(self, event: CoreEvent) -> None:
         involved = event.involved_object

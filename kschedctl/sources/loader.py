@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.errors import InputError, KschedError
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE
+from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, LEASES
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import Observer
 from kschedctl.sources import completeness
@@ -150,7 +150,7 @@ class Loader:
             # An empty pod list is a failed write, not a namespace without pods.
             self._load_input(source, may_be_empty=not dump.namespace_listed_in(file), dump_start=dump_start)
             read_file_count += 1
-            if dump.layout.kind_of(file) in (EVENTS, CUSTOM_RESOURCE_DEFINITIONS):
+            if dump.layout.kind_of(file) in (EVENTS, LEASES, CUSTOM_RESOURCE_DEFINITIONS):
                 del self.problems[problem_count:]  # the dump is usable without this evidence
         self._observer.note(
             f"{path}: {dump.layout.name}; read {read_file_count} of {len(dump.paths)} YAML and JSON files"

@@ -7,19 +7,25 @@ from typing import Any
 import msgspec
 
 from kschedctl.objects.cluster_autoscaler import PRIORITY_CONFIG_MAP, STATUS_CONFIG_MAP
-from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, EVENTS, KINDS, Kind
+from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, EVENTS, KINDS, LEASES, Kind
+from kschedctl.objects.leases import CONTROLLER_MANAGER_LEASE, SCHEDULER_LEASE
 from kschedctl.sources.snapshot import MissingKind, PolicyRule
 
 NOT_COLLECTED = "NotCollected"
 ROLE_NAME = "kschedctl-reader"
 VERBS = ("list",)
-"""The verbs for every kind except ConfigMaps."""
-_CONFIG_MAP_RULE = PolicyRule(
-    api_groups=("",),
-    resources=("configmaps",),
-    verbs=("get",),
-    resource_names=(PRIORITY_CONFIG_MAP, STATUS_CONFIG_MAP),
-)
+"""The verbs for every kind that is not read by name."""
+_NAMES_BY_KIND = {
+    AUTOSCALER_CONFIG_MAPS: (PRIORITY_CONFIG_MAP, STATUS_CONFIG_MAP),
+    LEASES: (CONTROLLER_MANAGER_LEASE, SCHEDULER_LEASE),
+}
+
+
+def _rule(kind: Kind) -> PolicyRule:
+    names = _NAMES_BY_KIND.get(kind, ())
+    return PolicyRule(
+        api_groups=(kind.group,), resources=(kind.plural,), verbs=("get",) if names else VERBS, resource_names=names
+    )
 
 
 def _missing_effects(kind: Kind) -> str:
@@ -29,13 +35,8 @@ def _missing_effects(kind: Kind) -> str:
 
 def forbidden(kind: Kind, message: str) -> MissingKind:
     """Describe a kind that the user is not allowed to read."""
-    list_rule = PolicyRule(api_groups=(kind.group,), resources=(kind.plural,), verbs=VERBS)
     return MissingKind(
-        resource=kind.resource,
-        reason="Forbidden",
-        message=message,
-        weakens=_missing_effects(kind),
-        rule=_CONFIG_MAP_RULE if kind is AUTOSCALER_CONFIG_MAPS else list_rule,
+        resource=kind.resource, reason="Forbidden", message=message, weakens=_missing_effects(kind), rule=_rule(kind)
     )
 
 
@@ -78,5 +79,5 @@ def cluster_role() -> dict[str, Any]:
             {"apiGroups": [api_group], "resources": sorted(resources_by_api_group[api_group]), "verbs": list(VERBS)}
             for api_group in sorted(resources_by_api_group)
         ]
-        + [{key: list(values) for key, values in msgspec.to_builtins(_CONFIG_MAP_RULE).items()}],
+        + [{key: list(values) for key, values in msgspec.to_builtins(_rule(kind)).items()} for kind in _NAMES_BY_KIND],
     }

@@ -258,6 +258,12 @@ class TestRbac:
         role = yaml.safe_load(run("snapshot", "rbac").out)
         assert (role["apiVersion"], role["kind"]) == ("rbac.authorization.k8s.io/v1", "ClusterRole")
         assert role["rules"].pop() == {
+            "apiGroups": ["coordination.k8s.io"],
+            "resources": ["leases"],
+            "verbs": ["get"],
+            "resourceNames": ["kube-controller-manager", "kube-scheduler"],
+        }
+        assert role["rules"].pop() == {
             "apiGroups": [""],
             "resources": ["configmaps"],
             "verbs": ["get"],
@@ -278,6 +284,6 @@ class TestRbac:
         role = yaml.safe_load(run("snapshot", "rbac").out)
         assert json.loads(run("snapshot", "rbac", "-o", "json").out) == role
         lines = run("snapshot", "rbac", "-o", "table").out.splitlines()
-        assert len(lines) == len(KINDS) + 3
+        assert len(lines) == len(KINDS) + 5
         assert "get  configmaps/cluster-autoscaler-status" in lines
         assert "list  csinodes.storage.k8s.io" in lines

@@ -29,6 +29,7 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, CreatedPods
 from kschedctl.objects.apps import Job, StatefulSet
 from kschedctl.objects.core import LimitRange, Namespace, PriorityClass, ResourceQuota, RuntimeClass
+from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.manifest_spec import ManifestPodSpec
@@ -329,7 +330,7 @@ class _ManifestValidator:
         self._gates = applied_objects.cluster.session.admission.context.gates
         self.dry_run = applied_objects.release.dry_run or DryRunResults()
         self._documents = applied_objects.release.documents_by_id()
-        self._is_old_snapshot = bool(applied_objects.cluster.unstored)
+        self._is_old_snapshot = CoreEvent in applied_objects.cluster.unstored  # before 0.4.0
         self._release = Release(manifests, objects)
         self._ignored_hook_ids = ignored_hook_ids = ignored_hooks(manifests, objects)
         self._is_input_partial = Namespace in applied_objects.cluster.gaps or any(

@@ -7,7 +7,7 @@ from typing import Annotated, Any, Literal
 
 import msgspec
 
-from kschedctl.objects.kinds import EVENTS, KIND_BY_TYPE, STORED_KINDS
+from kschedctl.objects.kinds import EVENTS, KIND_BY_TYPE, LEASES, STORED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod_requests import Resources
 from kschedctl.objects.quantity import ZERO
@@ -95,7 +95,7 @@ def _diff_side(source: str, loaded_objects: LoadedObjects) -> DiffSide:
 
 def _kind_diffs(old_objects: Sequence[TopLevel], new_objects: Sequence[TopLevel]) -> Iterator[KindDiff]:
     old_by_kind, new_by_kind = _index_by_kind(old_objects), _index_by_kind(new_objects)
-    for kind in (kind for kind in STORED_KINDS if kind is not EVENTS):  # Events come and go in any cluster
+    for kind in (kind for kind in STORED_KINDS if kind not in (EVENTS, LEASES)):  # these change all the time
         old_by_name, new_by_name = old_by_kind.get(kind.type, {}), new_by_kind.get(kind.type, {})
         common_names = sorted(old_by_name.keys() & new_by_name.keys())
         object_changes = [

@@ -81,8 +81,12 @@ def _content_blocks(report: SnapshotInfo) -> Iterator[Block]:
     yield FactList.from_pairs(
         [*map(_missing_kind_row, missing_kinds), *(("note", note.text) for note in report.notes)], is_separate=True
     )
-    if unserved_resources := [missing_kind.resource for missing_kind in report.missing if not missing_kind.weakens]:
-        yield FactList.from_pairs([("not served", ", ".join(unserved_resources))], is_separate=True)
+    for label, is_unserved in (("not served", True), ("optional, not read", False)):
+        resources = [
+            gap.resource for gap in report.missing if not gap.weakens and (gap.reason == "NotServed") == is_unserved
+        ]
+        if resources:
+            yield FactList.from_pairs([(label, ", ".join(resources))], is_separate=True)
     if report.unstored:
         fact_text = f"{', '.join(report.unstored)}; take a new snapshot to include them"
         yield FactList.from_pairs([("not stored", fact_text)], is_separate=True)

@@ -24,6 +24,7 @@ from kschedctl.objects import (
     extensions,
     karpenter,
     kueue,
+    leases,
     platforms,
     pod_groups,
     pod_volumes,
@@ -74,6 +75,7 @@ KEPT: Final = MappingProxyType(
         events.CoreEvent: ("type", "reason", "first_timestamp", "last_timestamp", "event_time"),
         events.EventSeries: ("last_observed_time",),
         events.InvolvedObject: ("api_version", "kind"),
+        leases.LeaseSpec: ("renew_time",),
         extensions.Webhook: ("failure_policy", "side_effects"),
         extensions.WebhookRule: ("api_groups", "api_versions", "operations", "resources", "scope"),
         extensions.CustomResourceDefinitionSpec: ("group",),
@@ -270,6 +272,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, FieldRule]]] = MappingProxyType(
         m.Condition: {"message": _cleared},
         m.TimedCondition: {"message": _cleared},
         extensions.Webhook: {"name": lambda name, scope: name if is_catch_all(name) else scope.names.text(name)},
+        leases.LeaseSpec: {"holder_identity": lambda identity, _: identity and "redacted"},
         n.ContainerImage: {"names": _image},
         p.PodSpec: {
             "node_name": node_name,

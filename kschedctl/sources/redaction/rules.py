@@ -17,6 +17,7 @@ from kschedctl.objects import (
     extensions,
     karpenter,
     karpenter_labels,
+    leases,
     platforms,
     pod_volumes,
     storage,
@@ -188,6 +189,8 @@ RULES: Final[dict[type, Rule]] = {
     m.LabelSelectorRequirement: _label_requirement,
     m.NodeSelectorTerm: _node_selector_term,
     events.CoreEvent: _redact_event,
+    # A Lease in a redacted namespace would not be read again.
+    leases.Lease: lambda lease, _: replace(lease, metadata=replace(lease.metadata, namespace="kube-system")),
     events.InvolvedObject: _redact_involved,
     extensions.WebhookService: lambda service, redaction_scope: extensions.WebhookService(
         redaction_scope.names.namespace(service.namespace),

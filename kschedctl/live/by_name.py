@@ -1,8 +1,9 @@
-"""Get Cluster Autoscaler's ConfigMaps by name. ConfigMaps can hold secrets, so they are never listed."""
+"""Get single objects by name: a list of ConfigMaps can hold secrets, and one of Leases has one per node."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Any
 
 import msgspec
 
@@ -13,10 +14,12 @@ from kschedctl.live.retry import RetryingReader
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
 from kschedctl.objects.cluster_autoscaler import PRIORITY_CONFIG_MAP
-from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS
+from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, LEASES, Kind
+from kschedctl.objects.leases import CONTROL_PLANE_LEASES
 from kschedctl.objects.meta import TopLevel
 from kschedctl.sources import missing_kinds
 from kschedctl.sources.auxiliary_objects import decode_auxiliary, malformed_note
+from kschedctl.sources.evidence import Evidence
 from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.snapshot import MissingKind
 from kschedctl.sources.typed_decoding import SchemaMismatchError
@@ -24,26 +27,45 @@ from kschedctl.sources.typed_decoding import SchemaMismatchError
 
 def get_config_maps(reader: RetryingReader, objects: Iterable[TopLevel]) -> tuple[Listing, MissingKind | None]:
     """Return the ConfigMaps that the autoscaler among `objects`, or a managed one, uses, and why any is missing."""
-    kind, listing, missing_kind = AUTOSCALER_CONFIG_MAPS, Listing(), None
-    for path in _config_map_paths(objects):
+    kind, listing = AUTOSCALER_CONFIG_MAPS, Listing()
+    raw_config_maps, missing_kind = _get_all(reader, kind, _config_map_paths(objects))
+    for raw_config_map in raw_config_maps:
+        try:
+            listing.objects.append(reduce_object(decode_auxiliary(raw_config_map, kind)))
+        except SchemaMismatchError as error:
+            listing.notes.append(malformed_note(raw_config_map, kind, error))
+    return listing, missing_kind
+
+
+def get_leases(reader: RetryingReader) -> tuple[Listing, MissingKind | None]:
+    """Return the Leases of the control plane, and why any is missing."""
+    (api_version,), evidence = LEASES.api_versions, Evidence()
+    paths = [f"/apis/{api_version}/namespaces/{namespace}/leases/{name}" for namespace, name in CONTROL_PLANE_LEASES]
+    raw_leases, missing_kind = _get_all(reader, LEASES, paths)
+    for raw_lease in raw_leases:
+        evidence.add(api_version, LEASES.kind, raw_lease)
+    return Listing(evidence.objects), missing_kind
+
+
+def _get_all(reader: RetryingReader, kind: Kind, paths: list[str]) -> tuple[list[dict[str, Any]], MissingKind | None]:
+    raw_objects: list[dict[str, Any]] = []
+    missing_kind = None
+    for path in paths:
         try:
             response = reader.get(path, {}, optional=True)
-            raw_config_map = msgspec.json.decode(response.body) if response.status == 200 else None
+            raw_object = msgspec.json.decode(response.body) if response.status == 200 else None
         except (Unavailable, *DECODE_ERRORS) as error:
-            return listing, missing_kinds.unavailable(kind, str(error))
+            return raw_objects, missing_kinds.unavailable(kind, str(error))
         if response.status == 403:
             missing_kind = missing_kinds.forbidden(kind, decode_status(response.body).message)
-        elif isinstance(raw_config_map, dict) and (raw_config_map.get("apiVersion"), raw_config_map.get("kind")) == (
-            "v1",
+        elif isinstance(raw_object, dict) and (raw_object.get("apiVersion"), raw_object.get("kind")) == (
+            kind.api_versions[0],
             kind.kind,
         ):
-            try:
-                listing.objects.append(reduce_object(decode_auxiliary(raw_config_map, kind)))
-            except SchemaMismatchError as error:
-                listing.notes.append(malformed_note(raw_config_map, kind, error))
+            raw_objects.append(raw_object)
         elif response.status != 404:
             missing_kind = missing_kinds.unavailable(kind, f"unexpected response with status {response.status}")
-    return listing, missing_kind
+    return raw_objects, missing_kind
 
 
 def _config_map_paths(objects: Iterable[TopLevel]) -> list[str]:

@@ -1,0 +1,32 @@
+"""The Leases that show whether kube-scheduler and kube-controller-manager run."""
+
+from typing import Final
+
+from kschedctl.objects.meta import Int32, KubeObject, TopLevel
+
+SCHEDULER_LEASE: Final = "kube-scheduler"
+CONTROLLER_MANAGER_LEASE: Final = "kube-controller-manager"
+CONTROL_PLANE_LEASES: Final = (
+    ("kube-system", CONTROLLER_MANAGER_LEASE),
+    ("kube-system", SCHEDULER_LEASE),
+    # OpenShift moves only this one: bindata/assets/config/defaultconfig.yaml of cluster-kube-scheduler-operator.
+    ("openshift-kube-scheduler", SCHEDULER_LEASE),
+)
+"""The `(namespace, name)` of the Leases that are read."""
+
+
+class LeaseSpec(KubeObject, frozen=True):
+    """`spec` of a Lease. A leader that shuts down cleanly empties `holderIdentity`."""
+
+    holder_identity: str = ""
+    lease_duration_seconds: Int32 = 0
+    renew_time: str | None = None
+
+
+class Lease(TopLevel, frozen=True):
+    """coordination.k8s.io/v1 Lease. An input keeps the latest one of each name, so look them up by name alone.
+
+    A missing one proves nothing: a managed control plane may hide it, and k3s runs without leader election.
+    """
+
+    spec: LeaseSpec = LeaseSpec()

@@ -1,0 +1,65 @@
+"""Only the control plane's Leases are read, from a cluster by name, and from files."""
+
+import json
+
+import pytest
+import yaml
+
+from kschedctl.objects.leases import Lease
+from kschedctl.sources.load import load
+from kschedctl.sources.redaction import redact_names
+from kschedctl.sources.snapshot_conversion import to_snapshot
+from kschedctl.sources.snapshot_writer import save_snapshot
+
+from .server import Reply
+from .test_snapshot import take
+
+PATH = "/apis/coordination.k8s.io/v1/namespaces/{}/leases/{}"
+OLD, NEW = "2026-03-01T08:00:00.000000Z", "2026-03-01T09:00:00.123456Z"
+
+
+def lease(namespace, name, time=NEW):
+    return {
+        "apiVersion": "coordination.k8s.io/v1",
+        "kind": "Lease",
+        "metadata": {"namespace": namespace, "name": name},
+        "spec": {"holderIdentity": "acme-1_5c1e", "leaseDurationSeconds": 15, "renewTime": time},
+    }
+
+
+LEASES = [
+    lease("openshift-kube-scheduler", "kube-scheduler"),
+    lease("kube-system", "kube-scheduler", OLD),
+    lease("kube-system", "kube-controller-manager", OLD),
+    lease("kube-node-lease", "node-1"),
+    lease("tenant", "kube-controller-manager"),
+]
+RENEWALS = [("kube-controller-manager", OLD), ("kube-scheduler", NEW)]
+
+
+def renewals(objects):
+    return sorted((obj.name, obj.spec.renew_time) for obj in objects if isinstance(obj, Lease))
+
+
+def test_leases_are_read_by_name(admin, server):
+    for each in LEASES:
+        server.always(PATH.format(*each["metadata"].values()), Reply(200, each))
+    assert renewals(take(admin).objects) == RENEWALS
+    assert not any(request.path.endswith("/leases") for request in server.seen)
+
+
+def test_forbidden_leases_weaken_nothing(admin, server):
+    server.always(PATH.format("kube-system", "kube-scheduler"), Reply(403, {}))
+    (missing,) = (entry for entry in take(admin).header.missing if entry.reason == "Forbidden")
+    assert (missing.resource, missing.weakens, missing.rule.verbs) == ("leases.coordination.k8s.io", "", ("get",))
+
+
+@pytest.mark.parametrize("dump", [json.dumps, yaml.safe_dump])
+def test_leases_in_files_survive_a_redacted_snapshot(dump, in_tmp_path):
+    malformed = lease("kube-system", "kube-scheduler") | {"spec": 1}
+    (in_tmp_path / "in").write_text(dump({"apiVersion": "v1", "kind": "List", "items": [*LEASES, malformed]}))
+    loaded = load(["in"])
+    save_snapshot(redact_names(to_snapshot(loaded, ["in"])).snapshot, "out.json")
+    assert renewals(loaded.objects) == renewals(load(["out.json"]).objects) == RENEWALS
+    assert all(obj.spec.holder_identity for obj in load(["out.json"]).objects)
+    assert "acme" not in (in_tmp_path / "out.json").read_text()
