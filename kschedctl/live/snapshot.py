@@ -19,7 +19,6 @@ from kschedctl.live.listing import Forbidden, Listing, NotServed, list_kind
 from kschedctl.live.parallel import run_all
 from kschedctl.live.retry import RetryingReader
 from kschedctl.objects.apps import Deployment
-from kschedctl.objects.extensions import MutatingWebhookConfiguration, ValidatingWebhookConfiguration
 from kschedctl.objects.kinds import (
     AUTOSCALER_CONFIG_MAPS,
     CUSTOM_RESOURCE_DEFINITIONS,
@@ -41,7 +40,7 @@ from kschedctl.sources.evidence import custom_owner_types, without_irrelevant_ev
 from kschedctl.sources.snapshot import NAMESPACE_ONLY, Header, MissingKind, Note, RecordedOrigin, Snapshot
 
 _REQUIRED_KINDS = (Node, Pod)
-_EVIDENCE_KINDS = (EVENTS, KIND_BY_TYPE[ValidatingWebhookConfiguration], KIND_BY_TYPE[MutatingWebhookConfiguration])
+_EVIDENCE_KINDS = (EVENTS, *(kind for kind in KINDS if kind.group == "admissionregistration.k8s.io"))
 _MAX_NAMES = 3
 
 

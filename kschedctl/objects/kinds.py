@@ -9,6 +9,7 @@ from typing import Any
 from msgspec import Struct
 
 from kschedctl.objects import (
+    admission_policies,
     apps,
     core,
     dra,
@@ -127,6 +128,17 @@ def _kueue_kind(
         if_missing="Kueue's admission is not simulated",
         stored_since=(0, 4, 0),
         **traits,
+    )
+
+
+def _policy_kind(type_: type[TopLevel], plural: str, *older_versions: str) -> Kind:
+    return _cluster_scoped(
+        type_,
+        f"{plural}.admissionregistration.k8s.io",
+        versions=("v1", "v1beta1", *older_versions),
+        auxiliary=True,
+        if_missing="assuming that no admission policy applies",
+        stored_since=(0, 7, 0),
     )
 
 
@@ -297,6 +309,10 @@ KINDS: tuple[Kind, ...] = (
         if_missing="assuming that no webhook intercepts evictions",
         stored_since=(0, 4, 0),
     ),
+    _policy_kind(admission_policies.ValidatingAdmissionPolicy, "validatingadmissionpolicies"),
+    _policy_kind(admission_policies.ValidatingAdmissionPolicyBinding, "validatingadmissionpolicybindings"),
+    _policy_kind(admission_policies.MutatingAdmissionPolicy, "mutatingadmissionpolicies", "v1alpha1"),
+    _policy_kind(admission_policies.MutatingAdmissionPolicyBinding, "mutatingadmissionpolicybindings", "v1alpha1"),
     _namespaced(
         workload_autoscalers.HorizontalPodAutoscaler,
         "horizontalpodautoscalers.autoscaling",

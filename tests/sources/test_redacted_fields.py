@@ -126,7 +126,7 @@ NAMES_THAT_STAY = {
             "DeviceClass",
             "WorkloadPriorityClass",
         ),
-        *("Scheduler", "SchedulerConfiguration"),
+        *("Scheduler", "SchedulerConfiguration", "Lease"),
     )
 }
 """New manifests refer to classes by name."""
@@ -150,6 +150,8 @@ def test_redaction_tables_list_only_existing_fields():
 
 
 OPAQUE = {
+    "PolicyRule": {"resource_names"},
+    "ParamRef": {"name", "namespace"},
     name: frozenset(fields)
     for name, fields in {
         "ObjectMeta": ("generate_name", "resource_version"),

@@ -14,6 +14,7 @@ import msgspec
 from msgspec import inspect
 
 from kschedctl.objects import (
+    admission_policies,
     apps,
     cluster_autoscaler,
     constraints,
@@ -78,6 +79,13 @@ KEPT: Final = MappingProxyType(
         leases.LeaseSpec: ("renew_time",),
         extensions.Webhook: ("failure_policy", "side_effects"),
         extensions.WebhookRule: ("api_groups", "api_versions", "operations", "resources", "scope"),
+        admission_policies.PolicyRule: ("api_groups", "api_versions", "operations", "resources", "scope"),
+        admission_policies.MatchResources: ("match_policy",),
+        admission_policies.ParamKind: ("api_version", "kind"),
+        admission_policies.ParamRef: ("parameter_not_found_action",),
+        admission_policies.ValidatingPolicySpec: ("failure_policy",),
+        admission_policies.MutatingPolicySpec: ("failure_policy",),
+        admission_policies.BindingSpec: ("validation_actions",),
         extensions.CustomResourceDefinitionSpec: ("group",),
         extensions.CustomResourceNames: ("kind", "plural"),
         extensions.CustomResourceVersion: ("name",),
@@ -201,6 +209,7 @@ KEPT: Final = MappingProxyType(
 REFERENCES: Final[Mapping[type, Mapping[str, type[m.TopLevel]]]] = MappingProxyType(
     {
         events.CoreEvent: {"kschedctl_controller": apps.ReplicaSet},
+        admission_policies.BindingSpec: {"policy_name": admission_policies.ValidatingAdmissionPolicy},
         p.PodStatus: {"nominated_node_name": n.Node},
         p.PodSchedulingGroup: {"pod_group_name": pod_groups.PodGroup},
         p.PodResourceClaim: {
@@ -272,6 +281,9 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, FieldRule]]] = MappingProxyType(
         m.Condition: {"message": _cleared},
         m.TimedCondition: {"message": _cleared},
         extensions.Webhook: {"name": lambda name, scope: name if is_catch_all(name) else scope.names.text(name)},
+        admission_policies.NamedExpression: {"name": _cleared, "expression": _cleared},
+        admission_policies.PolicyValidation: dict.fromkeys(("expression", "message", "message_expression"), _cleared),
+        admission_policies.MutationExpression: {"expression": _cleared},
         leases.LeaseSpec: {"holder_identity": lambda identity, _: identity and "redacted"},
         n.ContainerImage: {"names": _image},
         p.PodSpec: {
