@@ -150,14 +150,14 @@ def test_redaction_tables_list_only_existing_fields():
 
 
 OPAQUE = {
-    "PolicyRule": {"resource_names"},
-    "ParamRef": {"name", "namespace"},
     name: frozenset(fields)
     for name, fields in {
         "ObjectMeta": ("generate_name", "resource_version"),
         "NodeSpec": ("provider_id",),
         "NodeClaimStatus": ("provider_id",),
         "ContainerPort": ("name",),
+        "PolicyRule": ("resource_names",),
+        "ParamRef": ("name", "namespace"),
         "DataSource": ("api_group", "kind", "name"),
         "PodTemplateSpec": ("kschedctl_digest",),
         "Container": ("name",),
