@@ -33,13 +33,13 @@ from kschedctl.reports.model import Caveat, ClusterSummary, SchedulerSummary
 from kschedctl.reports.summaries import caveat_of, cluster_summary, scheduler_summary, with_caveats
 from kschedctl.scheduler.cache.mutation.mutator import PodMutator
 from kschedctl.scheduler.cache.mutation.platform_admission import detect_platform, get_platform
-from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.extenders.transport import Transport
 from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.scheduler.framework.configuration.platforms import with_platform_profiles
 from kschedctl.simulation.session import Session
 from kschedctl.sources.completeness import OBJECT_MALFORMED
+from kschedctl.sources.input_time import input_time
 from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.sources.snapshot import Header, Note
 
@@ -199,13 +199,14 @@ class Cluster(Struct, frozen=True, dict=True):
     @cached_property
     def session(self) -> Session:
         """The scheduling session for these objects."""
-        snapshot_time = parse_start_time(self.taken_at)
-        snapshot_nanos = None if snapshot_time == NO_START_TIME else snapshot_time
+        # A change may remove the objects that date the input.
+        loaded = self.autoscaling.loaded if self.autoscaling else LoadedCluster(self.objects)
+        now, is_known, _ = loaded.cached(input_time, lambda: input_time(loaded.objects, self.headers))
         return Session(
             self.objects,
             self.scheduler,
             self.options,
-            snapshot_time=snapshot_nanos,
+            snapshot_time=int(now) * 10**9 if now and is_known else None,
             transport=self.transport,
             mutator=self.mutator,
             autoscaling=self.autoscaling,

@@ -189,7 +189,7 @@ class StuckWorkloads:
             else:
                 groups.setdefault((shortfall.workload, shortfall.reason.text), []).append(shortfall)
         # Without a clock, a pod that seems new may only be the newest object in the input.
-        has_clock = records.taken_at is not None or records.has_events
+        has_clock = records.time.is_known
         bound_reports = []
         for pod, report in zip(bound_pods, explain_bound(cluster, bound_pods), strict=True):
             assert report.not_started is not None

@@ -1,6 +1,6 @@
 """What a cluster recorded about its objects, without the records that are out of date.
 
-Ages are measured at the snapshot's own time, never by the clock. A record without a time counts as current.
+Ages are measured at the input's own time, never by the clock. A record without a time counts as current.
 """
 
 from __future__ import annotations
@@ -20,7 +20,8 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.simulation.store import Store
-from kschedctl.sources.evidence import bounded, latest_time
+from kschedctl.sources.evidence import bounded
+from kschedctl.sources.input_time import InputTime, input_time
 from kschedctl.sources.snapshot import Header
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey
 from kschedctl.workloads.readiness import is_ready
@@ -112,22 +113,14 @@ class Records:
         return Store(self.objects)
 
     @cached_property
-    def taken_at(self) -> float | None:
-        """When the cluster was read, if a snapshot or a live read says so."""
-        return min(filter(None, (epoch_seconds(header.taken_at) for header in self._headers)), default=None)
-
-    @cached_property
-    def now(self) -> float | None:
-        """The snapshot's time, or else the latest time in the input, which makes every age a lower bound."""
-        if self.taken_at is not None:
-            return self.taken_at
-        times = (latest_time(self.objects), *(header.latest_time for header in self._headers))
-        return max(filter(None, map(epoch_seconds, times)), default=None)
+    def time(self) -> InputTime:
+        """When the cluster was read."""
+        return input_time(self.objects, self._headers)
 
     def age(self, *timestamps: str | None) -> float | None:
         """Return the seconds since the latest of some times, if any is known."""
         latest = max(filter(None, map(epoch_seconds, timestamps)), default=None)
-        return None if latest is None or self.now is None else self.now - latest
+        return None if latest is None or self.time.now is None else self.time.now - latest
 
     def is_older(self, seconds: float, *timestamps: str | None) -> bool:
         """Return whether the latest of some times is known to be more than `seconds` ago."""
@@ -147,11 +140,6 @@ class Records:
                 subject = WorkloadKey(involved.kind, involved.namespace or event.namespace, involved.name)
                 events_by_subject.setdefault(subject, []).append(event)
         return events_by_subject
-
-    @property
-    def has_events(self) -> bool:
-        """Whether the input has recent Events, which show about when it was read."""
-        return bool(self._events_by_subject)
 
     def events(self, *reasons: str) -> Iterator[Record]:
         """Yield the recent Events with one of some reasons, even those about objects that are not in the input."""

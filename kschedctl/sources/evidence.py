@@ -27,7 +27,6 @@ _T = TypeVar("_T", bound=TopLevel)
 MAX_MESSAGE_LENGTH: Final = 1024
 """The limit that the events.k8s.io API enforces. The core API has none."""
 _MAX_WORD_LENGTH: Final = 128
-_CONDITION_TIMES: Final = ("last_transition_time", "last_update_time", "last_heartbeat_time")
 _ROUTINE: Final = frozenset(ROUTINE_REASONS)
 _PREEMPTOR_UID: Final = re.compile(r"Preempted by pod (\S+) on node")
 _NEW_EVENT: Final = ("events.k8s.io/v1", "Event")
@@ -181,21 +180,6 @@ def without_irrelevant_events(objects: Sequence[TopLevel]) -> list[TopLevel]:
 def _is_healthy(pod: Pod) -> bool:
     is_unready = any(condition.type == "Ready" and condition.status != "True" for condition in pod.status.conditions)
     return pod.status.phase == "Succeeded" or (pod.status.phase == "Running" and not is_unready)
-
-
-def latest_time(objects: Iterable[TopLevel]) -> str:
-    """Return the latest time that the objects mention, before which they cannot have been read. May be empty."""
-    times = set[str | None]()
-    for obj in objects:
-        times.add(obj.metadata.creation_timestamp)
-        if isinstance(obj, Pod):
-            times.add(obj.status.start_time)
-        elif isinstance(obj, CoreEvent):
-            times.add(obj.last_seen)
-        else:
-            for condition in getattr(getattr(obj, "status", None), "conditions", ()):
-                times.update(getattr(condition, name, None) for name in _CONDITION_TIMES)
-    return max(((seconds, time) for time in times if time and (seconds := epoch_seconds(time))), default=(0, ""))[1]
 
 
 def custom_owner_types(objects: Iterable[TopLevel]) -> list[tuple[str, str]]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime
 from functools import reduce
 
 import msgspec
@@ -13,7 +14,8 @@ from kschedctl.errors import printable_path
 from kschedctl.objects.kinds import kind_of
 from kschedctl.sources.atomic_write import open_atomic
 from kschedctl.sources.completeness import skipped_directories_note
-from kschedctl.sources.evidence import latest_time, without_irrelevant_events
+from kschedctl.sources.evidence import without_irrelevant_events
+from kschedctl.sources.input_time import input_time
 from kschedctl.sources.kept_annotations import AnnotationFilter, common_patterns
 from kschedctl.sources.load import LoadedObjects
 from kschedctl.sources.missing_kinds import unsupported_version
@@ -58,8 +60,9 @@ def to_snapshot(
         notes=tuple(dict.fromkeys(notes)),
         kept_annotations=reduce(common_patterns, previous_kept_patterns, annotation_filter.intact_patterns),
     )
-    if not header.taken_at and (input_time := latest_time(loaded_objects.objects)) != latest_time(objects):
-        header = replace(header, latest_time=input_time)
+    time = input_time(loaded_objects.objects, headers)
+    if not header.taken_at and time.is_known and time.now:  # heartbeats are not stored
+        header = replace(header, latest_time=datetime.fromtimestamp(time.now, UTC).isoformat().replace("+00:00", "Z"))
     return Snapshot(with_unstored_kinds(header, loaded_objects.unstored), objects)
 
 

@@ -253,7 +253,7 @@ class Contradictions:
         if event is not None:
             is_recent = event.time is not None and not records.is_older(_SCHEDULER_RETRY, event.time)
             return event if is_recent and not self._has_changed_since(event, pod) else None
-        if records.taken_at is not None and not pod.status.conditions and records.is_older(SILENT_GRACE, created):
+        if records.time.is_known and not pod.status.conditions and records.is_older(SILENT_GRACE, created):
             minutes = (records.age(created) or 0) // 60
             return Record(key_of(pod), "Pending", f"no scheduling attempt in {minutes:,.0f} min")
         return None

@@ -318,7 +318,7 @@ def _unready_earlier_replica(records: Records, stateful_set: StatefulSet, pods: 
 def _suspended_job(records: Records, job: Job) -> Shortfall | None:
     condition = records.condition(job, "Suspended")
     age = records.age(job.metadata.creation_timestamp, condition.time if condition else None)
-    if age is not None and age <= RETRY_GRACE and records.taken_at is not None:
+    if age is not None and age <= RETRY_GRACE and records.time.is_known:
         return None
     # The Job controller's own Event only repeats the spec. Another component's may say what the Job waits for.
     record = next((event for event in records.events_of(job) if event.component != "job-controller"), None)

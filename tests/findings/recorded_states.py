@@ -46,6 +46,11 @@ def event(obj, reason, message="", age=1, component="kubelet", type_="Warning", 
     )
 
 
+def lease(name, age=0):
+    spec = {"holderIdentity": "cp-1", "leaseDurationSeconds": 15, "renewTime": ago(age)}
+    return m.manifest("coordination.k8s.io/v1", "Lease", name, "kube-system", spec=spec)
+
+
 def condition(type_, status, reason, message="", age=20):
     return {"type": type_, "status": status, "reason": reason, "message": message, "lastTransitionTime": ago(age)}
 
