@@ -90,7 +90,10 @@ class Input:
         content = self.raw()
         if content[:2] == _GZIP_MAGIC:
             content = self._gunzip(content, min(max_bytes, max_unpacked_size(len(content))))
-        return self._utf16_to_utf8(content) if content[:2] in _UTF16_MARKS else content
+        content = self._utf16_to_utf8(content) if content[:2] in _UTF16_MARKS else content
+        if b"\r" in (head := content[:_HEAD_BYTES]) and b"\n" not in head:  # the readers count only LF
+            return bytes(content).replace(b"\r\n", b"\n").replace(b"\r", b"\n")
+        return content
 
     def read_again(self) -> Buffer | None:
         """Reread the content, or return None if the file has changed."""

@@ -66,9 +66,7 @@ def clean_tool_output(source: Input, *, is_cluster: bool) -> CleanedOutput | Non
     """
     content = source.read()
     original_content = bytes(content[text_start(content) :])
-    cleaned_output = CleanedOutput(
-        _COLOR.sub(b"", original_content if b"\n" in original_content else original_content.replace(b"\r", b"\n"))
-    )
+    cleaned_output = CleanedOutput(_COLOR.sub(b"", original_content))
     _remove_logs(cleaned_output, source)
     _remove_release_text(cleaned_output, source)
     _remove_notices(cleaned_output, source)

@@ -22,10 +22,12 @@ from kschedctl.sources.yaml_builder import (
     YamlProblem,
 )
 
+# A comment also ends at YAML's other line breaks: CR, NEL, LS and PS.
+_COMMENT = rb"(?:#(?:[^\r\n\xc2\xe2]++|\xc2(?!\x85)|\xe2(?!\x80[\xa8\xa9]))*+)?"
 # The dashes come before the test for the start of a line, because searching for a literal is much faster.
-_SEPARATOR = re.compile(rb"---(?<![^\n]---)[ \t]*(?:#[^\n]*)?\r?(?:\n|\Z)")
+_SEPARATOR = re.compile(rb"---(?<![^\n]---)[ \t]*%b\r?(?:\n|\Z)" % _COMMENT)
 # Possessive quantifiers avoid backtracking state, which would cost many bytes per line.
-_BLANK = re.compile(rb"(?:\xef\xbb\xbf)?(?:[ \t]*+(?:#[^\n]*+)?\r?(?:\n|\Z))*+")
+_BLANK = re.compile(rb"(?:\xef\xbb\xbf)?(?:[ \t]*+%b\r?(?:\n|\Z))*+" % _COMMENT)
 _OUTPUT_START = re.compile(rb"^(?=(?:\xef\xbb\xbf)?(?:apiVersion:|\{))", re.MULTILINE)
 _DIRECTIVE = re.compile(rb"^%", re.MULTILINE)
 _TAB_INDENT = re.compile(rb"[ ]*\t")

@@ -126,5 +126,5 @@ def _is_empty(path: str) -> bool:
         return True
     if path == STDIN or (_is_on_disk(path) and not os.path.isfile(path)):  # a pipe can be read only once
         return False
-    lines = bytes(Input.from_path(path, None).read()).splitlines()
-    return all(line.strip() in (b"", b"---") or line.startswith(b"#") for line in lines)
+    lines = bytes(Input.from_path(path, None).read()).decode(errors="replace").splitlines()
+    return all(line.strip() in ("", "---") or line.startswith("#") for line in lines)
