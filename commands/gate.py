@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from kschedctl.operations.cluster import Cluster
 
 WRITERS = REPORT_KINDS["Gate"].writers
+_MAX_CLOCK_SKEW_SECONDS: Final = 300
 _STALE_SECONDS: Final = 7 * 86_400
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
@@ -183,11 +184,13 @@ def _check_age(cluster: Cluster, max_age: float | None, observer: Observer) -> N
             raise InputError("--max-age requires a snapshot that has a timestamp", place=cluster.place, hint=hint)
         return
     age = (datetime.now(UTC) - datetime.fromisoformat(cluster.taken_at)).total_seconds()
-    age_text = f"the snapshot was taken {format_duration(int(age))} ago"
-    if max_age is not None and age > max_age:
-        raise InputError(f"{age_text}, which exceeds --max-age", place=cluster.place, hint=hint)
-    if max_age is None and age > _STALE_SECONDS:
-        observer.warning(f"{cluster.place}: {age_text}. {hint} To fail on a stale one, set --max-age.")
+    if -_MAX_CLOCK_SKEW_SECONDS <= age <= (_STALE_SECONDS if max_age is None else max_age):
+        return
+    age_text = f"the snapshot was taken {format_duration(int(abs(age)))} {'ago' if age > 0 else 'in the future'}"
+    hint = hint if age > 0 else "Check the clocks of this machine and of the one that took it."
+    if max_age is not None:
+        raise InputError(f"{age_text}, which --max-age does not allow", place=cluster.place, hint=hint)
+    observer.warning(f"{cluster.place}: {age_text}. {hint} To fail on a stale one, set --max-age.")
 
 
 def _parse_output_file(output_file_argument: str) -> tuple[Format, Path]:
