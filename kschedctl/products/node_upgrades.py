@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Container
 from typing import Final
 
@@ -68,26 +69,34 @@ UPGRADE_STRATEGIES: Final = (
 
 
 class PlatformLabels(ProductFact, frozen=True):
-    """Domains, with their subdomains, of the node labels that a platform or its agents set on every new node."""
+    """Domains, with their subdomains, of the labels that a platform sets on new nodes, and a pattern of exceptions."""
 
     domains: tuple[str, ...]
+    set_by_hand: str = ""
 
 
 PLATFORM_LABELS: Final = (
-    PlatformLabels(("kubernetes.io", "k8s.io"), source="kubernetes.io: Well-Known Labels, Annotations and Taints"),
+    PlatformLabels(
+        ("kubernetes.io", "k8s.io"),
+        r"(.+\.)?node-(role|restriction)\.kubernetes\.io/.+|kubernetes\.io/(?!(hostname|os|arch)$).+",
+        source="kubernetes/kubernetes: plugin/pkg/admission/noderestriction/admission.go, getForbiddenLabels",
+    ),
     PlatformLabels(("amazonaws.com", "k8s.aws"), source="Amazon EKS User Guide"),
     PlatformLabels(("cloud.google.com", "gke.io"), source="GKE documentation"),
     PlatformLabels(("azure.com",), source="AKS documentation"),
-    PlatformLabels(("nvidia.com",), source="NVIDIA/k8s-device-plugin: docs/gpu-feature-discovery/README.md"),
+    PlatformLabels(
+        ("nvidia.com",),
+        r".+\.config",
+        source="NVIDIA/k8s-device-plugin: README.md; NVIDIA/gpu-operator: controllers/state_manager.go",
+    ),
 )
 
 
 def is_platform_label(key: str) -> bool:
-    """Return whether a platform sets a node label. Roles are an exception, as a kubelet may not set them."""
+    """Return whether a platform sets a node label."""
     domain = key.rpartition("/")[0]
-    return domain != "node-role.kubernetes.io" and any(
-        f".{domain}".endswith(f".{known}") for row in PLATFORM_LABELS for known in row.domains
-    )
+    rows = (row for row in PLATFORM_LABELS if not re.fullmatch(row.set_by_hand, key))
+    return any(f".{domain}".endswith(f".{known}") for row in rows for known in row.domains)
 
 
 class DrainController(ProductFact, frozen=True):

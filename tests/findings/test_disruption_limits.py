@@ -30,12 +30,28 @@ def affinity(key, operator):
     return {"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}}
 
 
+ADMINISTRATOR_LABELS = (
+    "node-restriction.kubernetes.io/pci",
+    "example.com.node-restriction.kubernetes.io/pci",
+    "kubernetes.io/role",
+    "nvidia.com/device-plugin.config",
+    "nvidia.com/mig.config",
+)
+DISCOVERED_LABELS = (
+    "feature.node.kubernetes.io/pci-10de.present",
+    "kubernetes.io/arch",
+    "nvidia.com/mig.config.state",
+)
+
+
 @pytest.mark.parametrize(
     ("first", "second", "fields", "is_unknown"),
     [
         ({"disk": "ssd"}, {"disk": "hdd"}, {"nodeSelector": {"disk": "ssd"}}, True),
         ({"disk": "ssd"}, {}, affinity("disk", "Exists"), True),
         ({"node-role.kubernetes.io/edge": ""}, {}, affinity("node-role.kubernetes.io/edge", "Exists"), True),
+        *(({key: "x"}, {}, affinity(key, "Exists"), True) for key in ADMINISTRATOR_LABELS),
+        *(({key: "x"}, {}, affinity(key, "Exists"), False) for key in DISCOVERED_LABELS),
         ({"disk": "ssd"}, {"disk": "ssd"}, {"nodeSelector": {"disk": "ssd"}}, False),
         ({"disk": "ssd"}, {POOL: "other"}, {"nodeSelector": {"disk": "ssd"}}, False),
         ({"disk": "ssd"}, {}, {}, False),
