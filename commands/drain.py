@@ -102,25 +102,22 @@ def drain(
     effects: Effects = EffectsModel.IN_FLIGHT,
     timeline: Timeline = False,
     save_fix: SaveFix = None,
-    always: Annotated[
-        bool,
-        typer.Option(
-            *("--ignore-daemonsets", "--delete-emptydir-data", "--dry-run"),
-            help="Accepted for kubectl compatibility; always enabled.",
-            show_default=False,
-        ),
+    ignore_daemonsets: Annotated[bool, typer.Option(help="If false, a DaemonSet pod blocks the drain.")] = True,
+    delete_emptydir_data: Annotated[bool, typer.Option(help="If false, a pod with emptyDir blocks the drain.")] = True,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Accepted for kubectl compatibility; always enabled.", show_default=False)
     ] = True,
 ) -> int:
     """Simulate draining nodes and report eviction order, new placements, and blockers.
 
     Manifests and changes are applied first. The nodes are then cordoned, and their pods are evicted in waves as
-    large as PodDisruptionBudgets allow. Pods are treated as by `kubectl drain --ignore-daemonsets
-    --delete-emptydir-data`. The real cluster is never modified. With --timeout, a drain that may take longer gets
-    a caveat.
+    large as PodDisruptionBudgets allow. Unlike in kubectl, --ignore-daemonsets and --delete-emptydir-data are on by
+    default. The real cluster is never modified. With --timeout, a drain that may take longer gets a caveat.
 
     Exit codes: 0 the nodes drain and all replacement pods are scheduled, 1 the drain is blocked or leaves pods
     pending, 2 error or no verdict.
     """
+    from kschedctl.objects.node_selection import selector_target
     from kschedctl.operations.drain import DrainQuestion
     from kschedctl.operations.drain import drain as run_request
     from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
@@ -130,7 +127,7 @@ def drain(
     from .progress import progress_observer
     from .timings import collect_timings
 
-    node_targets = [*(nodes or []), *(selector or [])]
+    node_targets = [*(nodes or []), *map(selector_target, selector or [])]
     if not node_targets:
         raise UsageError("a node name or selector is required", hint="Use drain NODE or drain -l KEY=VALUE.")
     if not replace and (max_surge, max_unavailable) != (None, None):
@@ -153,6 +150,8 @@ def drain(
             timeout=cluster.timeout if "timeout" in option_order(context) else None,
             skip_wait_for_delete_timeout=skip_wait,
             upgrade=upgrade_settings,
+            ignore_daemonsets=ignore_daemonsets,
+            delete_emptydir_data=delete_emptydir_data,
         )
         drain_report = run_request(loaded_cluster, request, observer=observer)
     save_first_fix(save_fix, drain_report.fixes)

@@ -7,21 +7,23 @@ from collections.abc import Callable, Collection, Sequence
 from difflib import get_close_matches
 
 from kschedctl.errors import UsageError
+from kschedctl.objects.go_semantics import parse_int
+from kschedctl.objects.name_validation import label_key_problems, label_value_problems
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.selectors import Requirement
+from kschedctl.objects.selectors import COMPARISON_OPERATORS, Requirement
 from kschedctl.objects.well_known import BETA_ZONE, INSTANCE_TYPE, ZONE
 
 ALL_NODES = "*"
 
-_IN_SET = re.compile(r"(?P<key>[^\s!=,]+)\s+(?P<operator>in|notin)\s+\((?P<values>[^()]*)\)")
-_EQUALITY = re.compile(r"(?P<key>[^\s!=,]+)\s*(?P<operator>==|!=|=)\s*(?P<value>[^\s!=,]*)")
-_ABSENCE = re.compile(r"!\s*(?P<key>[^\s!=,]+)")
-_PRESENCE = re.compile(r"(?P<key>[^\s!=,()]+)")
+_IN_SET = re.compile(r"(?P<key>[^\s!=,]+)\s+(?P<operator>in|notin)\s*\((?P<values>[^()]*)\)")
+_COMPARISON = re.compile(r"(?P<key>[^\s!=,<>]+)\s*(?P<operator>==|!=|[=<>])\s*(?P<values>[^\s!=,]*)")
+_OPERATORS = {"in": "In", "=": "In", "==": "In", "notin": "NotIn", "!=": "NotIn", ">": "Gt", "<": "Lt"}
 _AFTER_PARENTHESIS = re.compile(r"(?<=[()])")
-SELECTOR_CHARS = re.compile(r"[=!,\s]")
+SELECTOR_CHARS = re.compile(r"[=!,<>\s]")
 _SEPARATORS = re.compile(r"[,\s]+")
+_NAME_LIST = re.compile(r"[^=!<>(,\s]*+[,\s][^=!<>(]*")
 _NODE_PREFIX = re.compile(r"^(?:nodes?|no)/", re.IGNORECASE)
 _DNS_SUFFIX = re.compile(r"\..*?(?=-new-\d+$|$)")
 """What reports drop from a node's name. A simulated copy, `NODE-new-1`, keeps its number."""
@@ -54,15 +56,15 @@ def _split_requirements(selector_text: str) -> list[str]:
 
 
 def _parse_requirement(requirement_text: str, selector_text: str) -> Requirement:
-    if match := _IN_SET.fullmatch(requirement_text):
+    if match := _IN_SET.fullmatch(requirement_text) or _COMPARISON.fullmatch(requirement_text):
+        key, operator = match["key"], _OPERATORS[match["operator"]]
         label_values = tuple(value.strip() for value in match["values"].split(","))
-        return Requirement(match["key"], "In" if match["operator"] == "in" else "NotIn", label_values)
-    if match := _EQUALITY.fullmatch(requirement_text):
-        return Requirement(match["key"], "NotIn" if match["operator"] == "!=" else "In", (match["value"],))
-    if match := _ABSENCE.fullmatch(requirement_text):
-        return Requirement(match["key"], "DoesNotExist")
-    if match := _PRESENCE.fullmatch(requirement_text):
-        return Requirement(match["key"], "Exists")
+    else:
+        key, label_values = requirement_text.removeprefix("!").strip(), ()
+        operator = "DoesNotExist" if requirement_text.startswith("!") else "Exists"
+    lacks_number = operator in COMPARISON_OPERATORS and parse_int(label_values[0]) is None
+    if not (lacks_number or label_key_problems(key) or any(map(label_value_problems, label_values))):
+        return Requirement(key, operator, label_values)
     raise UsageError(
         f"invalid label selector {selector_text!r}"
         + (f": cannot parse {requirement_text!r}" if requirement_text != selector_text else ""),
@@ -73,7 +75,7 @@ def _parse_requirement(requirement_text: str, selector_text: str) -> Requirement
 def select_nodes(nodes: list[Node], target: str) -> list[Node]:
     """Return the nodes that match a label selector, `*`, or the name of a node, pool, zone or instance type.
 
-    A node's full name always wins. `node/`, `pool/`, `zone/` or `type/` says which of the others is meant.
+    A node's full name always wins. `node/`, `pool/`, `zone/`, `type/` or `label/` says which of the others is meant.
 
     Raises:
         UsageError: No node matches, or the name is ambiguous.
@@ -90,6 +92,9 @@ def select_nodes(nodes: list[Node], target: str) -> list[Node]:
     if node_name != target:
         matches |= _groups_named(nodes, target)
     if not matches:
+        label_key = target.removeprefix("label/")
+        if label_key != target or any(label_key in node.metadata.labels for node in nodes):
+            return _nodes_matching(nodes, label_key)
         name = _NODE_PREFIX.sub("", target)
         known_names = node_names if "." in name else list(map(_short_name, node_names))
         raise UsageError(f"node {name!r} not found", hint=did_you_mean(name, sorted(set(known_names))))
@@ -97,6 +102,11 @@ def select_nodes(nodes: list[Node], target: str) -> list[Node]:
     if any(other_match != first_match for other_match in other_matches):
         raise _ambiguity_error(target, matches)
     return first_match
+
+
+def selector_target(selector: str) -> str:
+    """Spell a label selector so that `select_nodes` cannot take a lone key for a name."""
+    return selector if selector == ALL_NODES or SELECTOR_CHARS.search(selector) else f"label/{selector}"
 
 
 def match_node_name(node_names: Collection[str], target: str) -> str | None:
@@ -139,7 +149,7 @@ def _nodes_matching(nodes: Sequence[Node], selector: str) -> list[Node]:
     """Return the nodes that match a selector. Reject a list of node names, which would parse as one."""
     node_names = {name for node in nodes for name in (node.name, _short_name(node.name))}
     listed_names = [word for word in _SEPARATORS.split(selector) if word in node_names]
-    if listed_names and "=" not in selector:
+    if listed_names and _NAME_LIST.fullmatch(selector):
         hint = f"{', '.join(listed_names)}: name each node on its own, as in `drain n1 n2` or --drain n1 --drain n2."
         raise UsageError(f"expected one node or a label selector, got the list {selector!r}", hint=hint)
     requirements = parse_selector(selector)

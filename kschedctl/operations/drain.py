@@ -56,6 +56,8 @@ class DrainQuestion(SimulationOptions, frozen=True, kw_only=True):
         timeout: Add a caveat if the drain may take longer than this many seconds.
         skip_wait_for_delete_timeout: If positive, do not wait for pods that are stuck terminating.
         upgrade: Replace the nodes batch by batch, as a node pool upgrade does. If None, drain them all at once.
+        ignore_daemonsets: If False, a DaemonSet pod blocks the drain.
+        delete_emptydir_data: If False, a pod with an emptyDir volume blocks the drain.
     """
 
     nodes: Sequence[str]
@@ -67,6 +69,8 @@ class DrainQuestion(SimulationOptions, frozen=True, kw_only=True):
     timeout: float | None = None
     skip_wait_for_delete_timeout: int = 0
     upgrade: UpgradeSettings | None = None
+    ignore_daemonsets: bool = True
+    delete_emptydir_data: bool = True
 
 
 def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SILENT) -> Drain:
@@ -88,6 +92,8 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         Selector(parse_selector(question.pod_selector) if question.pod_selector else ()),
         question.disable_eviction,
         None if question.grace_period < 0 else question.grace_period,
+        question.ignore_daemonsets,
+        question.delete_emptydir_data,
     )
 
     def run_drain(

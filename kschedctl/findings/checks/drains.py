@@ -2,18 +2,26 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import DrainedNodes, SettledCluster
+from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod import Pod
+from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP
+from kschedctl.simulation.controllers.node_drainer import DrainAction
+from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.modes import EffectsModel
+from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import pod_key
 from kschedctl.workloads import workload_key
+from kschedctl.workloads.controllers import is_static_pod
 
 DRAIN_BLOCKED_BY_PDB = register(
     "drain-blocked-by-pdb",
@@ -23,6 +31,13 @@ DRAIN_BLOCKED_BY_PDB = register(
     "{} would block the drain",
     "Do not drain yet. Ask the PDB's owner to allow a disruption. To see the options, "
     "run kschedctl drain NODE with the same cluster input",
+)
+DRAIN_NEEDS_FLAG = register(
+    "drain-needs-flag",
+    Stage.EVICT,
+    Weight.BLOCKER,
+    "kubectl drain refuses a pod without a flag. A note if the flag is on; an unknown if a DaemonSet is not found.",
+    "the drain would stop at {}",
 )
 DRAIN_STUCK_TERMINATING = register(
     "drain-stuck-terminating",
@@ -51,8 +66,6 @@ QUOTA_DELAY_IGNORED = register(
 def bypassed_budgets(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Name the PDBs that would block a drain which was simulated as a change, without waiting for them."""
     api_state = settled_cluster.result.api_state
-    from kschedctl.simulation.disruption_budgets import DisruptionBudgets
-
     bypassed_pdbs = DisruptionBudgets(api_state).by_names(api_state.bypassed_pdbs) if api_state.bypassed_pdbs else []
     if blocking_pdbs := [
         pdb_state
@@ -98,11 +111,31 @@ def quota_delays(settled_cluster: SettledCluster) -> Iterator[Finding]:
 
 
 @runs_on(DrainedNodes)
+def refused_pods(drained_nodes: DrainedNodes) -> Iterator[Finding]:
+    """Apply kubectl's `daemonSetFilter` and `localStorageFilter`."""
+    drain, options = drained_nodes.result, drained_nodes.result.drain_options
+    listed_namespaces = {daemon_set.namespace for daemon_set in drain.api_state.loaded.all(DaemonSet)}
+    pods_by_refusal = defaultdict[tuple[str, Weight], list[Pod]](list)
+    for pod in (each.pod for each in drain.pods if not (each.pod.is_terminal or is_static_pod(each.pod))):
+        owner = pod.metadata.controller
+        if owner and (owner.api_version, owner.kind) == ("apps/v1", "DaemonSet"):
+            if not options.ignore_daemonsets:
+                pods_by_refusal["--ignore-daemonsets to leave {} on the node", Weight.BLOCKER].append(pod)
+            elif not (options.force or drain.api_state.find(DaemonSet, owner.name, pod.namespace)) and (
+                listed_namespaces & {pod.namespace, "kube-system"}
+            ):
+                pods_by_refusal["--force for {}, whose DaemonSet is not found", Weight.UNKNOWN].append(pod)
+        elif any(volume.empty_dir is not None for volume in pod.spec.volumes):
+            weight = Weight.NOTE if options.delete_emptydir_data else Weight.BLOCKER
+            pods_by_refusal["--delete-emptydir-data, which deletes the emptyDir data of {}", weight].append(pod)
+    for (text, weight), pods in pods_by_refusal.items():
+        message = "kubectl drain needs " + text.format(format_names([pod.full_name for pod in pods], 3))
+        yield DRAIN_NEEDS_FLAG.finding(message, map(workload_key, pods), weight=weight)
+
+
+@runs_on(DrainedNodes)
 def waits(drained_nodes: DrainedNodes) -> Iterator[Finding]:
     """Report what `kubectl drain` would wait for."""
-    from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP
-    from kschedctl.simulation.nodes import is_unreachable
-
     drain, timeout = drained_nodes.result, drained_nodes.timeout
     if timeout and drain.duration > timeout:
         yield DRAIN_TIMEOUT.finding(
@@ -111,8 +144,6 @@ def waits(drained_nodes: DrainedNodes) -> Iterator[Finding]:
         )
     # Without a snapshot time, a terminating pod of the input may still be within its grace period.
     has_snapshot_time = drain.session.cluster.looked_at is not None
-    from kschedctl.simulation.controllers.node_drainer import DrainAction
-
     remaining_pods = (
         drain.api_state.pod(pod_key(drained_pod.pod))
         for drained_pod in drain.pods

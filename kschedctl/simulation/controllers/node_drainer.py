@@ -21,7 +21,7 @@ from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated, is_
 
 
 class DrainOptions(Struct, frozen=True):
-    """The flags of `kubectl drain`. `--ignore-daemonsets` and `--delete-emptydir-data` are always on.
+    """The flags of `kubectl drain`. The simulation runs as if the last two were on; a check reports what they refuse.
 
     Attributes:
         force: Delete pods that have no controller.
@@ -34,6 +34,8 @@ class DrainOptions(Struct, frozen=True):
     pod_selector: Selector = EVERYTHING
     disable_eviction: bool = False
     grace_period: int | None = None
+    ignore_daemonsets: bool = True
+    delete_emptydir_data: bool = True
 
 
 class DrainAction(StrEnum):
