@@ -35,8 +35,8 @@ def is_archive(source: Input) -> bool:
     return header[257:262] == b"ustar" and b"\0" in header
 
 
-def read_members(source: Input, is_wanted: Callable[[str], bool]) -> dict[str, bytes | None]:
-    """Return the content of the wanted members by path. Links and special files map to None.
+def read_members(source: Input, is_wanted: Callable[[str], bool]) -> tuple[dict[str, bytes | None], int]:
+    """Return the content of the wanted members by path, and the number of others. Links and special files map to None.
 
     Raises:
         InputError: The archive is damaged, truncated or too large.
@@ -46,7 +46,7 @@ def read_members(source: Input, is_wanted: Callable[[str], bool]) -> dict[str, b
     archive_bytes = source.raw()
     max_kept_bytes = max_unpacked_size(len(archive_bytes))
     members: dict[str, bytes | None] = {}
-    kept_bytes = 0
+    kept_bytes = other_files = 0
     with _decompressed(source, archive_bytes) as stream:
         reader = _ForwardReader(source, stream, SCAN_FACTOR * max_kept_bytes)
         with tarfile.open(fileobj=cast(IO[bytes], reader), mode="r:") as archive:
@@ -57,6 +57,7 @@ def read_members(source: Input, is_wanted: Callable[[str], bool]) -> dict[str, b
                     raise source.error(f"archive has a path longer than {_MAX_PATH_LENGTH:,} characters")
                 member_path = posixpath.normpath(member.name).lstrip("/")
                 if member.isdir() or not is_wanted(member_path):
+                    other_files += not member.isdir()
                     continue
                 kept_bytes += member.size
                 if kept_bytes > max_kept_bytes:
@@ -65,7 +66,7 @@ def read_members(source: Input, is_wanted: Callable[[str], bool]) -> dict[str, b
                 is_regular_file = member.isreg() and not member.issparse()
                 members[member_path] = b"".join(reader.chunks(member.size)) if is_regular_file else None
         reader.check_end()
-    return members
+    return members, other_files
 
 
 @contextmanager

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from typing import Any, Final
+
+import msgspec
 
 from kschedctl.errors import InputError, InputErrors
 from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap
+from kschedctl.objects.events import ROUTINE_REASONS
 from kschedctl.objects.karpenter import Ec2NodeClass, NodeClaim, NodePool
-from kschedctl.objects.kinds import Kind
+from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, LEASES, Kind
 from kschedctl.objects.kueue import KUEUE_GROUP
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.platforms import AksScheduler, OpenShiftScheduler
@@ -32,6 +36,7 @@ from kschedctl.sources.typed_decoding import FieldMismatch, SchemaMismatchError,
 _UPDATE_MODES: Final = ("Off", "Initial", "Recreate", "InPlaceOrRecreate", "InPlace", "Auto")
 _OPENSHIFT_PROFILES: Final = ("LowNodeUtilization", "HighNodeUtilization", "NoScoring")
 _CONFIGURATION_KEYS: Final = ("apiVersion", "kind", "percentageOfNodesToScore", "profiles")
+_EVIDENCE_KINDS: Final = {kind.kind: kind for kind in (EVENTS, LEASES, CUSTOM_RESOURCE_DEFINITIONS)}
 
 
 def decode_auxiliary(raw_object: Any, kind: Kind) -> TopLevel:
@@ -66,6 +71,21 @@ def malformed_note(raw_object: Any, kind: Kind, error: SchemaMismatchError) -> N
     if not rule.startswith(("expected ", "must ", "missing;", "unsupported value;", "restricted label;", "set both ")):
         rule = "invalid value; pass the object with -f to see why"
     return Note(code=OBJECT_MALFORMED, text=f"ignored {kind.kind} {name}: {path_text(first_mismatch.path)}: {rule}")
+
+
+def evidence_note(kind_name: str, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> Note | None:
+    """Return the note for a malformed Event, Lease or CRD. A routine Event would have no say anyway."""
+    kind = _EVIDENCE_KINDS[kind_name]
+    if not isinstance(source, Mapping):
+        with suppress(msgspec.ValidationError):
+            msgspec.json.decode(source, type=kind.type)
+            return None
+    raw_object = source if isinstance(source, Mapping) else msgspec.json.decode(source)
+    try:
+        decode(raw_object, kind.type)
+    except SchemaMismatchError as error:
+        return None if raw_object.get("reason") in ROUTINE_REASONS else malformed_note(raw_object, kind, error)
+    return None
 
 
 def auxiliary_problems(obj: TopLevel) -> Iterator[FieldMismatch]:

@@ -50,6 +50,9 @@ class CollectedObjects(Struct):
     """Notes on the malformed cluster objects that were ignored."""
     evidence: Evidence = field(default_factory=Evidence)
     """A cluster's Events and CRDs, which join `objects` once all inputs are read."""
+    evidence_notes: dict[str, Note] = field(default_factory=dict)
+    ignored: Counter[str] = field(default_factory=Counter)
+    """Counts of whatever else was left out and has no say, by description."""
     _quantities: QuantityCheck = field(default_factory=QuantityCheck)
 
     def _begin_document(self, position: DocumentPosition) -> int:

@@ -136,6 +136,8 @@ def load(
     raise_all(loader.problems)
     for (api_version, kind), skipped_count in sorted(collector.skipped.items()):
         observer.note(f"skipped {skipped_count} {kind} ({api_version}){_skip_reason(api_version, kind)}")
+    for description, skipped_count in (+collector.ignored).items():
+        observer.note(f"skipped {skipped_count} {description}")
     return LoadedObjects(
         collector.objects,
         collector.skipped,

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 
 from msgspec.structs import replace
 
-from kschedctl.errors import InputError, KschedError
+from kschedctl.errors import InputError, KschedError, printable_path
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, LEASES
 from kschedctl.objects.meta import TopLevel
@@ -16,7 +16,7 @@ from kschedctl.observer import Observer
 from kschedctl.sources import completeness
 from kschedctl.sources.content import Input
 from kschedctl.sources.document import EMPTY_INPUT_MESSAGE, ParsedInput, parse
-from kschedctl.sources.object_collector import ObjectCollector
+from kschedctl.sources.object_collector import UNUSED_EVIDENCE, ObjectCollector
 from kschedctl.sources.paths import resolve
 from kschedctl.sources.snapshot import NAMESPACE_ONLY, Header, Note
 
@@ -77,6 +77,7 @@ class DuplicateChecker:
         collector = self._collector
         kept_by_duplicate = self._kept_by_duplicate
         dropped_indices = sorted(self._kept_by_duplicate)
+        collector.ignored["repeated or older copies of objects"] = len(dropped_indices)
         collector.objects = [obj for i, obj in enumerate(collector.objects) if i not in kept_by_duplicate]
         collector.provenance.paths = [
             path for i, path in enumerate(collector.provenance.paths) if i not in kept_by_duplicate
@@ -118,6 +119,9 @@ class Loader:
         try:
             resolved_inputs = resolve(path, self._stdin, is_cluster=self._is_cluster)
             self.skipped_directories += resolved_inputs.skipped_directories
+            self.collector.ignored[f"files in {path}: not *.yaml, *.yml or *.json"] += resolved_inputs.other_files
+            for entry in resolved_inputs.special_entries:
+                self._observer.warning(f"skipped {printable_path(entry)}: a linked directory or a special file")
             dump_start = len(self.collector.objects)
             for dump in resolved_inputs.dumps:
                 self._load_dump(path, dump, dump_start)
@@ -129,10 +133,13 @@ class Loader:
     def finish(self) -> tuple[Header, ...]:
         """Remove duplicates and return headers that describe the inputs other than snapshots."""
         self._duplicate_checker.remove()
-        for obj in self.collector.evidence.objects:
-            self.collector.add_object(obj, ())
-        notes = [*self._notes, *self.collector.notes, *completeness.truncation_notes(self.collector.lists.pages)]
-        if ("v1", "Status") in self.collector.skipped:  # what the API server sends instead of a list
+        collector, evidence = self.collector, self.collector.evidence.objects
+        for obj in evidence:
+            collector.add_object(obj, ())
+        collector.ignored[UNUSED_EVIDENCE] -= len(evidence)
+        notes = [*self._notes, *collector.notes, *collector.evidence_notes.values()]
+        notes += completeness.truncation_notes(collector.lists.pages)
+        if ("v1", "Status") in collector.skipped:  # what the API server sends instead of a list
             notes.append(completeness.collection_error_note("a Status object in the input"))
         if not self._is_cluster:
             # Part of a cluster is still useful, with a caveat. Part of a release is not.
@@ -150,8 +157,10 @@ class Loader:
             # An empty pod list is a failed write, not a namespace without pods.
             self._load_input(source, may_be_empty=not dump.namespace_listed_in(file), dump_start=dump_start)
             read_file_count += 1
-            if dump.layout.kind_of(file) in (EVENTS, LEASES, CUSTOM_RESOURCE_DEFINITIONS):
+            kind = dump.layout.kind_of(file)
+            if self.problems[problem_count:] and kind in (EVENTS, LEASES, CUSTOM_RESOURCE_DEFINITIONS):
                 del self.problems[problem_count:]  # the dump is usable without this evidence
+                self._notes.append(Note(code=completeness.OBJECT_MALFORMED, text=f"ignored errors in {file}"))
         self._observer.note(
             f"{path}: {dump.layout.name}; read {read_file_count} of {len(dump.paths)} YAML and JSON files"
         )
@@ -175,7 +184,9 @@ class Loader:
             collector.add_data(document.data, document.position)
         problems = parsed_input.problems + collector.problems
         collector.problems.clear()
-        if not may_be_empty and not (parsed_input.json or parsed_input.yaml or problems):
+        is_empty = not (parsed_input.json or parsed_input.yaml or problems)
+        collector.ignored["files without objects"] += is_empty
+        if is_empty and not may_be_empty:
             problems.append(
                 source.error(EMPTY_INPUT_MESSAGE if cleaned_output is None else "contains messages but no objects")
             )

@@ -21,7 +21,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import with_digest
 from kschedctl.products.bundles import bundle_kind
-from kschedctl.sources.auxiliary_objects import decode_auxiliary, malformed_note
+from kschedctl.sources.auxiliary_objects import decode_auxiliary, evidence_note, malformed_note
 from kschedctl.sources.cluster_autoscaler import CONFIG_MAP_MARKER, is_autoscaler_config_map, with_autoscaler_command
 from kschedctl.sources.collected_objects import CollectedObjects
 from kschedctl.sources.content import release_pages
@@ -40,6 +40,7 @@ from kschedctl.sources.shared_parts import SharedParts, SharedSpecs
 from kschedctl.sources.snapshot import is_snapshot
 from kschedctl.sources.typed_decoding import SchemaMismatchError, decode, describe
 
+UNUSED_EVIDENCE = "routine, superseded or malformed Events, Leases and CRDs"
 _LIST = "List"
 _CONFIG_MAP = ("v1", "ConfigMap")
 _MAX_LIST_DEPTH = 8
@@ -239,6 +240,9 @@ class ObjectCollector(CollectedObjects):
         if self.check_fields or type_meta is None or (type_meta.api_version, type_meta.kind) not in EVIDENCE_TYPES:
             return False
         self.evidence.add(type_meta.api_version, type_meta.kind, source)
+        self.ignored[UNUSED_EVIDENCE] += 1
+        if note := evidence_note(type_meta.kind, source):  # an exporter makes the same mistake in every object
+            self.evidence_notes.setdefault(type_meta.kind, note)
         return True
 
     def _add_known_kind(
@@ -294,7 +298,8 @@ class ObjectCollector(CollectedObjects):
 
     def _skip_object(self, type_meta: TypeMeta, object_path: FieldPath, raw_object: Mapping[str, Any] = {}) -> None:
         if template_rules(self, type_meta) == ():
-            return  # declared to create no pods
+            self.ignored[f"{type_meta.kind} ({type_meta.api_version}): creates no pods"] += 1
+            return
         suggested_kind = suggest_kind(type_meta.api_version, type_meta.kind)
         if suggested_kind is not None or not _KIND_NAME.fullmatch(type_meta.kind):
             message = f'no matches for kind "{type_meta.kind}" in version "{type_meta.api_version}"'

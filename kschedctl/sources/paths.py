@@ -30,12 +30,16 @@ class ResolvedInputs(Struct):
         dumps: Recognized cluster dumps.
         skipped_directories: Subdirectories that hold manifests but are not read.
         is_single_file: Whether the path named one file, which then must not be empty.
+        other_files: The number of files that are skipped for their names.
+        special_entries: Linked directories, and pipes and devices, which could block. They are skipped too.
     """
 
     files: list[Input] = field(default_factory=list)
     dumps: list[Dump] = field(default_factory=list)
     skipped_directories: list[str] = field(default_factory=list)
     is_single_file: bool = False
+    other_files: int = 0
+    special_entries: list[str] = field(default_factory=list)
 
 
 def resolve(path: str, stdin: BinaryIO | None, *, is_cluster: bool) -> ResolvedInputs:
@@ -64,11 +68,14 @@ def resolve(path: str, stdin: BinaryIO | None, *, is_cluster: bool) -> ResolvedI
 
 def _resolve_directory(directory: str, *, recursive: bool, is_cluster: bool) -> ResolvedInputs:
     walk_errors: list[OSError] = []
-    paths = _manifests_below(directory, walk_errors.append)
+    entries = _entries_below(directory, walk_errors.append)
+    # A broken link is kept, so that reading it fails as in kubectl.
+    special_entries = {name for name, path in entries.items() if not os.path.isfile(path) and os.path.exists(path)}
+    paths = _in_kubectl_order(filter(_is_manifest, entries.keys() - special_entries))
     top_level_paths = [path for path in paths if "/" not in path]
 
     def open_file(path: str) -> Input:
-        return Input(os.path.join(directory, *path.split("/")))
+        return Input(entries[path])
 
     _reject_charts(paths if recursive else top_level_paths, lambda path: os.path.dirname(open_file(path).name))
     # Matching with the directory's own name also recognizes BUNDLE/cluster-resources.
@@ -79,17 +86,20 @@ def _resolve_directory(directory: str, *, recursive: bool, is_cluster: bool) -> 
         skipped_paths = [os.path.join(directory, name) for name in subdirectories]
         resolved_inputs = ResolvedInputs(list(map(open_file, top_level_paths)), skipped_directories=skipped_paths)
         walk_errors = [error for error in walk_errors if error.filename == directory]
+        special_entries = {name for name in special_entries if "/" not in name}
     _reject_several_dumps(resolved_inputs, Input(directory))
     if walk_errors:
         raise walk_errors[0]
     if not (resolved_inputs.files or resolved_inputs.dumps):
         hint = f"To read subdirectories, pass '{directory}{RECURSIVE_SUFFIX}'{'' if is_cluster else ' or -R'}."
         raise Input(directory).error(f"the directory holds {_NO_MANIFESTS}", hint=hint if paths else None)
+    resolved_inputs.other_files = len(entries) - len(paths) - len(special_entries)
+    resolved_inputs.special_entries = sorted(entries[name] for name in special_entries)
     return resolved_inputs
 
 
 def _resolve_archive(source: Input, *, is_cluster: bool) -> ResolvedInputs:
-    archive_members = read_members(source, lambda path: bool(_MANIFEST_NAME.fullmatch(posixpath.basename(path))))
+    archive_members, other_files = read_members(source, _is_manifest)
     if not archive_members:
         raise source.error(f"the archive holds {_NO_MANIFESTS}")
     _reject_charts(archive_members, lambda _: source.name)
@@ -103,6 +113,7 @@ def _resolve_archive(source: Input, *, is_cluster: bool) -> ResolvedInputs:
 
     resolved_inputs = _group_by_dump(_in_kubectl_order(archive_members), open_file, is_cluster=is_cluster)
     _reject_several_dumps(resolved_inputs, source)
+    resolved_inputs.other_files = other_files
     return resolved_inputs
 
 
@@ -148,17 +159,18 @@ def _reject_charts(paths: Iterable[str], chart_of: Callable[[str], str]) -> None
             raise chart_error(chart_of(path))
 
 
-def _manifests_below(directory: str, on_error: Callable[[OSError], None]) -> list[str]:
-    """Return relative POSIX paths. Skip linked directories, and pipes and devices, which could block."""
-    paths = []
-    for folder, _, file_names in os.walk(directory, onerror=on_error):
+def _is_manifest(path: str) -> bool:
+    return bool(_MANIFEST_NAME.fullmatch(posixpath.basename(path)))
+
+
+def _entries_below(directory: str, on_error: Callable[[OSError], None]) -> dict[str, str]:
+    """Return the paths of files and of linked directories, which are not followed, by relative POSIX path."""
+    entries = {}
+    for folder, subfolders, file_names in os.walk(directory, onerror=on_error):
         relative_folder = folder.removeprefix(directory).replace(os.sep, "/").lstrip("/")
-        paths += [
-            posixpath.join(relative_folder, name)
-            for name in file_names
-            if _MANIFEST_NAME.fullmatch(name) and os.path.isfile(os.path.join(folder, name))
-        ]
-    return _in_kubectl_order(paths)
+        links = [name for name in subfolders if os.path.islink(os.path.join(folder, name))]
+        entries |= {posixpath.join(relative_folder, name): os.path.join(folder, name) for name in file_names + links}
+    return entries
 
 
 def _in_kubectl_order(paths: Iterable[str]) -> list[str]:

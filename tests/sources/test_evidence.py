@@ -140,9 +140,9 @@ def test_latest_event_per_object_reason_and_component_is_kept(name):
     assert [(read.name, len(read.message)) for read in events] == [("series", MAX_MESSAGE_LENGTH), ("other", 12)]
 
 
-def test_malformed_evidence_is_ignored_without_a_note():
+def test_malformed_evidence_is_not_an_error():
     result = loaded(NODE, event(count="many"), event(metadata=None), CRD | {"spec": []})
-    assert (len(result.objects), result.headers) == (1, ())
+    assert len(result.objects) == 1
     assert of_type(Pod, load([written(BUNDLE | {"cluster-resources/events/shop.json": '{"items": ['})]).objects)
 
 
