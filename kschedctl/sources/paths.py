@@ -165,7 +165,7 @@ def _is_manifest(path: str) -> bool:
 
 def _entries_below(directory: str, on_error: Callable[[OSError], None]) -> dict[str, str]:
     """Return the paths of files and of linked directories, which are not followed, by relative POSIX path."""
-    entries = {}
+    entries: dict[str, str] = {}
     for folder, subfolders, file_names in os.walk(directory, onerror=on_error):
         relative_folder = folder.removeprefix(directory).replace(os.sep, "/").lstrip("/")
         links = [name for name in subfolders if os.path.islink(os.path.join(folder, name))]

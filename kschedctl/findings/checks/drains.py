@@ -66,29 +66,16 @@ QUOTA_DELAY_IGNORED = register(
 def bypassed_budgets(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Name the PDBs that would block a drain which was simulated as a change, without waiting for them."""
     api_state = settled_cluster.result.api_state
-    bypassed_pdbs = DisruptionBudgets(api_state).by_names(api_state.bypassed_pdbs) if api_state.bypassed_pdbs else []
-    if blocking_pdbs := [
-        pdb_state
-        for pdb_state in bypassed_pdbs
-        if api_state.bypassed_pdbs[pdb_state.name] or not pdb_state.disruptions_allowed
-    ]:
-        pdb_names_text = format_names(sorted(pdb_state.name for pdb_state in blocking_pdbs))
-        pdb_status_text = (
-            f" ({blocking_pdbs[0].blocking_reason()})"
-            if len(blocking_pdbs) == 1 and not blocking_pdbs[0].disruptions_allowed
-            else ""
-        )
+    bypassed = DisruptionBudgets(api_state).by_names(api_state.bypassed_pdbs) if api_state.bypassed_pdbs else []
+    if pdbs := [pdb for pdb in bypassed if api_state.bypassed_pdbs[pdb.name] or not pdb.disruptions_allowed]:
+        status = f" ({pdbs[0].blocking_reason()})" if len(pdbs) == 1 and not pdbs[0].disruptions_allowed else ""
+        evicted_pods = (pod for pod in settled_cluster.result.tasks if pod.running_on)
         yield DRAIN_BLOCKED_BY_PDB.finding(
-            f"PodDisruptionBudget {pdb_names_text} would block this drain{pdb_status_text}, "
+            f"PodDisruptionBudget {format_names(sorted(pdb.name for pdb in pdbs))} would block this drain{status}, "
             "so kubectl drain would not finish. "
             "This result shows only what would happen if the pods were evicted anyway",
-            sorted(workload_key(pdb_state.source) for pdb_state in blocking_pdbs),
-            blocks={
-                tracked_pod.workload: None
-                for tracked_pod in settled_cluster.result.tasks
-                if tracked_pod.running_on
-                and any(blocking_pdb.selects(tracked_pod.pod) for blocking_pdb in blocking_pdbs)
-            },
+            sorted(workload_key(pdb.source) for pdb in pdbs),
+            blocks=dict.fromkeys(each.workload for each in evicted_pods if any(pdb.selects(each.pod) for pdb in pdbs)),
         )
 
 
@@ -144,24 +131,17 @@ def waits(drained_nodes: DrainedNodes) -> Iterator[Finding]:
         )
     # Without a snapshot time, a terminating pod of the input may still be within its grace period.
     has_snapshot_time = drain.session.cluster.looked_at is not None
-    remaining_pods = (
-        drain.api_state.pod(pod_key(drained_pod.pod))
-        for drained_pod in drain.pods
-        if drained_pod.is_evictable or drained_pod.action is DrainAction.ENDING
-    )
+    awaited_pods = (each.pod for each in drain.pods if each.is_evictable or each.action is DrainAction.ENDING)
     stuck_pods = [
-        remaining_pod
-        for remaining_pod in remaining_pods
-        if remaining_pod
-        and remaining_pod.is_terminating
-        and (has_snapshot_time or remaining_pod.metadata.deletion_timestamp == OVERDUE_TIMESTAMP)
+        pod
+        for pod in filter(None, map(drain.api_state.pod, map(pod_key, awaited_pods)))
+        if pod.is_terminating and (has_snapshot_time or pod.metadata.deletion_timestamp == OVERDUE_TIMESTAMP)
     ]
     if stuck_pods and drained_nodes.skip_wait_seconds <= 0:
         nodes = (drain.api_state.find(Node, pod.spec.node_name) for pod in stuck_pods)
         yield DRAIN_STUCK_TERMINATING.finding(
             f"kubectl drain would wait for {format_names([pod.full_name for pod in stuck_pods])}, "
-            "stuck terminating, unless "
-            "you set --skip-wait-for-delete-timeout",
+            "stuck terminating, unless you set --skip-wait-for-delete-timeout",
             map(workload_key, stuck_pods),
             weight=blocker_if(any(node and is_unreachable(node) for node in nodes)),
         )

@@ -114,11 +114,8 @@ def _uneven_labels(nodes: Sequence[Node]) -> set[str]:
         for key, value in node.metadata.labels.items()
         if value != node.metadata.first_label(ZONE_KEYS) and not key.startswith("topology.")
     }
-    return {
-        key
-        for key in keys
-        if not is_platform_label(key) and len({node.metadata.labels.get(key) for node in nodes}) > 1
-    }
+    uneven_keys = (key for key in keys if len({node.metadata.labels.get(key) for node in nodes}) > 1)
+    return {key for key in uneven_keys if not is_platform_label(key)}
 
 
 def _required_labels(spec: PodSpec, node: Node, keys: set[str]) -> set[str]:
@@ -140,9 +137,5 @@ def _upgrade_restrictions(upgrade_simulation: UpgradeSimulation) -> Iterator[str
         node_pool_name = pool.nodes[0].metadata.labels.get(NODE_POOL)
         if node_pool_name and upgrade_simulation.api_state.find(NodePool, node_pool_name) is None:
             yield f"no karpenter.sh/v1 NodePool {node_pool_name} in the input; its limits and budgets were not checked"
-    if delay_texts := [
-        obstacle_text
-        for obstacle_text, is_blocking in upgrade_simulation.karpenter_obstacles.items()
-        if not is_blocking
-    ]:
-        yield f"an upgrade by Karpenter may have to wait: {format_names(delay_texts)}"
+    if delays := [text for text, is_blocking in upgrade_simulation.karpenter_obstacles.items() if not is_blocking]:
+        yield f"an upgrade by Karpenter may have to wait: {format_names(delays)}"

@@ -34,7 +34,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.evidence import bounded
 from kschedctl.whatif.disruption.drain import BlockingPdb, DrainSimulation, return_setting
 from kschedctl.whatif.disruption.pending_until_node_removal import PendingUntilNodeRemoval
-from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.readiness import is_ready
 
 
@@ -109,32 +109,18 @@ def _tasks(drain_result: DrainSimulation) -> list[TrackedPod]:
 def _other_reasons(drain_result: DrainSimulation) -> dict[WorkloadKey, BlockReason]:
     """Return what blocks workloads even if every new pod is bound. Later entries take precedence."""
     reason_by_workload = stuck_reasons(drain_result.stuck_rollouts)
-    for tracked_pod in drain_result.returning_pods:
-        node_key, block_message = (
-            WorkloadKey("Node", "", tracked_pod.node or ""),
-            f"{tracked_pod.name} returns to the drained node {tracked_pod.node}",
-        )
-        reason_by_workload[tracked_pod.workload] = BlockReason(
-            Stage.SCHEDULE, BlockCode.RETURNS_TO_NODE, node_key, block_message
-        )
-    for drained_pod in drain_result.unmanaged_pods:
-        pod_key = WorkloadKey("Pod", drained_pod.pod.namespace, drained_pod.pod.name)
-        block_message = f"{drained_pod.pod.full_name} has no controller; --force would delete it permanently"
-        reason_by_workload[drained_pod.workload] = BlockReason(
-            Stage.EVICT, BlockCode.NO_CONTROLLER, pod_key, block_message
-        )
-    for drained_pod in drain_result.pdb_blocked_pods:
-        for blocking_pdb_state in drained_pod.blocking_pdbs[:1]:
-            pdb_key = WorkloadKey(
-                "PodDisruptionBudget", blocking_pdb_state.source.namespace, blocking_pdb_state.source.name
-            )
-            block_message = (
-                SEVERAL_BUDGETS
-                if drained_pod.blocking_pdbs[1:]
-                else f"PDB {blocking_pdb_state.name} allows no disruption"
-            )
-            reason_by_workload[drained_pod.workload] = BlockReason(
-                Stage.EVICT, BlockCode.DISRUPTION_BUDGET, pdb_key, block_message, (), _pdb_settings(drained_pod)
+    for pod in drain_result.returning_pods:
+        node, message = WorkloadKey("Node", "", pod.node or ""), f"{pod.name} returns to the drained node {pod.node}"
+        reason_by_workload[pod.workload] = BlockReason(Stage.SCHEDULE, BlockCode.RETURNS_TO_NODE, node, message)
+    for drained in drain_result.unmanaged_pods:
+        key = workload_key(drained.pod)
+        message = f"{drained.pod.full_name} has no controller; --force would delete it permanently"
+        reason_by_workload[drained.workload] = BlockReason(Stage.EVICT, BlockCode.NO_CONTROLLER, key, message)
+    for drained in drain_result.pdb_blocked_pods:
+        for pdb in drained.blocking_pdbs[:1]:
+            message = SEVERAL_BUDGETS if drained.blocking_pdbs[1:] else f"PDB {pdb.name} allows no disruption"
+            reason_by_workload[drained.workload] = BlockReason(
+                Stage.EVICT, BlockCode.DISRUPTION_BUDGET, workload_key(pdb.source), message, (), _pdb_settings(drained)
             )
     return reason_by_workload
 
@@ -244,18 +230,11 @@ def _with_awaited_cause(pdb: HeldByBudget, awaited_pods: Sequence[TrackedPod]) -
 def _overlap_step(drain_result: DrainSimulation, blocked_pod: PodOnDrainedNode) -> str:
     """Name the PDB to narrow, if just one of two also selects other workloads."""
     store, pdbs = drain_result.api_state, blocked_pod.blocking_pdbs
-    others_by_pdb = {
-        pdb.name: sorted(map(str, others))
-        for pdb in pdbs
-        if (
-            others := {
-                store.workload_of(pod)
-                for pod in store.candidate_pods(pdb.source.namespace, pdb.selector).values()
-                if pdb.selects(pod)
-            }
-            - {blocked_pod.workload}
-        )
-    }
+    others_by_pdb = {}
+    for pdb in pdbs:
+        pods = filter(pdb.selects, store.candidate_pods(pdb.source.namespace, pdb.selector).values())
+        if others := set(map(store.workload_of, pods)) - {blocked_pod.workload}:
+            others_by_pdb[pdb.name] = sorted(map(str, others))
     if len(pdbs) == 2 and len(others_by_pdb) == 1:
         ((name, other_workloads),) = others_by_pdb.items()
         return (

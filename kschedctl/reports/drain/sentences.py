@@ -107,14 +107,9 @@ def eviction_groups(report: Drain) -> list[EvictionGroup]:
     for (wave, workload), group in groupby(evicted_pods, key=lambda pod: (pod.wave or 0, pod.workload)):
         pods = list(group)
         pdbs = list(dict.fromkeys(pdb_name for pod in pods for pdb_name in pod.waited_for))
-        origin_nodes, destinations = (
-            (pod.node for pod in pods),
-            (destination_text(pod, other_scheduler_pod_names) for pod in pods),
-        )
-        eviction_group = EvictionGroup(
-            wave, workload, len(pods), _with_counts(origin_nodes), _with_counts(destinations), pdbs
-        )
-        groups.append(eviction_group)
+        origins = _with_counts(pod.node for pod in pods)
+        destinations = _with_counts(destination_text(pod, other_scheduler_pod_names) for pod in pods)
+        groups.append(EvictionGroup(wave, workload, len(pods), origins, destinations, pdbs))
     return groups
 
 
