@@ -29,7 +29,7 @@ def is_about_other_nodes(record: Record, nodes: Sequence[NewNode], loaded: Store
     if not (pool and loaded_pool and nodes) or any(error in record.message for error in _ACCOUNT_LIMITS):
         return False
     template = loaded_pool.spec.template
-    if record.reason == "NodeClassNotReady":
+    if record.event is None or "NodeClass" in record.text:  # as for a bad image or role, which no other zone repairs
         return template.spec.node_class_ref != pool.spec.template.spec.node_class_ref
     terms = build_terms(None, template.spec.requirements)
     node_class = loaded.find(Ec2NodeClass, template.spec.node_class_ref.name) or Ec2NodeClass()

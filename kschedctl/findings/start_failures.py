@@ -24,7 +24,7 @@ _START_FAILURES: Final = (
         "boot disks and other devices may use attachment slots",
     ),
     StartFailure(
-        r"^FailedAttachVolume.*Multi-Attach",
+        r"^FailedAttachVolume.*(Multi-Attach|Waiting for detach|Volume is already (exclusively attached|used by))",
         "The volume is still attached to another node",
         "Find that node with kubectl get volumeattachments, and stop the pod that uses the volume there. Do not "
         "force a detach while that pod may write",

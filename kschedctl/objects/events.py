@@ -1,5 +1,6 @@
 """Events: what controllers, schedulers and kubelets recorded about an object."""
 
+import re
 from typing import Final
 
 from kschedctl.objects.meta import Int32, KubeObject, TopLevel
@@ -18,6 +19,7 @@ ROUTINE_REASONS: Final = (
 """Frequent reasons that never say why a pod is missing. Every other reason is read, including those of add-ons."""
 PREEMPTED: Final = "Preempted"
 """The reason of the Event that a scheduler records on a victim. Its `related` object is the preemptor."""
+_POD_REFUSAL: Final = re.compile(r'\bpods? "[^"]*" is (forbidden|invalid)', re.IGNORECASE)
 
 
 class InvolvedObject(KubeObject, frozen=True):
@@ -65,6 +67,12 @@ class CoreEvent(TopLevel, frozen=True):
     def component(self) -> str:
         """The reporting component, such as `default-scheduler`, `cluster-autoscaler` or `karpenter`."""
         return self.source.component or self.reporting_component
+
+    @property
+    def is_failed_create(self) -> bool:
+        """Whether it says that a controller could not create a pod. Operators choose their own reasons."""
+        is_about_pod = ("Pod" in self.reason and "Creat" in self.reason) or _POD_REFUSAL.search(self.message)
+        return self.type != "Normal" and (self.reason == "FailedCreate" or bool(is_about_pod))
 
     @property
     def first_seen(self) -> str | None:

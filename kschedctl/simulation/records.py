@@ -11,6 +11,7 @@ from functools import cached_property
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.objects.events import CoreEvent
@@ -33,17 +34,15 @@ RETRY_GRACE: Final = 120
 SILENT_GRACE: Final = 600
 """How long a step may take without any warning. It is the default `progressDeadlineSeconds`."""
 
-FAILED_CREATE: Final = "FailedCreate"
 STARTING_REASONS: Final = ("ContainerCreating", "PodInitializing")
 """The waiting reasons of a container that is starting normally."""
 _SCALE_UPS: Final = ("TriggeredScaleUp", "Nominated")
 _PVC_FAILURES: Final = ("FailedBinding", "ExternalProvisioning")
 """Normal Events that explain a PVC which stays Pending."""
-_KUBELET_REJECTIONS: Final = (
-    *("OutOf", "UnexpectedAdmissionError", "TopologyAffinityError", "SMTAlignmentError", "SysctlForbidden"),
-    *("NodeAffinity", "NodePorts", "PodOSNotSupported", "AppArmor"),
-)
-"""How `status.reason` begins if the kubelet did not admit a pod."""
+_POD_ENDINGS: Final = re.compile(r"^$|Evict|Preempt|Shutdown|Terminat|Deadline|NodeLost|OOMKilled|^Error$")
+"""The `status.reason` of Failed pods that ran. Any other reason means that the kubelet did not admit the pod."""
+_CLEANUPS: Final = re.compile(r"Delet|FailedUpdate|FailedPod|FailedDaemonPod|SelectingAll")
+"""The Warnings of workload controllers that do not keep a pod from being created."""
 _CREATE_PREFIX: Final = re.compile(
     r"^(?:\(combined from similar events\): )?(?:Error creating(?: job)?: |[Cc]reate .*? failed error: )?"
     r'(?:(?:pods|Pod) "[^"]*" is forbidden: )?'
@@ -61,6 +60,7 @@ class Record(Struct, frozen=True):
         component: The component that reported it, if known.
         time: Its latest occurrence in RFC 3339 format, if known.
         is_warning: Whether it reports a failure.
+        event: The Event, if it is one.
     """
 
     subject: WorkloadKey
@@ -69,6 +69,10 @@ class Record(Struct, frozen=True):
     component: str = ""
     time: str | None = None
     is_warning: bool = True
+    event: CoreEvent | None = None
+
+    def __hash__(self) -> int:
+        return hash((self.subject, self.reason, self.message))
 
     @property
     def seconds(self) -> float | None:
@@ -142,9 +146,9 @@ class Records:
         return events_by_subject
 
     def events(self, *reasons: str) -> Iterator[Record]:
-        """Yield the recent Events with one of some reasons, even those about objects that are not in the input."""
+        """Yield the recent Events, or those with some reasons, even if their objects are not in the input."""
         for subject, events in self._events_by_subject.items():
-            yield from (_event_record(subject, event) for event in events if event.reason in reasons)
+            yield from (_event_record(subject, event) for event in events if not reasons or event.reason in reasons)
 
     def events_of(self, obj: TopLevel) -> list[Record]:
         """Return the Events about an object since its last change, the latest first."""
@@ -175,7 +179,7 @@ class Records:
         owner = self.owner(controller)
         if owner is not None and is_status_outdated(owner):
             return None
-        event = next((event for event in self.events_of(controller) if event.reason == FAILED_CREATE), None)
+        event = next((event for event in self.events_of(controller) if _is_refusal(event)), None)
         if event is not None and not created_after(self.store.descendant_pods(key_of(controller)), event.seconds):
             return event
         condition = self.condition(controller, "ReplicaFailure")
@@ -202,7 +206,7 @@ class Records:
             if (
                 type(pod) is Pod
                 and pod.status.phase == "Failed"
-                and pod.status.reason.startswith(_KUBELET_REJECTIONS)
+                and not _POD_ENDINGS.search(pod.status.reason)
                 and (owner := pod.metadata.controller) is not None
                 and not self.is_older(SILENT_GRACE, pod.metadata.creation_timestamp)
             ):
@@ -288,6 +292,15 @@ def is_from_scheduler(event: Record, pod: Pod) -> bool:
     return event.reason == "FailedScheduling" and event.component in scheduler_names
 
 
+def _is_refusal(record: Record) -> bool:
+    """Return whether an Event about a workload says that its controller fails to create pods."""
+    kind = record.subject.kind
+    # A CronJob warns about schedules that it has since caught up with.
+    is_own = record.component == f"{kind.lower()}-controller" and kind != "CronJob"
+    is_unfamiliar = is_own and record.is_warning and not _CLEANUPS.search(record.reason)
+    return is_unfamiliar or (record.event is not None and record.event.is_failed_create)
+
+
 def pvc_names(pod: Pod) -> Iterator[str]:
     """Yield the names of a pod's PVCs, including the generated ones."""
     for volume in pod.spec.volumes:
@@ -298,16 +311,10 @@ def pvc_names(pod: Pod) -> Iterator[str]:
 
 
 def _event_record(subject: WorkloadKey, event: CoreEvent) -> Record:
-    return _record(subject, event.reason, event.message, event.component, event.last_seen, event.type != "Normal")
+    record = _record(subject, event.reason, event.message, event.component, event.last_seen)
+    return replace(record, is_warning=event.type != "Normal", event=event)
 
 
-def _record(
-    subject: WorkloadKey,
-    reason: str,
-    message: str,
-    component: str = "",
-    time: str | None = None,
-    is_warning: bool = True,
-) -> Record:
+def _record(subject: WorkloadKey, reason: str, message: str, component: str = "", time: str | None = None) -> Record:
     message = " ".join(_CREATE_PREFIX.sub("", bounded(message)).split())
-    return Record(subject, bounded(reason), message, component, time if epoch_seconds(time) else None, is_warning)
+    return Record(subject, bounded(reason), message, component, time if epoch_seconds(time) else None)

@@ -118,9 +118,12 @@ class Evidence:
 
     def _add_event(self, event: CoreEvent) -> None:
         involved = event.involved_object
-        if event.reason in _ROUTINE or not (event.name and event.reason and involved.name):
+        reason = event.reason or ("Warning" if event.type == "Warning" else "")  # the API does not require one
+        if reason in _ROUTINE or not (event.name and reason and involved.name):
             return
-        key = (involved.kind, involved.namespace, involved.name, event.reason, event.component)
+        # Cluster Autoscaler reports on all node groups through one ConfigMap.
+        topic = event.message if involved.kind == "ConfigMap" else ""
+        key = (involved.kind, involved.namespace, involved.name, reason, event.component, topic)
         earlier = self._events.get(key)
         if earlier is None or (epoch_seconds(event.last_seen) or 0) >= (epoch_seconds(earlier.last_seen) or 0):
             self._events[key] = replace(
@@ -130,7 +133,7 @@ class Evidence:
                 metadata=ObjectMeta(
                     name=event.name, namespace=event.namespace, creation_timestamp=event.metadata.creation_timestamp
                 ),
-                reason=bounded(event.reason, _MAX_WORD_LENGTH),
+                reason=bounded(reason, _MAX_WORD_LENGTH),
                 message=bounded(event.message),
                 source=replace(event.source, component=bounded(event.component, _MAX_WORD_LENGTH)),
                 reporting_component="",
@@ -172,7 +175,7 @@ def without_irrelevant_events(objects: Sequence[TopLevel]) -> list[TopLevel]:
         involved = event.involved_object
         if involved.kind == "Pod":
             return event.reason == PREEMPTED or (involved.namespace or event.namespace, involved.name) in failing_pods
-        return (involved.kind in read_kinds and involved.kind != "Service") or event.reason == "FailedCreate"
+        return (involved.kind in read_kinds and involved.kind != "Service") or event.is_failed_create
 
     return [obj for obj in objects if type(obj) is not CoreEvent or is_relevant(obj)]
 

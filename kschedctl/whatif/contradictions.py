@@ -24,6 +24,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.times import epoch_seconds
+from kschedctl.products.autoscaler_events import AUTOSCALER_COMPONENTS, may_concern_new_nodes
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.volumes.claims import claim_class_name
 from kschedctl.simulation.records import (
@@ -48,18 +49,19 @@ Scope = WorkloadKey
 """An object, or the pseudo-kind `Image`, `Pool` or `Binding`. A class with a namespace covers only that namespace."""
 
 _ANY_POOL: Final = Scope("Pool", "", "")
-_IMAGE_FAILURES: Final = ("ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName")
+_IMAGE_FAILURE: Final = re.compile(r"Image|Registry|Signature")
 _NODE_FAILURES: Final = ("FailedCreatePodSandBox", "NetworkNotReady")
 _SILENT_FAILURES: Final = ("ContainerCreating", "Pending")
 _APPLICATION_FAILURES: Final = ("CrashLoopBackOff", "PodInitializing")
 """The pod has started on its node, and no prediction says that its program works."""
-_DECLINED_SCALE_UPS: Final = ("NotTriggerScaleUp", "FailedScaleUp", "FailedScheduling", "InsufficientCapacityError")
-_KARPENTER_FAILURES: Final = ("InsufficientCapacityError", "NodeClassNotReady", "NoCompatibleInstanceTypes")
-_CLUSTER_AUTOSCALER_FAILURES: Final = ("FailedToScaleUpGroup", "ScaleUpTimedOut")
+_DECLINED_SCALE_UPS: Final = ("NotTriggerScaleUp", "FailedScaleUp", "FailedScheduling")
+_NOT_YET_TRIED: Final = ("", "AwaitingReconciliation")
 _POOL_BACKOFF: Final = 1_800
 """Cluster Autoscaler's longest backoff in seconds. Karpenter retries an instance type sooner."""
 _SCHEDULER_RETRY: Final = 360
 """kube-scheduler retries every unschedulable pod within this many seconds."""
+_SERIES_REFRESH: Final = 1_800
+"""client-go counts the repetitions of an Event in memory, and writes them only this often."""
 _NODE_COUNT: Final = re.compile(r"0/(\d{1,9}) nodes are available")
 _BINDING_WEBHOOK: Final = re.compile(r'running Bind plugin .*?(?:failed calling|admission) webhook "([^"]+)"')
 
@@ -207,10 +209,11 @@ class Contradictions:
         is_on_node = record.reason in _NODE_FAILURES or (record.reason in _SILENT_FAILURES and not any(pvc_names(pod)))
         if is_on_node and not self._has_recovered(node, created):
             return [node]
-        if record.reason in _IMAGE_FAILURES:
+        if _IMAGE_FAILURE.search(record.reason):
             statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
-            names = {status.name for status in statuses if status.waiting_reason in _IMAGE_FAILURES}
-            scopes = [Scope("Image", pod.namespace, each.image) for each in _containers(pod) if each.name in names]
+            names = {status.name for status in statuses if _IMAGE_FAILURE.search(status.waiting_reason)}
+            images = [Scope("Image", pod.namespace, each.image) for each in _containers(pod) if each.name in names]
+            scopes = images or scopes
         return [scope for scope in scopes if not self._has_recovered(scope, created)]
 
     def _has_recovered(self, scope: Scope, failure_time: str | None) -> bool:
@@ -247,11 +250,12 @@ class Contradictions:
         if pod.status.nominated_node_name or pod.spec.scheduling_gates or not records.is_older(RETRY_GRACE, created):
             return None
         for condition in pod.status.conditions:  # it describes the latest attempt, and outlasts the Events
-            if condition.reason == "SchedulerError" and binding_webhook(condition.message):
+            if condition.reason == "SchedulerError":
                 return Record(key_of(pod), condition.reason, condition.message)
         event = next((event for event in records.events_of(pod) if is_from_scheduler(event, pod)), None)
         if event is not None:
-            is_recent = event.time is not None and not records.is_older(_SCHEDULER_RETRY, event.time)
+            max_age = _SCHEDULER_RETRY + (_SERIES_REFRESH if event.event and event.event.series else 0)
+            is_recent = event.time is not None and not records.is_older(max_age, event.time)
             return event if is_recent and not self._has_changed_since(event, pod) else None
         if records.time.is_known and not pod.status.conditions and records.is_older(SILENT_GRACE, created):
             minutes = (records.age(created) or 0) // 60
@@ -303,7 +307,7 @@ class Contradictions:
         simulated_classes = set[int]()
         for pod in self._pending_pods:
             events = () if pod.spec.node_name else self.records.of_unbound_pod(pod)
-            record = next((event for event in events if event.reason in _DECLINED_SCALE_UPS), None)
+            record = next(filter(_is_declined_scale_up, events), None)
             pod_record = self._present.find(pod.namespace, pod.name) if record else None
             if record is None or pod_record is None or pod_record.pod_class.index in simulated_classes:
                 continue
@@ -316,10 +320,8 @@ class Contradictions:
     @cached_property
     def _launch_failures(self) -> dict[str, Record]:
         records, records_by_pool = self.records, {}
-        for record in records.events(*_KARPENTER_FAILURES):
+        for record in (*self._unhealthy_conditions(), *self._warnings("NodePool", "NodeClaim")):
             kind, _, name = record.subject
-            if kind not in ("NodePool", "NodeClaim") or records.is_older(_POOL_BACKOFF, record.time):
-                continue
             # Karpenter deletes a NodeClaim that fails to launch. Its name is that of the NodePool with a suffix.
             claim = records.store.find(NodeClaim, name)
             pool = name if kind == "NodePool" else name.rpartition("-")[0]
@@ -328,17 +330,41 @@ class Contradictions:
                 records_by_pool[pool] = replace(record, subject=WorkloadKey(kind, "", name))
         return records_by_pool
 
+    def _unhealthy_conditions(self) -> Iterator[Record]:
+        """Yield the conditions that report failed launches. A NodePool that is not ready gets no node anyway."""
+        store = self.records.store
+        for pool in (pool for pool in store.all(NodePool) if pool.is_ready):
+            for each in (each for each in pool.status.conditions if each.status == "False"):
+                yield Record(key_of(pool), f"{each.type}=False", ": ".join(filter(None, [each.reason, each.message])))
+        for claim in store.all(NodeClaim):
+            for each in claim.status.conditions:
+                if each.type == "Launched" and each.status != "True" and each.reason not in _NOT_YET_TRIED:
+                    yield Record(key_of(claim), each.reason, each.message, time=claim.metadata.creation_timestamp)
+
+    def _warnings(self, *kinds: str) -> Iterator[Record]:
+        """Yield the Warnings about some kinds, within a backoff, unless they are known not to concern new nodes."""
+        for record in self.records.events():
+            if record.subject.kind in kinds and record.is_warning and may_concern_new_nodes(record.reason):
+                yield from () if self.records.is_older(_POOL_BACKOFF, record.time) else [record]
+
     def _group_failure(self, group: str) -> Record | None:
-        """Return Cluster Autoscaler's recent failure to grow a node group, which only its message names."""
+        """Return Cluster Autoscaler's Warning about all node groups, or about one that its message names."""
         records = self.records
-        for record in records.events(*_CLUSTER_AUTOSCALER_FAILURES):
-            if (
-                group in record.message.replace(":", " ").replace("/", " ").split()
-                and not records.is_older(_POOL_BACKOFF, record.time)
-                and not self._has_recovered(_ANY_POOL, record.time)
-            ):
+        for record in () if records.store.find(NodePool, group) else self._warnings("ConfigMap"):
+            words = set(re.split(r"[\s:/,;]+", record.message))
+            # GCE's groups are known as zone/name. A Warning about all groups is repeated while it holds.
+            is_concerned = words.issuperset(group.split("/")) or not (
+                "group" in words or (record.message and records.is_older(_SCHEDULER_RETRY, record.time))
+            )
+            is_own = record.component in ("", *AUTOSCALER_COMPONENTS)
+            if is_concerned and is_own and not self._has_recovered(_ANY_POOL, record.time):
                 return record
         return None
+
+
+def _is_declined_scale_up(record: Record) -> bool:
+    is_unfamiliar = record.is_warning and record.component in AUTOSCALER_COMPONENTS
+    return record.reason in _DECLINED_SCALE_UPS or (is_unfamiliar and may_concern_new_nodes(record.reason))
 
 
 def _containers(pod: Pod) -> Iterator[Container]:

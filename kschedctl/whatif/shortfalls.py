@@ -22,7 +22,6 @@ from kschedctl.objects.times import epoch_seconds
 from kschedctl.products.sidecar_injectors import injector_of
 from kschedctl.simulation.nodes import tolerates_forever
 from kschedctl.simulation.records import (
-    FAILED_CREATE,
     MAX_AGE,
     RETRY_GRACE,
     SILENT_GRACE,
@@ -361,9 +360,9 @@ def _cron_job_shortfalls(records: Records, cron_job: CronJob) -> Iterator[Shortf
 
 def _custom_shortfalls(records: Records) -> Iterator[Shortfall]:
     """Yield the custom resources whose controller reported a refusal. How many pods they want is unknown."""
-    for record in records.events(FAILED_CREATE):
+    for record in records.events():
         if (
-            record.is_warning
+            (record.event and record.event.is_failed_create)
             and kind_of("v1", record.subject.kind) is None
             and not created_after(records.store.descendant_pods(record.subject), record.seconds)
         ):

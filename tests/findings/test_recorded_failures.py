@@ -7,6 +7,7 @@ import pytest
 import yaml
 
 from commands import main
+from kschedctl.findings.start_failures import start_failure_of
 from tests.consistency import manifests as m
 from tests.findings import recorded_states as s
 
@@ -29,6 +30,19 @@ IGNORED = s.pod("web-1", LIVE_RS, on="")
 NOT_PLACED = s.event(IGNORED, "FailedScheduling", "0/1 nodes are available", component="default-scheduler")
 UNMOUNTED = s.pod("web-1", LIVE_RS, waiting="ContainerCreating")
 UNREACHABLE = 'Internal error occurred: failed calling webhook "guard.example.com": connection refused'
+SERIES = {"series": {"count": 30, "lastObservedTime": s.ago(20)}, "eventTime": s.ago(29)}
+OLD_SERIES = {"series": {"lastObservedTime": s.ago(40)}}
+BROKEN = {"type": "PodScheduled", "status": "False", "reason": "SchedulerError", "message": "plugin failed"}
+
+
+def failed_pods(reason):
+    pods = (s.pod(f"web-{age}", LIVE_RS, age=age) for age in (1, 2))
+    return [LIVE, LIVE_RS, *(pod | {"status": {"phase": "Failed", "reason": reason}} for pod in pods)]
+
+
+def warned(reason, component):
+    return [LIVE, LIVE_RS, s.event(LIVE_RS, reason, "out of ideas", component=component)]
+
 
 CONTRADICTED = {
     "workload": (s.deployment("web", failure=s.DENIED), WEB, "create", s.DENIED),
@@ -37,6 +51,15 @@ CONTRADICTED = {
     "node": ([CREATING, s.event(CREATING, "FailedCreatePodSandBox", s.NO_IP)], OTHER, "start", s.NO_IP),
     "silent node": ([CREATING], OTHER, "start", "30 min"),
     "image": ([PULLING], WEB, "start", "ImagePullBackOff"),
+    "series": ([LIVE, LIVE_RS, IGNORED, NOT_PLACED | SERIES], WEB, "scheduling", "0/1 nodes"),
+    "scheduler error": (
+        [LIVE, LIVE_RS, IGNORED | {"status": {"phase": "Pending", "conditions": [BROKEN]}}],
+        WEB,
+        "scheduling",
+        "plugin failed",
+    ),
+    "unfamiliar refusal": (warned("NotInventedYet", "replicaset-controller"), WEB, "create", "out of ideas"),
+    "unfamiliar pull failure": ([s.pod("pulling", waiting="RegistryUnavailable")], WEB, "start", "Registry"),
     "class": (UNPROVISIONED, STORE, "start", "VolumeLimitExceeded"),
 }
 BOUND = s.pvc("new", age=5, volumeName="pvc-new")
@@ -55,6 +78,14 @@ HEALTHY = {
     ),
     "no volume": (UNPROVISIONED, OTHER),
     "class recovered": ([*UNPROVISIONED, BOUND, m.zonal_volume(BOUND, "a")], STORE),
+    "old series": (
+        [LIVE, LIVE_RS, s.aged(IGNORED, 50), NOT_PLACED | OLD_SERIES],
+        WEB,
+    ),
+    "evicted pods": (failed_pods("Evicted"), WEB),
+    "node shutdown": (failed_pods("Terminated"), WEB),
+    "failed deletion": (warned("FailedDelete", "replicaset-controller"), WEB),
+    "bystander": (warned("NotInventedYet", "policy-auditor"), WEB),
     "old attempt": ([LIVE, LIVE_RS, IGNORED, NOT_PLACED | {"lastTimestamp": s.ago(20)}], WEB),
 }
 
@@ -82,6 +113,11 @@ def test_prediction_outside_its_scope_passes(run, command, name):
     assert (code, recorded(out)) == (0, [])
 
 
+def test_any_reason_of_pods_that_never_ran_is_a_rejection(run):
+    _, out = run("gate", [*BASE, *failed_pods("NotInventedYet")], [WEB], "-o", "json")
+    assert [finding["code"] for finding in recorded(out)] == ["recorded-start-failure"]
+
+
 def test_refusal_that_the_simulation_reproduces_can_be_fixed_by_a_release(run):
     objects = [*BASE, *s.deployment("web", failure="exceeded quota: team"), m.quota({"pods": "1"})]
     assert run("gate", objects, [WEB, m.quota({"pods": "9"})], "--strict-caveats")[0] == 0
@@ -105,6 +141,53 @@ WAITING = s.pod("waiting", on="", spec=LARGE)
 CLAIM = m.manifest("karpenter.sh/v1", "NodeClaim", "general-x7k2p")
 DECLINED = s.event(WAITING, "NotTriggerScaleUp", "1 Insufficient ephemeral-storage", 3, "cluster-autoscaler", "Normal")
 TRIGGERED = s.event(WAITING, "TriggeredScaleUp", "", 1, "cluster-autoscaler", "Normal")
+STATUS = m.manifest("v1", "ConfigMap", "cluster-autoscaler-status", "kube-system")
+GROUP = "https://www.googleapis.com/compute/v1/projects/shop/zones/us-east1-{}/instanceGroups/gke-prod-general-{}-grp"
+OWN_GROUPS = f"{GROUP.format('b', '1a2b3c4d')}, {GROUP.format('c', '5e6f7a8b')}"
+
+
+def status_event(reason, message, age=7):
+    result = s.event(STATUS, reason, message, age, "cluster-autoscaler")
+    result["metadata"]["name"] += f".{age}"
+    return result
+
+
+def launching(reason):
+    claim = s.aged(CLAIM, 1, labels={"karpenter.sh/nodepool": "general"})
+    return claim | {"status": {"conditions": [{"type": "Launched", "status": "Unknown", "reason": reason}]}}
+
+
+@pytest.mark.slow(keep=5)
+@pytest.mark.parametrize(
+    ("autoscaler", "records", "is_unknown"),
+    [
+        ("cluster-autoscaler", [status_event("NotInventedYet", f"No luck with group {OWN_GROUPS}")], True),
+        (
+            "cluster-autoscaler",
+            [status_event("ScaleUpFailed", f"group {OWN_GROUPS}"), status_event("ScaleUpFailed", "group other", 1)],
+            True,
+        ),
+        ("cluster-autoscaler", [status_event("ScaleUpFailed", "Failed adding 1 nodes to group other", 1)], False),
+        ("cluster-autoscaler", [status_event("ClusterUnhealthy", "Cluster is unhealthy", 1)], True),
+        ("cluster-autoscaler", [status_event("ClusterUnhealthy", "Cluster is unhealthy", 20)], False),
+        ("cluster-autoscaler", [status_event("PriorityConfigMapNotMatchedGroup", f"group {OWN_GROUPS}")], False),
+        ("karpenter", [s.event(CLAIM, "NotInventedYet", component="karpenter")], True),
+        ("karpenter", [s.event(CLAIM, "SpotInterrupted"), s.event(CLAIM, "FailedConsistencyCheck")], False),
+        ("karpenter", [launching("LaunchFailed")], True),
+        ("karpenter", [launching("AwaitingReconciliation")], False),
+    ],
+)
+def test_any_warning_about_new_nodes_counts(run, autoscaler, records, is_unknown):
+    objects = [obj for obj in yaml.safe_load_all((FIXTURES / f"{autoscaler}.yaml").read_text()) if obj]
+    clock, large = s.node("clock", tainted=True), m.deployment("large", 9, LARGE)
+    _, out = run("simulate", [*objects, clock, *records], [large], "--autoscale", "-o", "json", "--orders", "1")
+    assert {finding["code"] for finding in recorded(out)} == ({"recorded-scale-up-failure"} if is_unknown else set())
+
+
+@pytest.mark.parametrize("prefix", ["Multi-Attach error", "Waiting for detach", "Not invented yet"])
+def test_attached_volume_is_recognized_in_any_wording(prefix):
+    message = f'{prefix} for volume "pv" Volume is already used by pod(s) db-0'
+    assert start_failure_of("FailedAttachVolume", message) is start_failure_of("FailedAttachVolume", "Multi-Attach")
 
 
 @pytest.mark.slow

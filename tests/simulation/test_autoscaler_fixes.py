@@ -16,10 +16,11 @@ OBJECTS = [
 ]
 SIMULATE = "simulate -c cluster.json -f release.json --autoscale"
 CAPACITY_TYPE = "karpenter.sh/capacity-type"
-WAITING = s.pod("waiting", on="", spec=m.pod_spec(3500))
+WAITING = s.pod("waiting", on="", age=5, spec=m.pod_spec(3500))
 REFUSED = s.event(WAITING, "FailedScheduling", "no instance type", component="karpenter")
 CLAIM = m.manifest("karpenter.sh/v1", "NodeClaim", "general-x7k2p")
 READY = [{"type": "Ready", "status": "True"}]
+UNREGISTERED = [*READY, {"type": "NodeRegistrationHealthy", "status": "False", "reason": "RegistrationFailed"}]
 
 
 def pool(zone="a", capacity="on-demand", node_class="default", **status):
@@ -56,13 +57,9 @@ def no_capacity(message):
         (pool("b"), no_capacity("InsufficientInstanceCapacity"), pool(), False),
         (pool("b"), no_capacity("VcpuLimitExceeded"), pool(), True),
         (pool("b"), REFUSED, pool(), False),
-        (
-            pool(node_class="broken", conditions=[{"type": "Ready", "status": "False"}]),
-            s.event(CLAIM, "NodeClassNotReady"),
-            pool(),
-            False,
-        ),
-        (pool("b"), s.event(CLAIM, "NodeClassNotReady"), pool(), True),
+        (pool(node_class="broken", conditions=UNREGISTERED), s.event(WAITING, "Other"), pool(), False),
+        (pool("b", conditions=UNREGISTERED), s.event(WAITING, "Other"), pool(), True),
+        (pool("b"), s.event(pool(), "", "Failed resolving NodeClass"), pool(), True),
     ],
 )
 def test_record_concerns_only_nodes_that_the_old_pool_could_launch(ask, old, record, new, is_unknown):
@@ -165,7 +162,7 @@ def test_refusal_decides_the_unchanged_cluster(ask):
 def test_described_node_group_is_simulated_despite_a_refusal(ask, labels, is_refused, expected):
     taint = {"key": "team", "effect": "NoSchedule"}
     spec = m.pod_spec(100, nodeSelector={"team": "batch"}, tolerations=[taint | {"operator": "Exists"}])
-    pod = s.pod("waiting", on="", spec=spec)
+    pod = s.pod("waiting", on="", age=30 if is_refused else 1, spec=spec)
     refusal = s.event(pod, "NotTriggerScaleUp", "1 node(s) didn't match", 1, "cluster-autoscaler", "Normal")
     template = {"allocatable": {"cpu": "4", "memory": "8Gi", "pods": 20}, "labels": labels, "taints": [taint]}
     group = {"name": "batch", "minSize": 0, "maxSize": 2, "template": template}
@@ -194,7 +191,7 @@ def test_undeclared_storage_is_not_blamed_on_the_instance_type(ask, declared, co
     group = {"name": "batch", "minSize": 0, "maxSize": 2, "template": template}
     exit_code, report = ask(
         "simulate -c cluster.json --autoscale --node-groups groups.json --strict-caveats --kubernetes-version 1.34",
-        cluster=[s.node("a1"), s.pod("waiting", on="", spec=spec)],
+        cluster=[s.node("a1"), s.pod("waiting", on="", age=1, spec=spec)],
         groups={"apiVersion": "kschedctl.dev/v1alpha1", "kind": "NodeGroups", "groups": [group]},
     )
     assert (exit_code, "node-template/resources/ephemeral-storage" in str(report)) == (code, needs_tag)

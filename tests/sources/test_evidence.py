@@ -152,6 +152,20 @@ def test_snapshot_keeps_only_the_events_of_failing_pods():
     assert [kept.name for kept in of_type(CoreEvent, to_snapshot(loaded(*objects), []).objects)] == ["e"]
 
 
+@pytest.mark.parametrize(
+    ("reason", "message", "is_kept"),
+    [
+        ("FailedToCreateWorkerPod", "", True),
+        ("ReconcileError", 'pods "flock-0" is forbidden: exceeded quota', True),
+        ("ReconcileError", "the object has been modified", False),
+    ],
+)
+def test_snapshot_keeps_the_refusals_of_operators_in_any_wording(reason, message, is_kept):
+    involved = {"apiVersion": "example.com/v1", "kind": "Flock", "name": "flock", "namespace": "shop"}
+    objects = loaded(NODE, event(reason=reason, message=message, type="Warning", involvedObject=involved))
+    assert bool(of_type(CoreEvent, to_snapshot(objects, []).objects)) is is_kept
+
+
 def test_redaction_removes_the_text_but_keeps_the_link_to_the_object():
     snapshot = redact_names(to_snapshot(loaded(NODE, DB, event(), WEBHOOKS), [])).snapshot
     save_snapshot(snapshot, "redacted.json")

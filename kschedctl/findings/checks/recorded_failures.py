@@ -23,7 +23,7 @@ from kschedctl.objects.apps import Job
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.events import CoreEvent
-from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.manifest_spec import dry_run_of
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
@@ -137,6 +137,8 @@ def _is_sign_of_failure(obj: TopLevel) -> bool:
     if type(obj) is Pod:
         return obj.status.phase in ("Pending", "Failed")
     conditions = getattr(getattr(obj, "status", None), "conditions", ())
+    if type(obj) in (NodePool, NodeClaim):
+        return any(condition.status != "True" for condition in conditions)
     return type(obj) is CoreEvent or any(condition.type == "ReplicaFailure" for condition in conditions)
 
 

@@ -141,7 +141,7 @@ def recorded_refusal(api_state: ApiState, autoscaler: AutoscalerName, pod: Pod) 
     settings = api_state.autoscaling
     if not settings.obeys_records or settings.max_sizes or settings.pool_limits or settings.node_groups:
         return ""
-    refusals = settings.loaded.cached((_refusals, autoscaler), lambda: _refusals(api_state, autoscaler))
+    refusals = settings.loaded.cached(_refusals, lambda: _refusals(api_state))[autoscaler]
     refused_pod, text = refusals.get(_replica_key(pod), (None, "")) if refusals else (None, "")
     if refused_pod is None or _node_requirements(refused_pod) != _node_requirements(pod):
         return ""
@@ -152,6 +152,12 @@ def recorded_refusal(api_state: ApiState, autoscaler: AutoscalerName, pod: Pod) 
     if has_pod_rules and any(tracked_pod.node for tracked_pod in api_state.tracked_by_key.values()):
         return ""
     return "" if _is_changed(api_state, autoscaler, pod) else text
+
+
+def was_refused(api_state: ApiState, pod: Pod) -> bool:
+    """Return whether an autoscaler recorded why it added no node for a pod."""
+    refusals = api_state.autoscaling.loaded.cached(_refusals, lambda: _refusals(api_state))
+    return any(_replica_key(pod) in each for each in refusals.values())
 
 
 def is_recorded_empty(api_state: ApiState, pool: NodePool) -> bool:
@@ -172,17 +178,20 @@ def is_recorded_empty(api_state: ApiState, pool: NodePool) -> bool:
     return any(event.reason == "NoCompatibleInstanceTypes" for event in records.events_of(loaded_pool))
 
 
-def _refusals(api_state: ApiState, autoscaler: AutoscalerName) -> dict[object, tuple[Pod, str]]:
+def _refusals(api_state: ApiState) -> dict[AutoscalerName, dict[object, tuple[Pod, str]]]:
     from kschedctl.simulation.records import Records
 
     loaded = api_state.autoscaling.loaded
     records = Records(loaded.objects, loaded.headers)
     return {
-        _replica_key(pod): (pod, record.text)
-        for pod in loaded.objects
-        if type(pod) is Pod and not pod.spec.node_name
-        for record in reversed(records.of_unbound_pod(pod))
-        if record.reason in _REFUSAL_REASONS[autoscaler]
+        autoscaler: {
+            _replica_key(pod): (pod, record.text)
+            for pod in loaded.objects
+            if type(pod) is Pod and not pod.spec.node_name
+            for record in reversed(records.of_unbound_pod(pod))
+            if record.reason in reasons
+        }
+        for autoscaler, reasons in _REFUSAL_REASONS.items()
     }
 
 

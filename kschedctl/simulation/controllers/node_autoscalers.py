@@ -17,7 +17,12 @@ from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_tim
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.controllers.autoscaler_health import REFUSAL_STEPS, outage_reason, recorded_refusal
+from kschedctl.simulation.controllers.autoscaler_health import (
+    REFUSAL_STEPS,
+    outage_reason,
+    recorded_refusal,
+    was_refused,
+)
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.node_boot import MAX_NEW_NODES, MAX_RETRIES, BootOrder, boot_order
 from kschedctl.simulation.nodes import launch_nodes
@@ -240,7 +245,7 @@ def _unknown_volume_limits(api_state: ApiState) -> Iterator[str]:
 def _overdue_pods(api_state: ApiState, nodes: Sequence[NewNode]) -> Iterator[str]:
     """Point out pods that get a node here, although the real autoscaler has had time to add one and did not."""
     assert api_state.session is not None
-    if (now := api_state.session.cluster.looked_at) is None:
+    if (now := api_state.session.cluster.looked_at) is None or not api_state.autoscaling.obeys_records:
         return
     original_store, overdue_cutoff = api_state.original, now - _MAX_PROVISION_MINUTES * 60 * 10**9
     overdue_pod_names = [
@@ -250,6 +255,7 @@ def _overdue_pods(api_state: ApiState, nodes: Sequence[NewNode]) -> Iterator[str
         for pod in filter(None, map(original_store.pod, new_node.pods))
         if not pod.spec.node_name
         and NO_START_TIME != parse_start_time(pod.metadata.creation_timestamp) < overdue_cutoff
+        and not was_refused(api_state, pod)
     ]
     if overdue_pod_names:
         yield (
