@@ -91,9 +91,9 @@ def writer_for(writers: Mapping[Format, Callable[[], W]], output_format: Format)
 class ReportedAnswers:
     """Collects what the exit code depends on, without keeping the reports."""
 
-    def __init__(self, reports: Iterable[Report] = ()) -> None:
+    def __init__(self, reports: Iterable[Report] = (), caveats: Iterable[Caveat] = ()) -> None:
         self._answers: set[SimulatedAnswer] = set()
-        self._caveats: dict[Caveat, None] = {}
+        self._caveats = dict.fromkeys(caveats)
         for report in reports:
             self.add(report)
 

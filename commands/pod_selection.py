@@ -8,6 +8,7 @@ from io import BytesIO
 from typing import TYPE_CHECKING, BinaryIO, Generic, TypeVar, cast
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.core import Namespace
@@ -16,19 +17,21 @@ from kschedctl.objects.selectors import Selector
 from kschedctl.observer import SILENT
 from kschedctl.operations.pod_selection import (
     PodEvaluationRequest,
+    caveats_if_none,
     overview_of,
     request_for_reference,
     requests_for_pending_pods,
     requests_for_resizes,
     requests_from_manifests,
 )
-from kschedctl.reports.document import Headline, ReportDocument
+from kschedctl.reports.document import FactList, Headline, ReportDocument
 from kschedctl.reports.explain.not_started import is_not_started
 from kschedctl.reports.explain.pending_overview import HeadlineBuilder, overview_document
-from kschedctl.reports.model import Report
+from kschedctl.reports.model import Caveat, Report
 from kschedctl.reports.report_list import ReportList
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.tone import Tone
+from kschedctl.reports.verdicts import caveat_facts, qualified
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
 from kschedctl.writers.formats import Format
@@ -67,6 +70,8 @@ class SelectedPods(Struct, frozen=True):
     """If no pod was named: the namespace that was asked about."""
     hint: str = ""
     """If that namespace has no pending pods: where others are."""
+    caveats: Sequence[Caveat] = ()
+    """If nothing is pending: what may hide a pending pod from the input."""
 
     def shows_reports(self, report: ReportOptions, *, has_details: bool) -> bool:
         """Return whether the reports are printed. In the default format, a long list has only its overview."""
@@ -151,10 +156,11 @@ def select_pods(
         pending_requests = stuck.pending if stuck else requests_for_pending_pods(loaded_cluster, namespace)
         resize_requests = requests_for_resizes(loaded_cluster, namespace) if with_resizes else []
         is_healthy = not (pending_requests or (stuck and stuck.reports) or resize_requests)
-        hint = _other_namespaces_hint(loaded_cluster, namespace) if is_healthy else ""
-        return SelectedPods(
-            pending_requests, pending=True, stuck=stuck, resizes=resize_requests, namespace=namespace, hint=hint
-        )
+        selection = SelectedPods(pending_requests, True, stuck, resize_requests, namespace)
+        if not is_healthy:
+            return selection
+        hint, caveats = _other_namespaces_hint(loaded_cluster, namespace), caveats_if_none(loaded_cluster, namespace)
+        return replace(selection, hint=hint, caveats=caveats)
     stdin = BytesIO(stdin_bytes) if stdin_bytes else sys.stdin.buffer
     return SelectedPods(_pod_requests(loaded_cluster, manifest_paths, object_references, namespace, stdin, observer))
 
@@ -329,7 +335,9 @@ def print_pod_results(
     if selection.pending and not (selection.requests or (stuck and stuck.reports) or selection.resizes):
         scope = f"namespace {selection.namespace}" if selection.namespace else "the cluster"
         hints = [selection.hint] if selection.hint else []
-        leading_documents = [ReportDocument(Headline(Tone.YES, f"No pending pods in {scope}"), lead_lines=hints)]
+        title = qualified(Headline(Tone.YES, f"No pending pods in {scope}"), selection.caveats)
+        blocks = [FactList.from_pairs(caveat_facts(selection.caveats))] if selection.caveats else []
+        leading_documents = [ReportDocument(title, lead_lines=hints, blocks=blocks)]
     elif stuck is not None and stuck.has_several_causes:
         if report.output in (Format.WIDE, Format.MARKDOWN, Format.HTML) or (
             has_details and report.output is Format.TABLE
@@ -345,8 +353,9 @@ def print_pod_results(
         if first_request.cluster.autoscales and (scale_up := first_request.simulate_scale_up()):
             summary, overview_headline = (scale_up.summarize(summary), f"{overview_headline} (with autoscaling)")
         leading_documents = [overview_document(overview, overview_headline, summary)]
-    outcome_recorder = _OutcomeRecorder(pod_reports, ReportedAnswers())
-    display, report_list = display_options(report), ReportList(outcome_recorder, selection.shared_fixes)
+    outcome_recorder = _OutcomeRecorder(pod_reports, ReportedAnswers(caveats=selection.caveats))
+    display = display_options(report)
+    report_list = ReportList(outcome_recorder, selection.shared_fixes, selection.caveats)
 
     def finish() -> ExitCode:
         save_first_fix(save_fix, report_list.summary.fixes if save_fix else ())

@@ -59,7 +59,7 @@ def _with_default_resources(limits: ResourceList, requests: ResourceList, contai
     return replace(container, resources=resources)
 
 
-class Violation(NamedTuple):
+class BrokenBound(NamedTuple):
     """A bound of a LimitRange that a pod breaks.
 
     Attributes:
@@ -79,7 +79,7 @@ class Violation(NamedTuple):
     text: str
 
 
-def limit_range_violations(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> Iterator[Violation]:
+def limit_range_violations(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> Iterator[BrokenBound]:
     """Check a defaulted pod against the minimums, maximums and ratios."""
     for limit_range in limit_ranges:
         for index, item in enumerate(limit_range.spec.limits):
@@ -87,7 +87,7 @@ def limit_range_violations(spec: PodSpec, limit_ranges: Sequence[LimitRange]) ->
                 for kind, name, side, amount, text in _violations(item, requests, limits):
                     field = Setting(path=path + pointer("resources", side, name))
                     field = field if path else resource_setting(spec, side, name)
-                    yield Violation(limit_range, ("spec", "limits", index, kind, name), subject, field, amount, text)
+                    yield BrokenBound(limit_range, ("spec", "limits", index, kind, name), subject, field, amount, text)
 
 
 def _subjects(item_type: str, spec: PodSpec) -> Iterator[tuple[str, str, Resources, Resources]]:

@@ -19,14 +19,15 @@ from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.report_object import NamedObject, Setting
 
 WORKLOAD_FIELDS: Final = ("/spec/replicas", "/spec/strategy", "/spec/volumeClaimTemplates")
-_QUOTA_MESSAGE: Final = re.compile(r"(?:exceeded|failed) quota: ([\w.-]+)(?:, requested: (\S+),|: must specify (.*))")
-_SECURITY_DETAIL: Final = re.compile(r"\(([^()]*)\)")
-_SECURITY_FIELD: Final = re.compile(r"securityContext(?:\.\w+)+|\b(?:runAsUser|hostPort|hostNetwork|hostPID|hostIPC)")
+_QUOTA_MESSAGE: Final = re.compile(r"(?:exceeded|failed) quota: ([\w.-]{1,253})(, requested: |: must specify )")
+_SECURITY_FIELD: Final = re.compile(
+    r"securityContext\.[\w.]{1,63}|\b(?:runAsUser|hostPort|hostNetwork|hostPID|hostIPC)"
+)
 
 
 def field_tokens(field_path: str) -> list[str | int]:
     """Split a path as the API server writes it, such as `spec.containers[0].resources.limits[example.com/gpu]`."""
-    parts = (key or name for key, name in re.findall(r"\[([^\]]*)\]|([^.\[]+)", field_path))
+    parts = (key or name for key, name in re.findall(r"\[([^\[\]]*)\]|([^.\[]+)", field_path))
     return [int(part) if part.isdecimal() else part for part in parts]
 
 
@@ -82,15 +83,17 @@ def recorded_settings(message: str, namespace: str, spec: PodSpec, owner: object
     """Return the fields that the API server's message about a quota or Pod Security names."""
     if match := _QUOTA_MESSAGE.search(message):
         quota = ResourceQuota(metadata=ObjectMeta(name=match[1], namespace=namespace))
-        entries = re.findall(r"([^,=]+)=", match[2]) if match[2] else re.findall(r"([\w.]+) for:", match[3])
-        return quota_settings(quota, entries, spec, owner, are_unset=not match[2])
-    details = _SECURITY_DETAIL.findall(message.partition("violates PodSecurity")[2])
+        rest, are_unset = message[match.end() :], "specify" in match[2]
+        parts = rest.split("; ") if are_unset else rest.partition(", ")[0].split(",")
+        entries = (each.partition(" for:" if are_unset else "=")[0] for each in parts)
+        return quota_settings(quota, entries, spec, owner, are_unset=are_unset)
+    details = (each.partition(")")[0] for each in message.partition("violates PodSecurity")[2].split("(")[1:])
     return tuple(Setting(path=path) for each in details for path in _insecure_fields(each, spec))
 
 
 def _insecure_fields(detail: str, spec: PodSpec) -> Iterator[str]:
     """Read a detail such as `container "app" must not set securityContext.privileged=true`."""
-    names = re.findall(r'"([^"]+)"', re.split(r" must | uses? | set ", detail)[0])
+    names = re.split(r" must | uses? | set ", detail)[0].split('"')[1::2]
     if detail.startswith("volume"):
         paths = [pointer("spec", "volumes", i) for i, each in enumerate(spec.volumes) if each.name in names]
         yield from paths or ["/spec/volumes"]  # a snapshot has only the volumes that affect scheduling

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from itertools import groupby
 from typing import Final
 
-from kschedctl.admission.limit_range import Violation, apply_limit_ranges, limit_range_violations
+from kschedctl.admission.limit_range import BrokenBound, apply_limit_ranges, limit_range_violations
 from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.fix_step import Reference
@@ -114,7 +114,7 @@ def limit_range_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
 
     A workload that has pods met the earlier LimitRange, and a lower limit could stop its containers.
     """
-    bounds: dict[tuple[Reference, Tokens], tuple[Violation, Quantity | None]] = {}
+    bounds: dict[tuple[Reference, Tokens], tuple[BrokenBound, Quantity | None]] = {}
     for key, _, workload in _refused_workloads(failures):
         ranges = [each for each in failures.results[0].api_state.all(LimitRange) if each.namespace == key.namespace]
         for each in limit_range_violations(apply_limit_ranges(pod_template(workload).spec, ranges), ranges):
@@ -128,17 +128,18 @@ def limit_range_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         yield tuple(_widening_step(target, *bound) for (target, _), bound in bounds.items())
 
 
-def _bound_of(violation: Violation) -> str:
+def _bound_of(violation: BrokenBound) -> str:
     return str(value_at(to_document(violation.limit_range), pointer(*violation.rule)))
 
 
-def _minimum_step(trials: Trials, key: WorkloadKey, violation: Violation) -> ChangeStep:
+def _minimum_step(trials: Trials, key: WorkloadKey, violation: BrokenBound) -> ChangeStep:
     question, minimum = trials.question, _bound_of(violation)
-    path = (*template_path(key.kind), *split_pointer(violation.field.path))
+    *_, side, name = tokens = split_pointer(violation.field.path)
+    path = (*template_path(key.kind), *(int(each) if each.isdecimal() else each for each in tokens))
     operation = add_with_parents(question.what_changed.document(key), minimum, *path)
     return ChangeStep(
         "request",
-        f"Raise {'.'.join(path[-2:])} of {violation.subject} to {minimum}",
+        f"Raise {side}.{name} of {violation.subject} to {minimum}",
         tuple(patch_changes(Reference(*key), [operation], question.definitions)),
         consequence="the pods reserve more",
         workloads=frozenset([key]),
@@ -147,7 +148,7 @@ def _minimum_step(trials: Trials, key: WorkloadKey, violation: Violation) -> Cha
     )
 
 
-def _widening_step(target: Reference, violation: Violation, amount: Quantity | None) -> ChangeStep:
+def _widening_step(target: Reference, violation: BrokenBound, amount: Quantity | None) -> ChangeStep:
     *_, kind, name = violation.rule
     place, now = f"LimitRange {violation.limit_range.full_name}", _bound_of(violation)
     text = f"{'Lower' if kind == 'min' else 'Raise'} {kind} in {place} to {name}: {amount} (now {now})"

@@ -22,6 +22,7 @@ from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.json_patch import Operation, add_op, remove_op, to_document
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.selectors import parse_label_selector
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.simulation.api_state import ApiState
@@ -154,7 +155,7 @@ def _relax_fixes(pdb_state: PdbState, second_replica: _CandidateFix | None) -> I
     if second_replica:
         fix = replace(
             fix,
-            text=f"{second_replica.text}, and c{text[1:]}",
+            text=f"{second_replica.text}, and {lower_first(text)}",
             note="the application must support a second replica, and one pod can be down at a time",
             scale_target=second_replica.scale_target,
             after=second_replica,

@@ -19,6 +19,7 @@ from kschedctl.advice.fix_step import FixStep, FixSteps, highest_risk
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.advice.verifier import FixVerifier, Verification
 from kschedctl.objects.json_patch import to_document
+from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
@@ -38,7 +39,7 @@ class Suggestion(Struct, frozen=True):
     def text(self) -> str:
         """The fix as one instruction."""
         first_step_text, *other_step_texts = (step.text for step in self.changes)
-        return " and ".join([first_step_text, *(text[0].lower() + text[1:] for text in other_step_texts)])
+        return " and ".join([first_step_text, *(lower_first(text) for text in other_step_texts)])
 
 
 Confirm = Callable[[Suggestion], Suggestion | None]

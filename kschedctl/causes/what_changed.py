@@ -66,7 +66,7 @@ class WhatChanged:
             unique: dict[object, Suspect] = {}
             for suspect in (*own, *others):
                 unique.setdefault(_effect(suspect), suspect)
-            self._suspects[key] = sorted(unique.values(), key=lambda each: each.looks_meant)
+            self._suspects[key] = sorted(unique.values(), key=_rank)
         return self._suspects[key]
 
     def has_new_taint(self, key: WorkloadKey) -> bool:
@@ -207,6 +207,11 @@ def _fields(obj: TopLevel) -> Any:
     field = "annotations" if isinstance(obj, StorageClass) else "labels"
     values = document.get("metadata", {}).get(field, {}) if isinstance(obj, Namespace | Node | StorageClass) else {}
     return {**document, "metadata": {field: values}}
+
+
+def _rank(suspect: Suspect) -> tuple[bool, bool]:
+    """Slips come first. Taking back replicas comes last, since it hides any fault that only new pods meet."""
+    return suspect.looks_meant, suspect.evidence[0].path == "/spec/replicas"
 
 
 def _effect(suspect: Suspect) -> object:

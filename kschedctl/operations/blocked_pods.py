@@ -21,6 +21,7 @@ from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.advice.verifier import Verification
 from kschedctl.causes.base import BlockCause, FixCandidate
 from kschedctl.causes.facts import index_workloads
+from kschedctl.findings.checks.cluster_input import uncollected_claims
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod
@@ -107,7 +108,7 @@ def blocked_at_end(
 ) -> PodToFix | None:
     """Return the candidates for a pod that is unschedulable at the end of a simulation of a cluster."""
     session, record = result.session, pod.record
-    if record is None or record.pod.source is None:
+    if record is None or record.pod.source is None or uncollected_claims(cluster.input, [pod.pod]):
         return None
     closed = newly_unschedulable_nodes(cluster.session.cluster, session.cluster) | cluster.closed
     closed = closed.union(result.nodes if isinstance(result, DrainSimulation) else ())

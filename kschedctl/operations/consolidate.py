@@ -18,6 +18,9 @@ from typing import BinaryIO, Final, Literal
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
+from kschedctl.errors import UnsupportedError
+from kschedctl.findings.checks.cluster_input import missing_pod_findings, uncollected_claims
+from kschedctl.findings.checks.kinds import unevaluated_findings
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import Disruptions, NodeAutoscaling
 from kschedctl.observer import SILENT, Observer
@@ -28,6 +31,7 @@ from kschedctl.reports.consolidation.build import consolidation_report, filter_r
 from kschedctl.reports.consolidation.model import Consolidation, LostTolerance
 from kschedctl.reports.drain.scale_down import scale_down_reports
 from kschedctl.reports.simulate.build import make_explainer
+from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.tracked_pod import pod_count
@@ -83,7 +87,9 @@ def consolidate(
         UsageError: HiGHS is not installed; a change, a node type or `keep` names a missing object; or no node
             has a headroom resource.
         InputError: The catalogue or the manifests are invalid.
+        UnsupportedError: The input lacks pods, unless that caveat is allowed.
     """
+    _require_all_pods(cluster, question)
     instance_types_file = (
         load_instance_types(question.catalogue, stdin)
         if question.catalogue
@@ -134,6 +140,9 @@ def consolidate(
         Disruptions(cluster.input, consolidation_result.simulation, requirements.survival),
         *ignored_flag_caveat,
     )
+    kept_pods = consolidation_result.simulation.api_state.pods_on(list(consolidation_result.keep_reasons))
+    unevaluated = map(caveat_of, unevaluated_findings(uncollected_claims(cluster.input, kept_pods)))
+    report_header = replace(report_header, cluster=with_caveats(report_header.cluster, *unevaluated))
     # The catalogue's prices also decide whether Karpenter would replace a node.
     session = cluster.with_autoscaling(
         False, instance_types=instance_types_file if question.catalogue else None
@@ -163,6 +172,19 @@ def consolidate(
         no_longer_survives=list(_lost_tolerances(consolidation_result, requirements.survival)),
         on_one_node=_workloads_on_one_node(consolidation_result),
     )
+
+
+def _require_all_pods(cluster: Cluster, question: ConsolidationQuestion) -> None:
+    """Refuse to name nodes that only seem empty. Manifests may well supply the pods of handwritten nodes."""
+    is_exported = any(
+        node.metadata.uid or node.metadata.resource_version for node in cluster.session.cluster.nodes.objects
+    )
+    for finding in missing_pod_findings(cluster.input) if is_exported or not question.manifests else ():
+        if finding.check.id not in cluster.allowed_caveats:
+            raise UnsupportedError(
+                f"cannot tell which nodes can be removed: {finding.message}",
+                hint=f"Supply the pods of all namespaces. If no others exist, use --allow-caveat {finding.check.id}.",
+            )
 
 
 def _workloads_on_one_node(result: ConsolidationResult) -> list[str]:

@@ -189,8 +189,7 @@ def _new_nodes(steps: Sequence[ChangeStep], definitions: Definitions) -> Iterato
         zone_text = f" in {zones[0]}" if len(zones) == 1 else ""
         if zones[1:]:
             zone_text = f": {', '.join(f'{count_by_zone[zone]} in {zone}' for zone in zones)}"
-        text = add_nodes_text(nodes[name], count_by_zone.total()) + zone_text
-        phrases.append((text[0].lower() + text[1:]).removeprefix("add ") if phrases else text)
+        phrases.append(add_nodes_text(nodes[name], count_by_zone.total(), continues=bool(phrases)) + zone_text)
     if phrases:
         riskiest = max(steps, key=_risk)
         yield RemedyChange(

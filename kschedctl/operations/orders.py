@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.findings.subjects import RepeatedQuestion
+from kschedctl.objects.phrases import lower_first
 from kschedctl.reports.model import VerdictName
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -84,7 +85,7 @@ def _fixes_for_all_orders(
     if (fix := FixSearch(Trials(question, len(first.tasks), first)).for_all_orders(comparison)) is None:
         return []
     steps = reported_fix(fix, question.definitions).remedy.changes
-    return [(fix, " and ".join(step.text[0].lower() + step.text[1:] for step in steps))]
+    return [(fix, " and ".join(lower_first(step.text) for step in steps))]
 
 
 def order_fixes(

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.errors import Place, UsageError
+from kschedctl.findings.checks.cluster_input import missing_pod_findings, unexplained_deployments
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, SinglePod
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.meta import TopLevel
@@ -30,7 +31,7 @@ from kschedctl.reports.explain.pending_overview import (
 from kschedctl.reports.explain.recorded_event import compare_with_recorded
 from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import Caveat, ClusterSummary, PodSummary, WorkloadSummary
-from kschedctl.reports.summaries import pod_summary, with_caveats, workload_summary
+from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats, workload_summary
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision
@@ -331,3 +332,9 @@ def _replacement(cluster: Cluster, reference: str, namespace: str | None) -> Pod
 
 def _recorded_message(pod_record: PodRecord) -> str | None:
     return None if pod_record.pod.source is None else recorded_scheduler_message(pod_record.pod.source)
+
+
+def caveats_if_none(cluster: Cluster, namespace: str | None) -> list[Caveat]:
+    """Return what limits the answer that no pod is pending, in one namespace or in all."""
+    findings = [*missing_pod_findings(cluster.input, namespace), *unexplained_deployments(cluster.input, namespace)]
+    return [caveat_of(each, cluster.allowed_caveats) for each in findings]

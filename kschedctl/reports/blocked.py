@@ -56,8 +56,6 @@ def _blocked_workloads(
     for name, cause in (by_name or causes).items():
         workload = named_workload(name)
         settings = [*corrected.get(workload, ()), *(_in_workload(each, workload) for each in cause.settings)]
-        # More replicas usually only bring out another fault.
-        settings[:2] = sorted(settings[:2], key=lambda each: each.path == "/spec/replicas")
         entries.append(Blocked(workload=workload, cause=replace(cause, settings=_most_precise(settings))))
     return entries
 
@@ -92,7 +90,10 @@ def _corrected_settings(fixes: Sequence[FixReport]) -> dict[NamedObject, list[Se
                 changed.setdefault(each.workload, []).append(each.setting)
         for workload in (each for each in fix.helps if each not in corrected):
             corrected[workload] = [each.setting for each in fix.corrects if each.workload == workload]
-    return {workload: [*changed.get(workload, ()), *corrected.get(workload, ())] for workload in changed | corrected}
+    settings = {each: [*changed.get(each, ()), *corrected.get(each, ())] for each in changed | corrected}
+    for own in settings.values():  # more replicas only bring out the fault that a fix corrects
+        own[:2] = sorted(own[:2], key=lambda each: each.path == "/spec/replicas")
+    return settings
 
 
 def _in_workload(setting: Setting, workload: NamedObject) -> Setting:

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import Annotated, Any
 
 from msgspec.structs import replace
 
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
-from kschedctl.reports.model import Blocked, BlockedList, Verdict, VerdictName
+from kschedctl.reports.model import Blocked, BlockedList, Caveat, Verdict, VerdictName
 from kschedctl.reports.suggest.fixes import FixReport
 
 
@@ -18,6 +18,7 @@ class ListSummary(ReportObject, frozen=True, kw_only=True):
     """The keys that a List has beside its items."""
 
     verdict: Verdict = "yes"
+    findings: Annotated[list[Caveat], doc("If there is no item: what may hide one from the input.")] = []
     outcome: Annotated[str | None, doc("That of the first item whose verdict is no, or else of the first.")] = None
     blocked: BlockedList = []
     fixes: Annotated[list[FixReport], doc("A fix for all items together, if there is one, and then their own.")] = []
@@ -27,11 +28,18 @@ class ReportList:
     """Passes reports to a writer one at a time, and keeps only what they say together.
 
     `find_shared_fixes` searches for what makes all of them pass. It is called only if several fail.
+    `caveats` limit an empty list.
     """
 
-    def __init__(self, reports: Iterable[Any], find_shared_fixes: Callable[[], list[FixReport]] = list) -> None:
-        self._reports, self._find_shared_fixes = reports, find_shared_fixes
-        self._verdicts, self._own_fixes = Counter[str](), list[FixReport]()
+    def __init__(
+        self,
+        reports: Iterable[Any],
+        find_shared_fixes: Callable[[], list[FixReport]] = list,
+        caveats: Sequence[Caveat] = (),
+    ) -> None:
+        self._reports, self._find_shared_fixes, self._caveats = reports, find_shared_fixes, list(caveats)
+        self._verdicts = Counter[str]("unknown" for each in caveats if each.is_open)
+        self._own_fixes = list[FixReport]()
         self._outcomes, self._blocked = dict[bool, str | None](), dict[NamedObject, Blocked]()
 
     def __iter__(self) -> Iterator[Any]:
@@ -49,7 +57,9 @@ class ReportList:
         """The summary. Read it after all reports."""
         verdict: VerdictName = "no" if self._verdicts["no"] else "unknown" if self._verdicts["unknown"] else "yes"
         outcome = self._outcomes.get(True, self._outcomes.get(False))
-        summary = ListSummary(verdict=verdict, outcome=outcome, blocked=list(self._blocked.values()))
+        summary = ListSummary(
+            verdict=verdict, findings=self._caveats, outcome=outcome, blocked=list(self._blocked.values())
+        )
         if self._verdicts["no"] < 2:
             return replace(summary, fixes=self._own_fixes)
         # A fix for one item leaves the others as they are.

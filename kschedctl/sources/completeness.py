@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.core import PriorityClass, RuntimeClass
 from kschedctl.objects.kinds import KIND_BY_TYPE, KINDS
 from kschedctl.objects.meta import TopLevel
@@ -89,14 +90,40 @@ def namespaces_text(namespace_names: Collection[str]) -> str:
 
 
 def namespace_only_note(objects: Iterable[TopLevel]) -> Note | None:
-    """Return a note if the pods appear to have been listed without `-A`, because none is in kube-system.
+    """Return a note if the objects of an export show that it lacks pods, as it does without `-A` or with a selector.
 
-    Pods without a resourceVersion are ignored: a handwritten file may well describe a whole cluster.
+    Objects without a resourceVersion are ignored: a handwritten file may well describe a whole cluster.
     """
-    namespaces = {obj.namespace for obj in objects if obj.metadata.resource_version and type(obj) is Pod}
-    if not namespaces or "kube-system" in namespaces:
+    exported = [obj for obj in objects if obj.metadata.resource_version]
+    pod_counts, command = Counter(obj.namespace for obj in exported if type(obj) is Pod), "kubectl get pods -A"
+    if not pod_counts:
         return None
-    return partial_note(f"the input has pods for {namespaces_text(namespaces)}", "kubectl get pods -A")
+    if "kube-system" not in pod_counts:
+        return partial_note(f"the input has pods for {namespaces_text(pod_counts)}", command)
+    # Half of the pods may well go between two lists, but not more.
+    lacking = {name for name, count in _reported_pods(exported).items() if 2 * pod_counts[name] < count}
+    if lacking := lacking | _namespaces_with_only_volumes(exported):
+        names = f"namespace{'s' * (len(lacking) > 1)} {format_names(sorted(lacking), _MAX_NAMES)}"
+        return partial_note(f"the input lacks pods or PVCs that its other objects show in {names}", command)
+    return None
+
+
+def _reported_pods(objects: Sequence[TopLevel]) -> Counter[str]:
+    """Count the pods that the workloads of each namespace report in their status."""
+    counts, of_deployments = Counter[str](), Counter[str]()
+    for obj in objects:
+        if isinstance(obj, DaemonSet):
+            counts[obj.namespace] += obj.status.current_number_scheduled
+        elif isinstance(obj, Deployment | ReplicaSet | StatefulSet):
+            (of_deployments if isinstance(obj, Deployment) else counts)[obj.namespace] += obj.status.replicas
+    return counts | of_deployments  # their ReplicaSets may have counted the same pods
+
+
+def _namespaces_with_only_volumes(objects: Sequence[TopLevel]) -> set[str]:
+    """Return the namespaces to whose PVCs volumes are bound, and of which an input with PVCs has nothing else."""
+    bound = (obj.spec.claim_ref for obj in objects if type(obj) is PersistentVolume and obj.status.phase == "Bound")
+    names = {reference.namespace for reference in bound if reference} - {obj.metadata.namespace for obj in objects}
+    return names if any(type(obj) is PersistentVolumeClaim for obj in objects) else set()
 
 
 def truncation_notes(pages: Iterable[ListPage]) -> Iterator[Note]:

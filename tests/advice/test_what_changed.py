@@ -7,24 +7,14 @@ from pathlib import Path
 import pytest
 
 from kschedctl.causes.near_misses import closest_name
+from tests.advice.conftest import NODES
 from tests.consistency import cli, same_causes
 from tests.consistency import manifests as m
 from tests.findings import recorded_states as s
 
 SPEC = "/spec/template/spec"
-NODES = [m.node("a1", "a"), m.node("b1", "b"), m.node("c1", "a", tainted=True)]
 SYSTEM_CLASS = m.priority_class("system-node-critical", 2_000_001_000)
 ON_BATCH = {"nodeSelector": {"pool": "batch"}, "tolerations": [m.POOL_TAINT]}
-
-
-@pytest.fixture
-def ask(in_tmp_path):
-    def run(command, cluster, release=()):
-        Path("c.json").write_text(json.dumps(m.as_list([*NODES, *cluster])))
-        Path("r.json").write_text(json.dumps(m.as_list(release)))
-        return cli.run(*command.split(), "-c", "c.json", "-o", "json").report
-
-    return run
 
 
 def running(spec, node="a1"):

@@ -33,7 +33,7 @@ _AT_ONCE = {"gracePeriodSeconds": 0, "propagationPolicy": "Background"}
 _CLEARED_KINDS = (  # controllers come before the objects that they create
     *(("apps/v1", kind) for kind in (*WORKLOAD_KINDS, "ReplicaSet", "ControllerRevision")),
     *(("v1", kind) for kind in ("Pod", "PersistentVolumeClaim", "PersistentVolume", "Node")),
-    ("storage.k8s.io/v1", "CSINode"),
+    *(("storage.k8s.io/v1", kind) for kind in ("CSINode", "CSIDriver")),
 )
 _MAX_RETRIES = 12
 

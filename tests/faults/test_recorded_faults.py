@@ -1,10 +1,11 @@
 """Faults injected into a real control plane: the cause names the faulty setting, and the first fix changes it."""
 
+from collections import Counter
 from functools import cache
 
 import pytest
 
-from tests.consistency import cli
+from tests.consistency import cli, removals
 
 from . import questions, records, score
 
@@ -19,6 +20,16 @@ KINDS = [
     "storage-class",
     "toleration-dropped",
     "topology-key",
+    "default-storage-class-unset",
+    "local-volume-short-hostname",
+    "pdb-selector-empty",
+    "quota-requires-cpu-limits",
+    "runtime-overhead-unit",
+    "toleration-effect-mismatch",
+    "capacity-tracking-without-reports",
+    "claim-access-mode",
+    "storage-class-other-region",
+    "sidecar-without-requests",
 ]
 
 
@@ -38,3 +49,11 @@ def test_cause_and_first_fix_have_the_faulty_setting(in_tmp_path, kind):
         assert len(score.causes(fault, report)) == 1
         assert score.names_setting(fault, report)
         assert score.corrects_setting(fault, report, record)
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize("kind", ["priority-class", "daemonset-grew", "storage-class"])
+def test_export_that_shows_what_it_lacks_never_turns_a_no_into_a_yes(in_tmp_path, kind):
+    counts = Counter()
+    assert not list(removals.check(records_by_kind()[kind], counts))
+    assert counts.total() > 5

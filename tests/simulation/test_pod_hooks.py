@@ -160,6 +160,7 @@ def test_report_names_the_blocker(answer, register, controller, stage, command):
         "namespace": None,
         "name": "team-a",
         "unsetFields": [],
+        "settings": [],
     }
 
 

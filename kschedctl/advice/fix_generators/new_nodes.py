@@ -89,15 +89,16 @@ def _spreads_over_zones(context: FixContext) -> bool:
     return ZONE in topology_keys or bool(owner and owner.kind == "StatefulSet" and _volume_topology(context))
 
 
-def add_nodes_text(source_node: Node, new_node_count: int) -> str:
-    """Word the instruction to add copies of a node."""
+def add_nodes_text(source_node: Node, new_node_count: int, *, continues: bool = False) -> str:
+    """Word the instruction to add copies of a node. It `continues` a sentence that adds others."""
+    add, check = ("", "check") if continues else ("Add ", "Check")
     pool, instance_type = node_pool(source_node), source_node.metadata.labels.get(INSTANCE_TYPE)
     if pool is None:
-        return f"Add {plural(new_node_count, 'node')} like {source_node.name}"
+        return f"{add}{plural(new_node_count, 'node')} like {source_node.name}"
     nodes_text = plural(new_node_count, f"{instance_type} node" if instance_type else "node")
     if karpenter_pool := source_node.metadata.labels.get(NODE_POOL):  # a NodePool has no size to raise by hand
-        return f"Check that the limits and requirements of NodePool {karpenter_pool} let Karpenter add {nodes_text}"
-    return f"Add {nodes_text} to pool {pool}"
+        return f"{check} that the limits and requirements of NodePool {karpenter_pool} let Karpenter add {nodes_text}"
+    return f"{add}{nodes_text} to pool {pool}"
 
 
 def _add_nodes_step(

@@ -27,6 +27,7 @@ from kschedctl.advice.fix_step import FixStep, ObjectCreation, ObjectPatch, Obje
 from kschedctl.causes.near_misses import closest_name
 from kschedctl.objects.json_patch import add_op, add_with_parents, to_document
 from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.storage import PersistentVolumeClaim, PersistentVolumeClaimStatus, StorageClass
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.volumes.catalog import StorageCatalog
@@ -76,7 +77,7 @@ def _after_waiting_class(step: FixStep, storage_class: StorageClass) -> FixStep:
     operations = (add_op(WAIT_FOR_FIRST_CONSUMER, "volumeBindingMode"),)
     return replace(
         step,
-        text=f"Recreate {target} with {WAIT_FOR_FIRST_CONSUMER}, then {step.text[0].lower()}{step.text[1:]}",
+        text=f"Recreate {target} with {WAIT_FOR_FIRST_CONSUMER}, then {lower_first(step.text)}",
         edits=(ObjectPatch(target, operations), *step.edits),
         changes=(JsonPatch(target.path, operations), *step.changes),
     )

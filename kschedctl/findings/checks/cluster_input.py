@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
-from kschedctl.findings.finding import CheckResult, Finding, Weight
+from kschedctl.findings.checks.kinds import KIND_ABSENT
+from kschedctl.findings.finding import CheckResult, Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput
+from kschedctl.objects.apps import Deployment, ReplicaSet
+from kschedctl.objects.meta import TimedCondition
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources import completeness
 from kschedctl.sources.snapshot import NAMESPACE_ONLY, Note
+from kschedctl.workloads import workload_key
 
 _INCOMPLETE: Final = "the input is incomplete"
 _UNKNOWNS: Final = {
@@ -38,7 +43,11 @@ NO_PODS = register(
     "no-pods", Stage.SCHEDULE, Weight.UNKNOWN, "The input has nodes but no pods.", "the input has no pods"
 )
 PODS_ON_UNKNOWN_NODES = register(
-    "pods-on-unknown-nodes", Stage.SCHEDULE, Weight.NOTE, "Pods bound to nodes that are not in the input were ignored."
+    "pods-on-unknown-nodes",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "Pods bound to nodes that are not in the input were ignored. A note if the input has any node.",
+    "the input has no nodes",
 )
 
 
@@ -78,5 +87,41 @@ def missing_pods_or_nodes(cluster: ClusterInput) -> Iterator[Finding]:
         }
     ):
         yield PODS_ON_UNKNOWN_NODES.finding(
-            f"ignored pods bound to nodes that are not in the input ({format_names(unknown_node_names, 3)})"
+            f"ignored pods bound to nodes that are not in the input ({format_names(unknown_node_names, 3)})",
+            weight=unknown_if(not cluster_state.nodes.count),  # otherwise those nodes were probably just deleted
         )
+
+
+def missing_pod_findings(cluster: ClusterInput, namespace: str | None = None) -> list[Finding]:
+    """Return the evidence that the input lacks pods, of the whole cluster or of one namespace."""
+    has_namespace = any(type(obj) is Pod and obj.namespace == namespace for obj in cluster.objects)
+    ignored = {completeness.OBJECT_MALFORMED, *([NAMESPACE_ONLY] if has_namespace else ())}
+    findings = (*recorded_notes(cluster), *missing_pods_or_nodes(cluster))
+    return [each for each in findings if each.weight is Weight.UNKNOWN and each.check.id not in ignored]
+
+
+def unexplained_deployments(cluster: ClusterInput, namespace: str | None) -> Iterator[Finding]:
+    """Report the Deployments that may lack pods, if the input has no ReplicaSet to show it."""
+    if ReplicaSet not in cluster.absent and ReplicaSet not in cluster.gaps:
+        return
+    deployments = (obj for obj in cluster.objects if type(obj) is Deployment and namespace in (None, obj.namespace))
+    if keys := [workload_key(each) for each in deployments if any(map(_shows_shortfall, each.status.conditions))]:
+        text = f"the status of {format_names(list(map(str, keys)), 3)} shows missing pods"
+        yield KIND_ABSENT.finding(f"{text}, but the input has no ReplicaSet (kubectl get replicasets -A)", keys)
+
+
+def _shows_shortfall(condition: TimedCondition) -> bool:
+    return condition.status == ("True" if condition.type == "ReplicaFailure" else "False")
+
+
+def uncollected_claims(cluster: ClusterInput, pods: Iterable[Pod]) -> dict[str, str]:
+    """Map each of some pods to the cause if it cannot be evaluated, because its PVC was not collected."""
+    if (gap := cluster.gaps.get(PersistentVolumeClaim)) is None:
+        return {}
+    objects, cause = cluster.session.cluster.objects, f"{gap.kind.resource} could not be read ({gap.reason})"
+    sources = ((pod, each.persistent_volume_claim) for pod in pods for each in pod.spec.volumes)
+    return {
+        pod.full_name: gap.text or cause
+        for pod, source in sources
+        if source and objects.find(PersistentVolumeClaim, source.claim_name, pod.namespace) is None
+    }

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from kschedctl.findings.checks.cluster_input import uncollected_claims
+from kschedctl.findings.checks.kinds import NOT_JUDGED
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CheckedScenario
@@ -84,3 +86,12 @@ def unused_manifests(scenario: CheckedScenario) -> Iterator[Finding]:
             f"did not check {format_names(scenario.unused_paths)}: -f and -k apply only to scenarios that have no "
             "manifests field"
         )
+
+
+@runs_on(CheckedScenario)
+def unevaluated_violations(scenario: CheckedScenario) -> Iterator[Finding]:
+    """Report the pods that fail a drain or the loss of a node only because their PVCs were not collected."""
+    violations = (each for outcome in scenario.outcomes for each in outcome.findings if each.failed or each.drained)
+    for task in filter(None, (part.task for each in violations for part in each.parts or [each])):
+        for cause in uncollected_claims(scenario.cluster, [task.pod]).values():
+            yield NOT_JUDGED.finding(f"{task.workload} cannot be evaluated: {cause}", blocks=[task.workload])

@@ -199,7 +199,9 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
         is_rejected = replace(cluster, caveats=[*cluster.caveats, *self.excused_caveats]).rejects_manifests
         if (self.simulation.failed and not is_rejected) or (self.simulation.not_judged and not is_met):
             return "error"
-        return "yes" if is_met else "no"
+        unevaluated = {name for each in self.caveats if each.code == "not-judged" for name in each.workloads}
+        workloads = {part.workload for each in self.findings for part in each.parts or [each]}
+        return "yes" if is_met else "undecided" if workloads and workloads <= unevaluated else "no"
 
 
 class Gate(DiagnosedReport, frozen=True, kw_only=True):

@@ -73,6 +73,8 @@ def _release_verdict(scenario: ScenarioResult) -> str:
 def verdict(report: Gate) -> str:
     """Summarize the scenarios in one sentence."""
     scenario_count = len(report.scenarios)
+    if report.verdict == "unknown" and report.simulated_answer() == "undecided":
+        return "Cannot determine whether the gate passes: some pods were not evaluated"
     if scenario_count == 1 and report.scenarios[0].is_default:
         return _release_verdict(report.scenarios[0])
     if report.passed:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.phrases import lower_first, plural
 from kschedctl.objects.units import format_distinct_amounts
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.model import (
@@ -66,7 +66,7 @@ def verdict(report: Simulation) -> str:
             if len(stuck_workloads) == 1
             else f"{len(stuck_workloads)} rollouts are"
         )
-        return f"{rollout_subject} {rollout_state(report)}: {counts_text[0].lower()}{counts_text[1:]}"
+        return f"{rollout_subject} {rollout_state(report)}: {lower_first(counts_text)}"
     return counts_text
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Annotated, Final
 
 from kschedctl.advice.fix_kinds import Trait, has_trait
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.suggest.fixes import not_verified, proof_text
@@ -72,7 +72,7 @@ def remedy_rows(
             rows = after_own_step(cause, rows)
             break
         if cause.recurs:
-            rows.append(("", not_verified(f"or {cause.next_step[0].lower()}{cause.next_step[1:]}")))
+            rows.append(("", not_verified(f"or {lower_first(cause.next_step)}")))
             break
     yield from rows
 
@@ -81,7 +81,7 @@ def _remedy_rows(remedies: Sequence[RemedyReport]) -> Iterator[tuple[str, str]]:
     for index, remedy in enumerate(remedies):
         label, (first, *others) = "" if index else "next step", remedy.changes
         if not others:
-            text = f"or {first.text[:1].lower()}{first.text[1:]}" if index else first.text
+            text = f"or {lower_first(first.text)}" if index else first.text
             yield label, f"{text} ({'; '.join(filter(None, [_verified_text(remedy), _effect_text(first)]))})"
             continue
         yield label, f"Make these {len(remedy.changes)} changes ({_verified_text(remedy)}):"

@@ -50,7 +50,7 @@ def comes_first(cause: RootCause, fix_kind: str) -> bool:
 def after_own_step(cause: RootCause, rows: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
     """Return the cause's own step, with the fixes in `rows` as alternatives."""
     (_, first), *others = rows
-    return [("next step", not_verified(cause.next_step)), ("", f"or {first[0].lower()}{first[1:]}"), *others]
+    return [("next step", not_verified(cause.next_step)), ("", f"or {lower_first(first)}"), *others]
 
 
 def fix_rows(
@@ -67,7 +67,7 @@ def fix_rows(
             else ""
         )
         effect_clause = f" ({_effect_text(fix)})" if fix.risk else ""
-        fix_text = f"or {fix.text[:1].lower()}{fix.text[1:]}" if index else fix.text
+        fix_text = f"or {lower_first(fix.text)}" if index else fix.text
         yield "" if index else label, f"{fix_text}{node_clause}{effect_clause}"
 
 
@@ -87,7 +87,7 @@ def with_leading_clause(rows: Iterable[tuple[str, str]], leading_clause: str) ->
     for label, row_text in rows:
         yield (
             label,
-            f"{leading_clause}, {row_text[:1].lower()}{row_text[1:]}" if label and leading_clause else row_text,
+            f"{leading_clause}, {lower_first(row_text)}" if label and leading_clause else row_text,
         )
 
 

@@ -10,6 +10,7 @@ from tests.faults.case import Case, Fault
 MODULES = [
     "basic",
     "further",
+    "further_2",
 ]
 """The choices of `--kinds`. The first is the default."""
 

@@ -37,7 +37,7 @@ def only_reason(cluster, **spec):
         (
             {"affinity": {"podAntiAffinity": TERM}},
             Cause("PodAntiAffinity", HOST, "Pod", "default", "db"),
-            ["affinity", "podAntiAffinity"],
+            ["affinity", "podAntiAffinity", "requiredDuringSchedulingIgnoredDuringExecution", 0],
         ),
         ({"volumes": VOLUMES}, Cause.of_pvc("PVCUnusable", "default", "data"), ["volumes", 1]),
     ],

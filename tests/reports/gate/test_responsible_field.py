@@ -185,9 +185,9 @@ def findings(tmp_path, monkeypatch):
             deployment(
                 TOLERANT,
                 "affinity:",
-                "  podAffinity:  # here",
+                "  podAffinity:",
                 "    requiredDuringSchedulingIgnoredDuringExecution:",
-                "    - {topologyKey: zone, labelSelector: {matchLabels: {app: other}}}",
+                "    - {topologyKey: zone, labelSelector: {matchLabels: {app: other}}}  # here",
                 CONTAINER,
             ),
             id="pod affinity",
@@ -196,9 +196,9 @@ def findings(tmp_path, monkeypatch):
             deployment(
                 TOLERANT,
                 "affinity:",
-                "  podAntiAffinity:  # here",
+                "  podAntiAffinity:",
                 "    requiredDuringSchedulingIgnoredDuringExecution:",
-                "    - {topologyKey: zone, labelSelector: {matchLabels: {app: there}}}",
+                "    - {topologyKey: zone, labelSelector: {matchLabels: {app: there}}}  # here",
                 CONTAINER,
             ),
             id="pod anti-affinity",
