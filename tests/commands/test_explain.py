@@ -32,7 +32,7 @@ spec:
 
 pytestmark = pytest.mark.usefixtures("in_the_root")
 EMPTY_LIST = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "List", "items": [], "verdict": "yes"}
-EMPTY_LIST |= {"outcome": None, "blocked": [], "fixes": []}
+EMPTY_LIST |= {"findings": [], "outcome": None, "blocked": [], "fixes": []}
 
 
 def explain_args(fixture, *more):

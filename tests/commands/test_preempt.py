@@ -173,7 +173,7 @@ def test_each_pending_pod_is_evaluated_independently(run, written):
 
 
 def test_exits_0_when_no_pods_are_pending(run, written):
-    result = run("preempt", "-c", written("cluster.yaml", node("n1", "2")))
+    result = run("preempt", "-c", written("cluster.yaml", node("n1", "2"), pod("web", "1", nodeName="n1")))
     assert (result.code, result.out, result.err) == (0, "✓ No pending pods in the cluster\n", "")
 
 

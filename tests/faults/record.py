@@ -18,7 +18,7 @@ from .recorder import UnusableSeedError, make_record
 _E2E_SCRIPT = Path(__file__).parents[2] / ".ci" / "e2e"
 
 
-def _binaries() -> Path:
+def find_binaries() -> Path:
     """Return the directory that `.ci/e2e` uses."""
     if directory := os.environ.get("E2E_BINARIES"):
         return Path(directory).resolve()
@@ -54,7 +54,7 @@ def main() -> int:
     parser.add_argument("seeds", type=_seed_range, nargs="+", metavar="SEEDS", help="SEED or FIRST-LAST")
     parser.add_argument("--kinds", choices=kinds.MODULES, default=kinds.MODULES[0], help="default: %(default)s")
     options = parser.parse_args()
-    binaries = _binaries()
+    binaries = find_binaries()
     if not (binaries / "kube-apiserver").exists():
         parser.error(f"kube-apiserver not found in {binaries}; run .ci/e2e to install it, or set E2E_BINARIES")
     options.out.mkdir(parents=True, exist_ok=True)

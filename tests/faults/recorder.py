@@ -16,7 +16,7 @@ class UnusableSeedError(Exception):
     """The cluster is not healthy at the start, or the fault does no harm with this placement."""
 
 
-def make_record(cluster: LiveCluster, module_name: str, seed: int) -> dict:
+def make_record(cluster: LiveCluster, module_name: str, seed: int, before_change=lambda case: None) -> dict:
     objects = healthy.objects(seed // _SEEDS_PER_CLUSTER)
     _build(cluster, objects)
     case = Case(random.Random(f"fault-{seed}"), objects, cluster.pods())
@@ -30,6 +30,7 @@ def make_record(cluster: LiveCluster, module_name: str, seed: int) -> dict:
     if case.edits:
         cluster.send(case.edits)
         snapshots["before"] = cluster.snapshot()
+    before_change(case)
     real = _make_change(cluster, case)
     if not real["kubectl"] and any(fault.victim not in real["stuck"] for fault in faults):
         raise UnusableSeedError("the fault had no effect")
