@@ -17,7 +17,7 @@ from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.unread_kinds import Gaps, NodeResult, unevaluated_pods, why_rejected, why_unschedulable
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.decision import Outcome
-from kschedctl.simulation.replacement import replacement_pod, running_pod
+from kschedctl.simulation.replacement import is_guessed, replacement_pod, running_pod
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
     from kschedctl.simulation.session import Session
     from kschedctl.simulation.simulator import Simulator
+    from kschedctl.simulation.tracked_pod import TrackedPod
     from kschedctl.sources.snapshot import Header
     from kschedctl.sources.unknown_fields import UnknownField
     from kschedctl.whatif.changes.changes import Change
@@ -254,7 +255,17 @@ class SettledCluster(Subject, frozen=True):
 
     @cached_property
     def unevaluated(self) -> Mapping[str, str]:
-        """For each pending pod whose result depends on kinds that could not be read, the cause."""
+        """For each pending pod that makes the answer unknown instead of no, the cause."""
+        return {task.name: f"{task.workload} decides what is recreated" for task in self.guessed} | self._unreadable
+
+    @cached_property
+    def guessed(self) -> list[TrackedPod]:
+        """The pending pods that stand for whatever an operator recreates."""
+        store, tasks = self.result.api_state, () if self.is_preparation else self.result.unscheduled
+        return [task for task in tasks if task.pending and is_guessed(task, store, store.original)]
+
+    @cached_property
+    def _unreadable(self) -> dict[str, str]:
         tracked_pods = () if self.is_preparation else self.result.unscheduled
         return unevaluated_pods(self.cluster.gaps, self.result.session, tracked_pods)
 
@@ -278,7 +289,7 @@ class SettledCluster(Subject, frozen=True):
                 evicts=any(isinstance(change, DrainNodes) for change in spec.changes),
             ),
             [tracked_pod.pod for tracked_pod in simulation_result.tasks if tracked_pod.outcome is Outcome.INVALID],
-            self.unevaluated,
+            self._unreadable,
             spec.manifests,
             simulation_result.simulator,
             with_groups=simulation_result.group_messages is not None,

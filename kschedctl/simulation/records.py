@@ -121,6 +121,11 @@ class Records:
         """When the cluster was read."""
         return input_time(self.objects, self._headers)
 
+    @cached_property
+    def confirmed_time(self) -> float:
+        """A time that the cluster's own clocks had reached when it was read, or 0."""
+        return input_time(self.objects, [header for header in self._headers if not header.taken_at]).confirmed
+
     def age(self, *timestamps: str | None) -> float | None:
         """Return the seconds since the latest of some times, if any is known."""
         latest = max(filter(None, map(epoch_seconds, timestamps)), default=None)

@@ -11,13 +11,15 @@ from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.apps import DaemonSet, ReplicaSet, ReplicationController, StatefulSet
+from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec, PodStatus
 from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.products.pod_controllers import is_node_agent
 from kschedctl.simulation.store import Store
-from kschedctl.simulation.tracked_pod import Deletion
+from kschedctl.simulation.tracked_pod import Deletion, PodOrigin, TrackedPod
 from kschedctl.workloads.controllers import is_static_pod
 from kschedctl.workloads.daemon_set import (
     GENERATION_ANNOTATION,
@@ -62,6 +64,19 @@ def replacement_for(store: Store, deletion: Deletion, *, is_deleted: bool) -> Po
             f"{base_name}-{n}" for n in count(first_suffix) if store.pod((pod.namespace, f"{base_name}-{n}")) is None
         )
     return replacement_pod(pod, replacement_name, template_node_name(pod, store.find))
+
+
+def is_guessed(task: TrackedPod, store: Store, loaded_store: Store) -> bool:
+    """Return whether a pod is a copy for an operator, which has reason to create something else.
+
+    That is so if the old pod never had a node, or if one of its PVCs was deleted too.
+    """
+    pod, owner = task.pod, task.pod.metadata.controller
+    if task.origin is not PodOrigin.DISPLACED or owner is None or kind_of(owner.api_version, owner.kind):
+        return False
+    claims = (volume.persistent_volume_claim for volume in pod.spec.volumes)
+    keys = [(PersistentVolumeClaim, claim.claim_name, pod.namespace) for claim in claims if claim]
+    return not task.running_on or any(loaded_store.find(*key) and not store.find(*key) for key in keys)
 
 
 def rebuild_from_template(store: Store, loaded_store: Store, replacement: Pod) -> Pod | None:

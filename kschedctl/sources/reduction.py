@@ -44,7 +44,7 @@ _Struct = TypeVar("_Struct", bound=Struct)
 def reduce_object(obj: _Object, keep_annotations: AnnotationFilter | None = None) -> _Object:
     """Return the object with only the fields that affect scheduling."""
     reduced_object = _reduce_struct(obj, keep_annotations or AnnotationFilter())
-    if 0 < getattr(getattr(obj, "status", None), "observed_generation", 0) < obj.metadata.generation:
+    if 0 <= getattr(getattr(obj, "status", None), "observed_generation", -1) < obj.metadata.generation:
         # The generation shows that the status predates the spec.
         return replace(reduced_object, metadata=replace(reduced_object.metadata, generation=obj.metadata.generation))
     return reduced_object

@@ -15,6 +15,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.containers import Container
 from kschedctl.objects.karpenter import NodeClaim, NodePool
@@ -27,6 +28,7 @@ from kschedctl.objects.times import epoch_seconds
 from kschedctl.products.autoscaler_events import AUTOSCALER_COMPONENTS, may_concern_new_nodes
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.volumes.claims import claim_class_name
+from kschedctl.simulation.control_plane import is_untried, scheduler_stall
 from kschedctl.simulation.records import (
     RETRY_GRACE,
     SILENT_GRACE,
@@ -51,9 +53,7 @@ Scope = WorkloadKey
 _ANY_POOL: Final = Scope("Pool", "", "")
 _IMAGE_FAILURE: Final = re.compile(r"Image|Registry|Signature")
 _NODE_FAILURES: Final = ("FailedCreatePodSandBox", "NetworkNotReady")
-_SILENT_FAILURES: Final = ("ContainerCreating", "Pending")
-_APPLICATION_FAILURES: Final = ("CrashLoopBackOff", "PodInitializing")
-"""The pod has started on its node, and no prediction says that its program works."""
+_SILENT_FAILURES: Final = ("ContainerCreating", "PodInitializing", "Pending")
 _DECLINED_SCALE_UPS: Final = ("NotTriggerScaleUp", "FailedScaleUp", "FailedScheduling")
 _NOT_YET_TRIED: Final = ("", "AwaitingReconciliation")
 _POOL_BACKOFF: Final = 1_800
@@ -199,7 +199,7 @@ class Contradictions:
                 scope = Scope("Binding", "", pod.namespace)
                 if binding_webhook(record.message) and not self._has_recovered(scope, pod.metadata.creation_timestamp):
                     yield Contradiction(Stage.SCHEDULE, scope, record)
-        elif (record := self.records.start_failure(pod)) is not None and record.reason not in _APPLICATION_FAILURES:
+        elif (record := self.records.start_failure(pod)) is not None and not _has_run(pod, record):
             yield from (Contradiction(Stage.START, scope, record) for scope in self._start_scopes(pod, record))
 
     def _start_scopes(self, pod: Pod, record: Record) -> list[Scope]:
@@ -257,7 +257,9 @@ class Contradictions:
             max_age = _SCHEDULER_RETRY + (_SERIES_REFRESH if event.event and event.event.series else 0)
             is_recent = event.time is not None and not records.is_older(max_age, event.time)
             return event if is_recent and not self._has_changed_since(event, pod) else None
-        if records.time.is_known and not pod.status.conditions and records.is_older(SILENT_GRACE, created):
+        if records.time.is_known and is_untried(records, pod) and records.is_older(SILENT_GRACE, created):
+            if scheduler_stall(records, pod.spec.scheduler_name or DEFAULT_SCHEDULER, self._session.scheduler_names):
+                return None  # that concerns all its pods, and has a check of its own
             minutes = (records.age(created) or 0) // 60
             return Record(key_of(pod), "Pending", f"no scheduling attempt in {minutes:,.0f} min")
         return None
@@ -360,6 +362,13 @@ class Contradictions:
             if is_concerned and is_own and not self._has_recovered(_ANY_POOL, record.time):
                 return record
         return None
+
+
+def _has_run(pod: Pod, record: Record) -> bool:
+    """Return whether a pod has started on its node. No prediction says that its program works."""
+    init = pod.status.init_container_statuses
+    is_waiting = any(each.waiting_reason for each in init) and not any(each.is_running for each in init)
+    return record.reason == "CrashLoopBackOff" or (record.reason == "PodInitializing" and not is_waiting)
 
 
 def _is_declined_scale_up(record: Record) -> bool:

@@ -20,7 +20,8 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.products.sidecar_injectors import injector_of
-from kschedctl.simulation.nodes import tolerates_forever
+from kschedctl.simulation.control_plane import controller_manager_stall
+from kschedctl.simulation.nodes import is_unreachable, tolerates_forever
 from kschedctl.simulation.records import (
     MAX_AGE,
     RETRY_GRACE,
@@ -43,6 +44,7 @@ from kschedctl.workloads.replica_sets import expand_replicas
 from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, expand_stateful_set, pod_ordinal
 from kschedctl.workloads.workload import pod_template
 
+CONTROLLER_STALLED: Final = "control-plane-stalled"
 _NAMED_CONTAINERS: Final = re.compile(r'(?:cpu|memory) for: ([-a-z0-9,]+)(?=;|$)|\bcontainers? "([-a-z0-9]+)"')
 """How ResourceQuota and Pod Security name containers."""
 _TERMINATION_GRACE: Final = 300
@@ -91,8 +93,14 @@ def find_shortfalls(
     shortfalls = [*filter(None, (_bound_pod_shortfall(records, pod) for pod in unready_pods if pod.spec.node_name))]
     stuck_pods = {pod.full_name for shortfall in shortfalls for pod in shortfall.pods}
     stuck_pods.update(pod.full_name for pod in unready_pods if not pod.spec.node_name)
+    stall = controller_manager_stall(records)
     for workload in workloads:
-        shortfalls += _controller_shortfalls(records, session, workload, stuck_pods, key_of(workload) == only)
+        if stall is not None and key_of(workload) in stall.waiting:
+            reason = BlockReason(Stage.CREATE, CONTROLLER_STALLED, None, stall.text)
+            count = max(desired_count(workload) - len(records.store.pods_of(workload)), 1)
+            shortfalls.append(Shortfall(root_key(records, workload), reason, count, is_certain=stall.is_proven))
+        else:
+            shortfalls += _controller_shortfalls(records, session, workload, stuck_pods, key_of(workload) == only)
     if only is None:
         shortfalls += (each for each in _custom_shortfalls(records) if namespace in (None, each.workload.namespace))
     explained = {shortfall.workload for shortfall in shortfalls}
@@ -200,9 +208,9 @@ def _bound_pod_shortfall(records: Records, pod: Pod) -> Shortfall | None:
     node = records.store.find(Node, node_key.name)
     is_node_down = node is not None and node.is_down
     if pod.is_terminating:
-        if not _blocks_replacement(records, pod) or not records.is_older(
-            _TERMINATION_GRACE, pod.metadata.deletion_timestamp
-        ):
+        # Only its kubelet can confirm that a pod has ended.
+        is_overdue = records.is_older(_TERMINATION_GRACE, pod.metadata.deletion_timestamp)
+        if not ((is_overdue or (node and is_unreachable(node))) and _blocks_replacement(records, pod)):
             return None
         cause = f"node {node_key.name} is not ready" if is_node_down else "check its finalizers"
         text = f"the old pod is stuck terminating; {cause}"

@@ -68,6 +68,12 @@ class ControlPlane:
             process.kill()
             process.wait()
 
+    def stop(self, component: str) -> None:
+        """Kill a component for good."""
+        process = self._processes.pop(component)
+        process.kill()
+        process.wait()
+
     def request(self, method, path, body=None, *, allow=(), component="kube-apiserver") -> requests.Response:
         """Send a request. An error status that is not in `allow` raises."""
         headers = {"Content-Type": "application/merge-patch+json"} if method == "PATCH" else {}

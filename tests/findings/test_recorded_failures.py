@@ -40,6 +40,12 @@ def failed_pods(reason):
     return [LIVE, LIVE_RS, *(pod | {"status": {"phase": "Failed", "reason": reason}} for pod in pods)]
 
 
+def initializing(state):
+    pod = s.pod("initializing", waiting="PodInitializing")
+    pod["status"]["initContainerStatuses"] = [{"name": "init", "state": state}]
+    return [pod]
+
+
 def warned(reason, component):
     return [LIVE, LIVE_RS, s.event(LIVE_RS, reason, "out of ideas", component=component)]
 
@@ -50,6 +56,7 @@ CONTRADICTED = {
     "scheduler": ([LIVE, LIVE_RS, IGNORED, NOT_PLACED], WEB, "scheduling", "0/1 nodes"),
     "node": ([CREATING, s.event(CREATING, "FailedCreatePodSandBox", s.NO_IP)], OTHER, "start", s.NO_IP),
     "silent node": ([CREATING], OTHER, "start", "30 min"),
+    "silent init": (initializing({"waiting": {"reason": "PodInitializing"}}), OTHER, "start", "30 min"),
     "image": ([PULLING], WEB, "start", "ImagePullBackOff"),
     "series": ([LIVE, LIVE_RS, IGNORED, NOT_PLACED | SERIES], WEB, "scheduling", "0/1 nodes"),
     "scheduler error": (
@@ -71,6 +78,7 @@ HEALTHY = {
     "own volume": ([CREATING, s.event(CREATING, "FailedMount")], OTHER),
     "other node": ([s.node("a2", tainted=True), s.pod("creating", on="a2", waiting="ContainerCreating")], OTHER),
     "other image": ([PULLING], OTHER),
+    "init container runs": (initializing({"running": {}}), OTHER),
     "crash": ([s.pod("p", waiting="CrashLoopBackOff")], WEB),
     "new template": (
         [LIVE, LIVE_RS, UNMOUNTED, s.event(UNMOUNTED, "FailedMount")],

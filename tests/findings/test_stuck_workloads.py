@@ -243,3 +243,12 @@ def test_node_that_is_down_is_the_cause(cli):
 
 def test_namespace_limits_the_list(cli):
     assert cli("explain", "-n", "other", "-c", cluster_file([DB, refused(DB)]))[0] == 0
+
+
+@pytest.mark.parametrize(("taint", "codes"), [("unreachable", ["old-pod-terminating"]), ("not-ready", [])])
+def test_pod_cannot_end_on_an_unreachable_node(tmp_path, taint, codes):
+    node, db = s.node("a1"), s.observed(m.stateful_set("db", 1, s.SPEC), replicas=1)
+    node["spec"] = {"taints": [{"key": f"node.kubernetes.io/{taint}", "effect": "NoExecute"}]}
+    pod = s.pod("db-0", db, deletionTimestamp=s.ago(1))
+    (path := tmp_path / "c.json").write_text(json.dumps(m.as_list([node, db, pod])))
+    assert [report.shortfall.blocked_by.code for report in explain_stuck(Cluster.load(str(path)))] == codes

@@ -56,7 +56,11 @@ WEBHOOK_UNAVAILABLE = register(
     "Repair the webhook's Service and pods. If its product was uninstalled, delete the webhook configuration",
 )
 OPERATOR_OWNED = register(
-    "operator-owned", Stage.SCHEDULE, Weight.NOTE, "An operator owns pending pods, so fixes belong in its resource."
+    "operator-owned",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "An operator owns pending pods, so fixes belong in its resource. A note unless it may recreate them differently.",
+    "an operator decides what is recreated",
 )
 
 _BUILT_IN_OWNERS: Final = frozenset({"Pod", "Node", *(kind.__name__ for kind in WORKLOAD_TYPES)})
@@ -215,7 +219,11 @@ def owner_of_pod(single_pod: SinglePod) -> Iterator[Finding]:
 @runs_on(SettledCluster)
 def owners_of_pending_pods(settled: SettledCluster) -> Iterator[Finding]:
     """Name the custom resources behind new pending pods. Fixes already patch those in the manifests."""
-    applied = set(map(user_facing_key, settled.result.spec.manifests))
+    guessed = dict.fromkeys(task.workload for task in settled.guessed)
+    for owner in guessed:
+        message = f"the operator of {owner} decides which pods and PVCs it recreates; only copies of the old pods"
+        yield OPERATOR_OWNED.finding(f"{message} were tried", [owner])
+    applied = {*map(user_facing_key, settled.result.spec.manifests), *guessed}
     tasks = (task for task in settled.result.unscheduled if not task.was_pending and task.workload not in applied)
     yield from _operator_note(
         {task.workload: task.record.pod for task in tasks if task.record}.values(), settled.result.session
@@ -235,6 +243,8 @@ def _operator_note(pods: Iterable[AdmittedPod], session: Session) -> Iterator[Fi
     if owners:
         yield OPERATOR_OWNED.finding(
             f"a fix to the pods of {format_names(sorted(map(str, owners)))} belongs in that custom resource, "
-            "because its operator would undo other edits",
+            "because its operator would undo other edits. If it is already corrected, delete the pending pods to "
+            "have them recreated",
             sorted(owners),
+            weight=Weight.NOTE,
         )

@@ -301,6 +301,7 @@ class NotStarted(ReportObject, frozen=True, kw_only=True):
     starting: Annotated[bool, doc("Whether it is known to be new and shows no failure. Set only in lists.")] = False
     unbound_pvc: Annotated[str | None, doc("A WaitForFirstConsumer PVC that its nodeName keeps Pending.")] = None
     node_ready: Annotated[bool, doc("False if the node is tainted as not ready or unreachable.")] = True
+    node_cordoned: Annotated[bool, doc("Whether the node is cordoned.")] = False
     replaces_pvc_user: Annotated[bool, doc("Whether both pods are revisions of one Deployment.")] = False
     pvc_node: Annotated[str | None, doc("The node of the pod that uses that PVC.")] = None
 

@@ -56,6 +56,7 @@ def not_started_report(pod_record: PodRecord, cluster: ClusterState, claim_users
         replaces_pvc_user=attach_conflict is not None and are_revisions(pod_record, attach_conflict[1]),
         unbound_pvc=claim_awaiting_scheduler(cluster, pod_record) or None,
         node_ready=node_row < 0 or not cluster.nodes.objects[node_row].is_down,
+        node_cordoned=node_row >= 0 and cluster.nodes.objects[node_row].spec.unschedulable,
     )
 
 
@@ -120,6 +121,8 @@ def _known_cause(not_started_state: NotStarted) -> str:
 def _waiting_detail_rows(not_started_state: NotStarted, *, is_explained: bool) -> Iterator[tuple[str, str]]:
     for container in not_started_state.containers:
         yield "waiting", f"{container.reason} ({'init ' if container.init else ''}container {container.name})"
+    if not_started_state.node_cordoned:
+        yield "note", f"Node {not_started_state.node} is cordoned, which does not keep DaemonSet pods away"
     if not not_started_state.node_found:
         yield "note", f"Node {not_started_state.node} is not in the input; it may have been deleted"
     elif not is_explained and not not_started_state.containers:

@@ -9,8 +9,10 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from kschedctl.causes.base import named
+from kschedctl.findings.checks.control_plane import CONTROL_PLANE_STALLED, repair_step
 from kschedctl.findings.checks.volumes import MULTI_ATTACH, RECREATE_STEP
 from kschedctl.findings.start_failures import StartFailure, start_failure_of
+from kschedctl.objects.leases import CONTROLLER_MANAGER_LEASE
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.blocked_by import blocked_by
 from kschedctl.reports.document import (
@@ -187,6 +189,8 @@ def _inspection_step(report: Explanation, shortfall: ShortfallReport) -> str:
     namespace = f"-n {quote(report.pod.namespace)}"
     if _is_crashing(report):
         return f"kubectl logs {quote(report.pod.name)} --previous --all-containers {namespace}"
+    if reason.code == CONTROL_PLANE_STALLED.id:
+        return repair_step(CONTROLLER_MANAGER_LEASE)
     if reason.code == "node-not-ready":
         return f"kubectl describe node {quote(reason.name or '')}"
     if report.not_started is not None:
