@@ -1,4 +1,4 @@
-"""Check for pods whose operating system differs from that of their node. The scheduler ignores it."""
+"""Checks for pods that the scheduler places but the kubelet rejects, for their operating system or node pressure."""
 
 from __future__ import annotations
 
@@ -26,8 +26,18 @@ POD_OS_MISMATCH = register(
     "the kubelet would reject the pods of {}",
     "Add the nodeSelector kubernetes.io/os to the pod template, or correct its operating system",
 )
+NODE_PRESSURE = register(
+    "node-pressure",
+    Stage.START,
+    Weight.UNKNOWN,
+    "A manifest's pod goes to a node with disk or PID pressure, whose kubelet admits only critical pods.",
+    "the kubelet may reject the pods of {}",
+    "Free disk space or process IDs on the node before the release",
+)
 
 _OS_LABEL: Final = "kubernetes.io/os"
+_PRESSURE_TAINTS: Final = frozenset({"node.kubernetes.io/disk-pressure", "node.kubernetes.io/pid-pressure"})
+_CRITICAL_PRIORITY: Final = 2_000_000_000
 
 
 @runs_on(CreatedPods)
@@ -64,6 +74,21 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
                 weight=blocker_if(is_proven),
                 blocks=[key] if is_proven else (),
             )
+
+
+@runs_on(CreatedPods)
+def node_pressure(created: CreatedPods) -> Iterator[Finding]:
+    """Follow the eviction manager's Admit, which ignores tolerations. DaemonSet pods tolerate these taints."""
+    cluster, names_by_workload = created.session.cluster, dict[WorkloadKey, set[str]]()
+    nodes = enumerate(cluster.nodes.objects)
+    names = {row: node.name for row, node in nodes if any(taint.key in _PRESSURE_TAINTS for taint in node.spec.taints)}
+    for record in (each for each in created.pods if each.priority < _CRITICAL_PRIORITY) if names else ():
+        row, source = cluster.pods.node[record.id], record.pod.source
+        if row in names and source and isinstance(source.spec, ManifestPodSpec):
+            names_by_workload.setdefault(_workload(created, record.pod), set()).add(names[row])
+    for key, node_names in names_by_workload.items():
+        nodes_text = format_names(sorted(node_names), 2)
+        yield NODE_PRESSURE.finding(f"disk or PID pressure on {nodes_text} rejects the pods of {key}", [key])
 
 
 def _requirements(pod: AdmittedPod) -> Iterator[tuple[str, str, str]]:

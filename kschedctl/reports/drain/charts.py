@@ -12,6 +12,7 @@ from kschedctl.reports.drain import sentences
 from kschedctl.reports.drain.model import Drain, DrainedPod
 from kschedctl.reports.free_capacity.eligible_nodes import eligible_for_any_pod
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
+from kschedctl.reports.grouping import grouped
 from kschedctl.reports.simulate.model import EvictedVictim
 from kschedctl.reports.simulate.other_schedulers import other_scheduler_pods
 from kschedctl.reports.simulate.pool_chart import pool_charts, pool_loads
@@ -140,21 +141,16 @@ def _waves_chart(report: Drain) -> StackedBars:
 
 def _eviction_tree(report: Drain) -> TreeChart:
     """List each node's evicted pods and the pods that their replacements preempt."""
-    victims_by_preemptor: dict[str, list[EvictedVictim]] = {}
-    for victim in report.evictions:
-        victims_by_preemptor.setdefault(victim.by, []).append(victim)
+    victims_by_preemptor = {victims[0].by: victims for victims in grouped(report.evictions, lambda each: each.by)}
     other_scheduler_pod_names = frozenset(other_scheduler_pods(report.pending))
-    evicted_pods_by_node: dict[str, list[DrainedPod]] = {}
-    for pod in report.evicted[:_MAX_TREE_PODS]:
-        evicted_pods_by_node.setdefault(pod.node, []).append(pod)
     tree_branches = [
         TreeBranch(
-            node,
+            node_pods[0].node,
             f"{plural(len(node_pods), 'pod')} evicted",
             Tone.PLAIN,
             [_pod_branch(pod, victims_by_preemptor, other_scheduler_pod_names) for pod in node_pods],
         )
-        for node, node_pods in evicted_pods_by_node.items()
+        for node_pods in grouped(report.evicted[:_MAX_TREE_PODS], lambda pod: pod.node)
     ]
     if (omitted_count := len(report.evicted) - _MAX_TREE_PODS) > 0:
         tree_branches.append(TreeBranch(plural(omitted_count, "more pod")))
@@ -182,13 +178,8 @@ def _victim_branches(
     """List a pod's victims recursively. `visited_pods` breaks cycles."""
     tree_branches = []
     for victim in victims_by_preemptor.get(pod, ()):
-        child_branches = (
-            []
-            if victim.pod in visited_pods
-            else _victim_branches(victim.pod, victims_by_preemptor, {*visited_pods, victim.pod})
-        )
+        remaining_victims = {} if victim.pod in visited_pods else victims_by_preemptor
+        children = _victim_branches(victim.pod, remaining_victims, {*visited_pods, victim.pod})
         description = f"evicted from {victim.node}, {replacement_outcome_text(victim)}"
-        tree_branches.append(
-            TreeBranch(victim.pod, description, Tone.YES if victim.placed_on else Tone.NO, child_branches)
-        )
+        tree_branches.append(TreeBranch(victim.pod, description, Tone.YES if victim.placed_on else Tone.NO, children))
     return tree_branches
