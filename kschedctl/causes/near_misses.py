@@ -22,6 +22,7 @@ from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.quantity import Quantity, parse_quantity
+from kschedctl.objects.references import ObjectNames
 from kschedctl.objects.storage import PersistentVolume
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, REGION, ZONE
 from kschedctl.products.accelerators import names_accelerator
@@ -117,6 +118,14 @@ class Vocabulary:
             return set(self._session.scheduler.frameworks)
         if noun == "node":
             return set(self._session.cluster.nodes.names)
+        if noun == "serviceAccount":
+            return {
+                name.partition("/")[2]
+                for each in (*self._session.cluster.objects.all(ObjectNames).values(), *self._added)
+                if isinstance(each, ObjectNames) and each.metadata.namespace in ("", namespace)
+                for name in each.names
+                if name.startswith("ServiceAccount/")
+            }
         if (kind := find_kind(_KIND_BY_NOUN.get(noun, noun)) if noun else None) is None:
             return None
         objects = (*self._session.cluster.objects.all(kind.type).values(), *self._added)

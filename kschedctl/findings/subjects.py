@@ -18,6 +18,7 @@ from kschedctl.findings.unread_kinds import Gaps, NodeResult, unevaluated_pods, 
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.replacement import is_guessed, replacement_pod, running_pod
+from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
@@ -38,7 +39,6 @@ if TYPE_CHECKING:
     from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
     from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
     from kschedctl.whatif.evaluation.candidates import PodCandidates
-    from kschedctl.whatif.manifests import ManifestSet
     from kschedctl.whatif.orders import OrderComparison
     from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
     from kschedctl.whatif.scenarios.check_results import ExpectationResult
@@ -166,6 +166,7 @@ class CreatedPods(Subject, frozen=True):
         with_groups: Whether pod groups were scheduled as units.
         with_resizes: Whether the result includes the preemptions of deferred resizes.
         is_trial: Whether the pods belong to a trial that the report does not show.
+        release: The manifests with their ignored objects, possibly none. If it is None, references are not checked.
     """
 
     cluster: ClusterInput
@@ -179,6 +180,7 @@ class CreatedPods(Subject, frozen=True):
     with_groups: bool = False
     with_resizes: bool = False
     is_trial: bool = False
+    release: ManifestSet | None = None
 
     @property
     def has_notes(self) -> bool:
@@ -233,6 +235,7 @@ class SinglePod(Subject, frozen=True):
             {self.pod.full_name: unevaluated_cause} if unevaluated_cause else {},
             with_groups=self.with_groups,
             with_resizes=self.is_resize,
+            release=None if self.may_replace_pods else ManifestSet(),
         )
 
 
@@ -296,6 +299,7 @@ class SettledCluster(Subject, frozen=True):
             with_resizes=self.is_preparation
             or bool(simulation_result.simulator.informer.resizing_pods)
             or not simulation_result.session.deferred_resizes,
+            release=self.release,
         )
 
 
@@ -348,6 +352,7 @@ class Disruptions(Subject, frozen=True):
     result: SimulationResult
     survival: FailureTolerance
     drains: Sequence[DrainableExpectation] = ()
+    release: ManifestSet | None = None
 
     @cached_property
     def displaced(self) -> list[PodRecord]:
@@ -387,7 +392,16 @@ class Disruptions(Subject, frozen=True):
             )
             pods = [session.cluster.add_pod(pod) for pod in admitted_pods if not isinstance(pod, AdmissionRejection)]
             scope = Effects(changes=True)
-            yield CreatedPods(self.cluster, session, pods, scope, with_groups=True, with_resizes=True, is_trial=True)
+            yield CreatedPods(
+                self.cluster,
+                session,
+                pods,
+                scope,
+                with_groups=True,
+                with_resizes=True,
+                is_trial=True,
+                release=self.release,
+            )
 
 
 class CheckedScenario(Subject, frozen=True):
@@ -402,6 +416,7 @@ class CheckedScenario(Subject, frozen=True):
     outcomes: Sequence[ExpectationResult]
     unused_paths: Sequence[str] = ()
     base_error: str = ""
+    release: ManifestSet | None = None
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
@@ -415,7 +430,13 @@ class CheckedScenario(Subject, frozen=True):
                 # `Disruptions` covers the evicted pods, but new nodes also need new DaemonSet pods.
                 pods = [task.record for task in upgrade.tasks if task.record and is_daemon_set_pod(task.pod)]
                 yield CreatedPods(
-                    self.cluster, upgrade.session, pods, with_groups=True, with_resizes=True, is_trial=True
+                    self.cluster,
+                    upgrade.session,
+                    pods,
+                    with_groups=True,
+                    with_resizes=True,
+                    is_trial=True,
+                    release=self.release,
                 )
             if expectation_result.with_new_nodes is not None:
                 yield PlannedNodes(self.cluster, expectation_result.with_new_nodes)
@@ -431,7 +452,7 @@ class CheckedScenario(Subject, frozen=True):
             scenario_expectations.fail_mode,
             scenario_expectations.is_fail_mode_assumed,
         )
-        yield Disruptions(self.cluster, self.result, failure_tolerance, drains)
+        yield Disruptions(self.cluster, self.result, failure_tolerance, drains, self.release)
 
 
 class NodeAutoscaling(Subject, frozen=True):

@@ -149,6 +149,8 @@ class Connection:
         headers = HTTPHeaderDict(self._headers)
         if authorization := self._authorization() or self._url_auth:
             headers["Authorization"] = authorization
+        if "includeObject=None" in url:  # no fallback, because the objects would come with their data
+            headers["Accept"] = "application/json;as=Table;v=v1;g=meta.k8s.io"
         if request_body is not None:
             headers["Content-Type"] = "application/merge-patch+json" if method == "PATCH" else "application/json"
         deadline = time.monotonic() + timeout

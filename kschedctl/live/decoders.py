@@ -27,6 +27,17 @@ class Page(msgspec.Struct, frozen=True):
     metadata: _PageMeta
 
 
+class _TableRow(msgspec.Struct, frozen=True):
+    cells: list[object]
+
+
+class NameTable(msgspec.Struct, frozen=True):
+    """A list as `kubectl get` prints it. The first cell of a row is the name."""
+
+    rows: list[_TableRow] | None
+    metadata: _PageMeta
+
+
 class _StatusMeta(msgspec.Struct, frozen=True):
     continue_: str = msgspec.field(default="", name="continue")
 
@@ -82,6 +93,7 @@ DECODE_ERRORS: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 """The exceptions that decoding raises for malformed input."""
 
 PAGE_DECODER: Final = msgspec.json.Decoder(Page)
+TABLE_DECODER: Final = msgspec.json.Decoder(NameTable)
 STATUS_DECODER: Final = msgspec.json.Decoder(ApiStatus)
 VERSION_DECODER: Final = msgspec.json.Decoder(ServerVersion)
 GROUP_DECODER: Final = msgspec.json.Decoder(ApiGroup)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+from collections import Counter
 from datetime import UTC, datetime
 from functools import partial
 
@@ -16,9 +17,11 @@ from kschedctl.live.discovery import discover_definitions, is_group_missing, ser
 from kschedctl.live.errors import Unavailable
 from kschedctl.live.errors import forbidden as forbidden_error
 from kschedctl.live.listing import Forbidden, Listing, NotServed, list_kind
+from kschedctl.live.names import list_names
 from kschedctl.live.parallel import run_all
 from kschedctl.live.retry import RetryingReader
 from kschedctl.objects.apps import Deployment
+from kschedctl.objects.core import Namespace
 from kschedctl.objects.kinds import (
     AUTOSCALER_CONFIG_MAPS,
     CUSTOM_RESOURCE_DEFINITIONS,
@@ -26,6 +29,7 @@ from kschedctl.objects.kinds import (
     KIND_BY_TYPE,
     KINDS,
     LEASES,
+    OBJECT_NAMES,
     STORED_KINDS,
     Kind,
 )
@@ -108,13 +112,18 @@ def take_snapshot(
     if CUSTOM_RESOURCE_DEFINITIONS.type not in options.given:
         custom_types = custom_owner_types(obj for listing in listings.values() for obj in listing.objects)
         listings[CUSTOM_RESOURCE_DEFINITIONS.type] = Listing(discover_definitions(reader, custom_types))
+    namespaces = _busiest_namespaces(listings, options.namespace)
+    listings[OBJECT_NAMES.type], unlisted_kinds = list_names(reader, namespaces, options.workers)
     listed_kinds = [kind for kind in STORED_KINDS if kind.type in listings]
     header = Header(
         taken_at=now.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
         taken_by=f"kschedctl {__version__}",
         origin=RecordedOrigin(server=connection.server, context=connection.context),
         kubernetes_version=version,
-        missing=tuple(missing_by_type[kind.type] for kind in STORED_KINDS if kind.type in missing_by_type),
+        missing=(
+            *(missing_by_type[kind.type] for kind in STORED_KINDS if kind.type in missing_by_type),
+            *unlisted_kinds,
+        ),
         notes=(
             *(note for kind in listed_kinds for note in listings[kind.type].notes),
             *_namespace_only_notes(listings),
@@ -129,6 +138,13 @@ def take_snapshot(
     )
     objects = [obj for kind in listed_kinds for obj in listings[kind.type].objects]
     return Snapshot(header, without_irrelevant_events(objects) if Pod in listings else objects)
+
+
+def _busiest_namespaces(listings: dict[type[TopLevel], Listing], own_namespace: str) -> list[str]:
+    """Return the namespaces, the user's own first and then by their number of pods."""
+    counts = Counter(pod.namespace for pod in listings.get(Pod, Listing()).objects)
+    counts.update(namespace.name for namespace in listings.get(Namespace, Listing()).objects)
+    return sorted(counts, key=lambda name: (name != own_namespace, -counts[name], name))
 
 
 def _namespace_only_notes(listings: dict[type[TopLevel], Listing]) -> list[Note]:

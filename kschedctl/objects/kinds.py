@@ -27,6 +27,7 @@ from kschedctl.objects.leases import Lease
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.references import ObjectNames
 
 
 class RedactedName(Enum):
@@ -449,7 +450,20 @@ LEASES = _namespaced(
 )
 """Not in `KINDS`, because only those of the control plane are read, by name."""
 
-STORED_KINDS: tuple[Kind, ...] = (*KINDS, AUTOSCALER_CONFIG_MAPS, CUSTOM_RESOURCE_DEFINITIONS, EVENTS, LEASES)
+OBJECT_NAMES = _namespaced(
+    ObjectNames,
+    "objectnames.kschedctl.dev",
+    versions=("v1alpha1",),
+    auxiliary=True,
+    redacted_as=RedactedName.KEPT,
+    stored_since=(0, 7, 0),
+)
+NAMED_KINDS = tuple(
+    _namespaced(ObjectNames, f"{kind.lower()}s", kind=kind, auxiliary=True) for kind in ("ServiceAccount", "ConfigMap")
+)
+"""Only the names of their objects are read. They are stored as `OBJECT_NAMES`."""
+
+STORED_KINDS = (*KINDS, AUTOSCALER_CONFIG_MAPS, CUSTOM_RESOURCE_DEFINITIONS, EVENTS, LEASES, OBJECT_NAMES)
 """The kinds that a snapshot can hold."""
 
 KIND_BY_TYPE: dict[type[TopLevel], Kind] = {k.type: k for k in STORED_KINDS}

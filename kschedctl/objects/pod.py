@@ -68,12 +68,13 @@ class PodSpec(KubeObject, frozen=True):
     active_deadline_seconds: Int64 | None = None
     hostname: str = ""
     subdomain: str = ""
+    service_account_name: str = ""
 
     unread_fields = (
         "automountServiceAccountToken dnsConfig dnsPolicy enableServiceLinks ephemeralContainers "
         "evictionResponders hostAliases hostIPC hostPID hostnameOverride "
         "imagePullSecrets os podNetwork readinessGates securityContext serviceAccount "
-        "serviceAccountName setHostnameAsFQDN shareProcessNamespace"
+        "setHostnameAsFQDN shareProcessNamespace"
     )
 
     @property
@@ -235,3 +236,5 @@ class PodTemplateSpec(KubeObject, frozen=True):
     spec: PodSpec = PodSpec()
     kschedctl_digest: str = ""
     """Our digest of the fields that are not kept (see `template_digest`). Empty if it is unknown."""
+    kschedctl_references: tuple[str, ...] = ()
+    """The ConfigMaps and Secrets that the pods of a cluster's workload require. See `references.stored_form`."""

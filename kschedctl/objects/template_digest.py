@@ -20,6 +20,7 @@ from kschedctl.objects.containers import Container
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.quantity import QuantityError, parse_quantity
+from kschedctl.objects.references import required_references, stored_form
 
 _T = TypeVar("_T", bound=TopLevel)
 
@@ -68,21 +69,31 @@ class _Workload(msgspec.Struct):
 
 
 def with_digest(obj: _T, raw_workload: Mapping[str, Any] | msgspec.Raw | memoryview | None) -> _T:
-    """Return a workload with the digest of the template in its source data, and any other object unchanged."""
+    """Return a workload with the digest and references of its source's template, and any other object unchanged."""
     if not isinstance(obj, (*ROLLOUT_KINDS, Job, ReplicaSet)) or obj.spec.template.kschedctl_digest:
         return obj
     # A Deployment has the digest itself. A custom resource is not stored, so its active ReplicaSets have it.
-    owner = obj.metadata.controller
-    if isinstance(obj, ReplicaSet) and (owner is None or owner.kind == "Deployment" or obj.spec.replicas == 0):
+    owner, template = obj.metadata.controller, obj.spec.template
+    has_digest = not (isinstance(obj, ReplicaSet) and (owner is None or owner.kind == "Deployment"))
+    if isinstance(obj, ReplicaSet) and obj.spec.replicas == 0:
         return obj
     try:
-        if raw_workload is None or isinstance(raw_workload, Mapping):
-            digest = UNKNOWN_DIGEST if raw_workload is None else compute_digest(raw_workload["spec"]["template"])
+        if raw_workload is None:
+            template = replace(template, kschedctl_digest=UNKNOWN_DIGEST if has_digest else "")
         else:
-            digest = compute_digest(msgspec.json.decode(raw_workload, type=_Workload).spec.template)
+            if isinstance(raw_workload, Mapping):
+                source = raw_workload["spec"]["template"]
+            else:
+                source = msgspec.json.decode(raw_workload, type=_Workload).spec.template
+            names = (name for name in required_references(source) if not name.startswith("ServiceAccount/"))
+            template = replace(
+                template,
+                kschedctl_digest=compute_digest(source) if has_digest else "",
+                kschedctl_references=tuple(map(stored_form, names)) or template.kschedctl_references,
+            )
     except (KeyError, TypeError, ValueError, RecursionError):
         return obj
-    return replace(obj, spec=replace(obj.spec, template=replace(obj.spec.template, kschedctl_digest=digest)))
+    return replace(obj, spec=replace(obj.spec, template=template))
 
 
 def compute_digest(template: Mapping[str, Any]) -> str:

@@ -166,6 +166,7 @@ def capacity(
         Effects(new_nodes=adds_nodes([*changes, *node_additions])),
         unevaluated=_unevaluated_workloads(cluster, fill_request, capacity_result),
         manifests=long_running_manifests.objects,
+        release=manifest_set,
         with_groups=schedules_groups(cluster.session) and not any(map(_is_nested, pod_groups.values())),
     )
     cluster_summary = cluster.checked(

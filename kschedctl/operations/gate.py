@@ -244,7 +244,7 @@ def _run_scenario(
     )
     base, base_error = _read_base(scenario, cluster, stdin_stream)
     if base is not None:
-        manifest_set = without_unchanged_resources(base, manifest_set)
+        manifest_set = replace(without_unchanged_resources(base, manifest_set), base_objects=base.skipped_objects)
         question = replace(question, pruned=pruned_objects(base, manifest_set))
     expectations = scenario.expectations
     question = replace(question, retries_refused=expectations.counts_own_pending)
@@ -258,7 +258,7 @@ def _run_scenario(
         announce_failure(cluster, observer)
     cluster_summary = cluster.checked(
         simulation_run.report.cluster,
-        CheckedScenario(cluster.input, result, expectations, check_results, unused_paths, base_error),
+        CheckedScenario(cluster.input, result, expectations, check_results, unused_paths, base_error, manifest_set),
         *repeat_scenario(baseline.inputs(manifest_set), expectations, manifest_set, result, check_results),
     )
     if any(violation.drained for check_result in check_results for violation in check_result.findings):

@@ -101,7 +101,7 @@ class Baseline(Struct, frozen=True, dict=True):
         outcomes = [outcome for outcomes in self._results_by_rule.values() for outcome in outcomes]
         base_caveats = self.cluster.caveats(
             SettledCluster(cluster_input, result, self.base),
-            CheckedScenario(cluster_input, result, self.expectations, outcomes),
+            CheckedScenario(cluster_input, result, self.expectations, outcomes, release=self.base),
         )
         identities, unchanged = set(map(_identity, base_caveats)), unchanged_keys(self.base, self.release)
         return [

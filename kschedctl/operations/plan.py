@@ -133,7 +133,7 @@ def plan(
     report_header = prepared_simulation.checked(
         prepared_simulation.settled(node_plan.simulation, Effects(new_nodes=bool(node_templates), changes=True)),
         PlannedNodes(cluster.input, node_plan.simulation),
-        Disruptions(cluster.input, node_plan.simulation, failure_tolerance),
+        Disruptions(cluster.input, node_plan.simulation, failure_tolerance, release=prepared_simulation.release),
         *(
             _repeats(prepared_simulation, node_plan.simulation, failure_tolerance)
             if node_plan.meets_requirements

@@ -128,7 +128,9 @@ def _run_scenario(cluster: Cluster, manifest_set: ManifestSet, trial: Trial) -> 
     check_results = check_expectations(trial.expectations, simulation_result, manifest_set, scenario_inputs)
     prepared_simulation = PreparedSimulation(cluster, trial.question, manifest_set)
     settled_cluster = prepared_simulation.settled(simulation_result, Effects(drains=trial.expectations.evicts_pods))
-    scenario = CheckedScenario(cluster.input, simulation_result, trial.expectations, check_results)
+    scenario = CheckedScenario(
+        cluster.input, simulation_result, trial.expectations, check_results, release=manifest_set
+    )
     repeats = repeat_scenario(
         scenario_inputs, trial.expectations, manifest_set, simulation_result, check_results, is_one_of_many=True
     )

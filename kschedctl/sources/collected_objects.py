@@ -14,6 +14,7 @@ from kschedctl.sources.embedded_template import embedded_template_path, path_in_
 from kschedctl.sources.evidence import Evidence
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.list_metadata import ListRecords
+from kschedctl.sources.object_names import NamesByNamespace
 from kschedctl.sources.position import DocumentPosition
 from kschedctl.sources.provenance import DocumentOrigin, ManifestDocument, Provenance, SkippedObject
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
@@ -53,6 +54,7 @@ class CollectedObjects(Struct):
     evidence_notes: dict[str, Note] = field(default_factory=dict)
     ignored: Counter[str] = field(default_factory=Counter)
     """Counts of whatever else was left out and has no say, by description."""
+    names: NamesByNamespace = field(default_factory=NamesByNamespace)
     _quantities: QuantityCheck = field(default_factory=QuantityCheck)
 
     def _begin_document(self, position: DocumentPosition) -> int:

@@ -8,11 +8,11 @@ from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KINDS, LEASES, Kind
+from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KINDS, LEASES, NAMED_KINDS, Kind
 
 _KINDS_BY_RESOURCE: Final = {
     name: kind
-    for kind in (EVENTS, LEASES, CUSTOM_RESOURCE_DEFINITIONS, *reversed(KINDS))
+    for kind in (EVENTS, LEASES, CUSTOM_RESOURCE_DEFINITIONS, *NAMED_KINDS, *reversed(KINDS))
     for name in (kind.plural, kind.resource)
 }
 _BUNDLE_NAMES: Final = {

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.errors import InputError, KschedError, printable_path
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, LEASES
+from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, LEASES, NAMED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import Observer
 from kschedctl.sources import completeness
@@ -134,7 +134,7 @@ class Loader:
         """Remove duplicates and return headers that describe the inputs other than snapshots."""
         self._duplicate_checker.remove()
         collector, evidence = self.collector, self.collector.evidence.objects
-        for obj in evidence:
+        for obj in (*evidence, *collector.names.objects):
             collector.add_object(obj, ())
         collector.ignored[UNUSED_EVIDENCE] -= len(evidence)
         notes = [*self._notes, *collector.notes, *collector.evidence_notes.values()]
@@ -158,7 +158,7 @@ class Loader:
             self._load_input(source, may_be_empty=not dump.namespace_listed_in(file), dump_start=dump_start)
             read_file_count += 1
             kind = dump.layout.kind_of(file)
-            if self.problems[problem_count:] and kind in (EVENTS, LEASES, CUSTOM_RESOURCE_DEFINITIONS):
+            if self.problems[problem_count:] and kind in (EVENTS, LEASES, CUSTOM_RESOURCE_DEFINITIONS, *NAMED_KINDS):
                 del self.problems[problem_count:]  # the dump is usable without this evidence
                 self._notes.append(Note(code=completeness.OBJECT_MALFORMED, text=f"ignored errors in {file}"))
         self._observer.note(

@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from kschedctl.objects.cluster_autoscaler import PRIORITY_CONFIG_MAP, STATUS_CONFIG_MAP
-from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, EVENTS, KINDS, LEASES, Kind
+from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, EVENTS, KINDS, LEASES, NAMED_KINDS, Kind
 from kschedctl.objects.leases import CONTROLLER_MANAGER_LEASE, SCHEDULER_LEASE
 from kschedctl.sources.snapshot import MissingKind, PolicyRule
 
@@ -15,6 +15,10 @@ NOT_COLLECTED = "NotCollected"
 ROLE_NAME = "kschedctl-reader"
 VERBS = ("list",)
 """The verbs for every kind that is not read by name."""
+_DESCRIPTION = (
+    "The last rule is optional. It also allows reading the data of all ConfigMaps, although kschedctl requests only "
+    "their names. Without it, a missing ConfigMap is a note instead of a blocker."
+)
 _NAMES_BY_KIND = {
     AUTOSCALER_CONFIG_MAPS: (PRIORITY_CONFIG_MAP, STATUS_CONFIG_MAP),
     LEASES: (CONTROLLER_MANAGER_LEASE, SCHEDULER_LEASE),
@@ -74,10 +78,10 @@ def cluster_role() -> dict[str, Any]:
     return {
         "apiVersion": "rbac.authorization.k8s.io/v1",
         "kind": "ClusterRole",
-        "metadata": {"name": ROLE_NAME},
+        "metadata": {"name": ROLE_NAME, "annotations": {"kubernetes.io/description": _DESCRIPTION}},
         "rules": [
             {"apiGroups": [api_group], "resources": sorted(resources_by_api_group[api_group]), "verbs": list(VERBS)}
             for api_group in sorted(resources_by_api_group)
         ]
-        + [{key: list(values) for key, values in msgspec.to_builtins(_rule(kind)).items()} for kind in _NAMES_BY_KIND],
+        + [msgspec.json.decode(msgspec.json.encode(_rule(kind))) for kind in (*_NAMES_BY_KIND, *NAMED_KINDS)],
     }

@@ -32,6 +32,7 @@ from kschedctl.sources.json import JsonText, TypeMeta, syntax_problem
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.list_items import decode_type_meta, decoder_for, item_from_data, item_from_json
 from kschedctl.sources.misplaced_inputs import MISPLACED_KINDS, is_misplaced, missing_kind_hint
+from kschedctl.sources.object_names import NAMED_TYPES
 from kschedctl.sources.older_api_versions import OLDER_VERSIONS
 from kschedctl.sources.position import DocumentPosition
 from kschedctl.sources.provenance import SkippedObject
@@ -236,8 +237,12 @@ class ObjectCollector(CollectedObjects):
                 self._keep_document(raw_object, object_path, first_object_index)
 
     def _add_evidence(self, type_meta: TypeMeta | None, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> bool:
-        """Add a cluster's Event or CRD, and return whether the object is one."""
-        if self.check_fields or type_meta is None or (type_meta.api_version, type_meta.kind) not in EVIDENCE_TYPES:
+        """Add a cluster's evidence or the name of its object, and return whether that is all to be read."""
+        if self.check_fields or type_meta is None:
+            return False
+        if (type_meta.api_version, type_meta.kind) in NAMED_TYPES:
+            return self.names.add(type_meta.kind, source)
+        if (type_meta.api_version, type_meta.kind) not in EVIDENCE_TYPES:
             return False
         self.evidence.add(type_meta.api_version, type_meta.kind, source)
         self.ignored[UNUSED_EVIDENCE] += 1

@@ -111,6 +111,7 @@ def _reduce_pod_spec(spec: PodSpec, keep_annotations: AnnotationFilter) -> PodSp
     """Drop volumes such as ConfigMaps, whose generated names would also keep replicas from sharing a template."""
     return replace(
         spec.map_containers(_reduce_container),
+        service_account_name="" if spec.service_account_name == "default" else spec.service_account_name,
         volumes=tuple(
             _reduce_volume(pod_volume, keep_annotations)
             for pod_volume in spec.volumes

@@ -10,11 +10,13 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.admission.validation.field import Field
 from kschedctl.errors import InputError, Place
 from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.objects.kinds import object_key
-from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.references import ObjectNames
 from kschedctl.observer import SILENT, Observer
 from kschedctl.sources.document import raise_all
 from kschedctl.sources.embedded_template import TEMPLATE_FROM, embedded_template_path
@@ -43,6 +45,7 @@ class ManifestSet(Struct, frozen=True):
         skipped_objects: The ignored objects, with their locations.
         raw_input: The raw input, for locating fields. None if there are no manifests.
         dry_run: The API server's answers, if it was asked.
+        base_objects: The ignored objects of the base revision, which a deploy tool prunes if this one lacks them.
     """
 
     objects: tuple[TopLevel, ...] = ()
@@ -52,6 +55,7 @@ class ManifestSet(Struct, frozen=True):
     skipped_objects: Sequence[SkippedObject] = ()
     raw_input: LoadedObjects | None = None
     dry_run: DryRunResults | None = None
+    base_objects: Sequence[SkippedObject] = ()
 
     def locate_field(self, target_key: WorkloadKey, field_path: FieldPath = ()) -> Place | None:
         """Locate an object's field, or its nearest existing parent. Return None if the object is not here."""
@@ -98,6 +102,19 @@ class ManifestSet(Struct, frozen=True):
             return None
         template_key = (pod.namespace, owner.name)
         return next((template for template in self.embedded_templates if object_key(template) == template_key), None)
+
+
+def names_of(skipped_objects: Sequence[SkippedObject]) -> list[ObjectNames]:
+    """Return a record for each ServiceAccount, ConfigMap and Secret, with the metadata that orders a release."""
+    records = []
+    for each in skipped_objects:
+        if each.api_version == "v1" and each.kind in ("ServiceAccount", "ConfigMap", "Secret"):
+            fields = Field("", each.data.get("metadata"))
+            written = fields["annotations"].value if isinstance(fields["annotations"].value, dict) else {}
+            texts = {key: str(value) for key, value in written.items() if value is not None}
+            metadata = ObjectMeta(name=fields["name"].text, namespace=fields["namespace"].text, annotations=texts)
+            records.append(ObjectNames(metadata=metadata, names=(f"{each.kind}/{metadata.name}",)))
+    return records
 
 
 def load_manifests(

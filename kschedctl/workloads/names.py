@@ -39,9 +39,10 @@ def generated_names(prefix: str, taken: Container[str] = frozenset()) -> Iterato
 def template_hash(template: PodTemplateSpec) -> str:
     """Return a stable substitute for `pod-template-hash`. The real value hashes a dump of Go structs."""
     spec = without_manifest(template.spec)
-    # Leave out local storage, so that generated names stay the same across releases.
+    # Leave out local storage and references, so that generated names stay the same across releases.
     spec = replace(spec, volumes=tuple(replace(v, empty_dir=None, host_path=None) for v in spec.volumes))
-    checksum_digits = str(zlib.crc32(_encode(replace(template, spec=spec))))
+    template = replace(template, spec=replace(spec, service_account_name=""), kschedctl_references=())
+    checksum_digits = str(zlib.crc32(_encode(template)))
     return "".join(ALPHABET[ord(digit) % len(ALPHABET)] for digit in checksum_digits)
 
 

@@ -164,7 +164,7 @@ def template_changed(old_template: PodTemplateSpec, new_template: PodTemplateSpe
 
 def with_changed_template(workload: _Rolled) -> _Rolled:
     """Return a workload that starts a rollout when it is applied."""
-    template = replace(workload.spec.template, kschedctl_digest=CHANGED_DIGEST)
+    template = replace(workload.spec.template, kschedctl_digest=CHANGED_DIGEST, kschedctl_references=())
     return replace(workload, spec=replace(workload.spec, template=template))
 
 
@@ -189,8 +189,10 @@ def _comparable_template(template: PodTemplateSpec) -> tuple[dict[str, str], obj
 
     labels = {key: value for key, value in template.metadata.labels.items() if key != HASH_LABEL}
     spec = default_pod_spec(reduce_object(Pod(spec=without_manifest(template.spec))).spec)
-    # The digest covers local storage, which older snapshots lack.
-    spec = replace(spec, volumes=tuple(volume for volume in spec.volumes if volume.has_source))
+    # The digest covers local storage and the ServiceAccount, which older snapshots lack.
+    spec = replace(
+        spec, service_account_name="", volumes=tuple(volume for volume in spec.volumes if volume.has_source)
+    )
     grace_seconds = spec.termination_grace_period_seconds
     spec = replace(spec, termination_grace_period_seconds=_GRACE_SECONDS if grace_seconds is None else grace_seconds)
     return labels, canonical_spec(spec)

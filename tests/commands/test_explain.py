@@ -445,11 +445,11 @@ def test_upstream_sampling_stops_at_100_feasible_nodes(run, tmp_path):
 
 
 def test_verbose_flag_reports_skipped_kinds(run, tmp_path):
-    config_map = "{apiVersion: v1, kind: ConfigMap, metadata: {name: c}}\n---\n"
-    cluster = write_cluster(tmp_path, "n1", more=config_map)
+    endpoints = "{apiVersion: v1, kind: Endpoints, metadata: {name: c}}\n---\n"
+    cluster = write_cluster(tmp_path, "n1", more=endpoints)
     assert run("explain", "-", "-c", cluster, stdin=(POD % "a").encode()).err == ""
     noted = run("explain", "-", "-c", cluster, "-v", stdin=(POD % "a").encode())
-    assert noted.err == "note: skipped 1 ConfigMap (v1)\n"
+    assert noted.err == "note: skipped 1 Endpoints (v1)\n"
 
 
 @pytest.mark.parametrize(

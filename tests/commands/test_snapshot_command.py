@@ -257,6 +257,8 @@ class TestRbac:
     def test_cluster_role_grants_only_the_needed_read_access(self, run):
         role = yaml.safe_load(run("snapshot", "rbac").out)
         assert (role["apiVersion"], role["kind"]) == ("rbac.authorization.k8s.io/v1", "ClusterRole")
+        for resource in ("configmaps", "serviceaccounts"):
+            assert role["rules"].pop() == {"apiGroups": [""], "resources": [resource], "verbs": ["list"]}
         assert role["rules"].pop() == {
             "apiGroups": ["coordination.k8s.io"],
             "resources": ["leases"],
@@ -284,6 +286,6 @@ class TestRbac:
         role = yaml.safe_load(run("snapshot", "rbac").out)
         assert json.loads(run("snapshot", "rbac", "-o", "json").out) == role
         lines = run("snapshot", "rbac", "-o", "table").out.splitlines()
-        assert len(lines) == len(KINDS) + 5
+        assert len(lines) == len(KINDS) + 7
         assert "get  configmaps/cluster-autoscaler-status" in lines
         assert "list  csinodes.storage.k8s.io" in lines

@@ -16,7 +16,7 @@ def test_status_is_read_from_the_autoscalers_namespace(admin, server, deployment
     server.always(STATUS.format(namespace), Reply(200, status(group("main"))))
     (config_map,) = (obj for obj in take(admin).objects if obj.kind == "ConfigMap")
     assert [entry.name for entry in config_map.kschedctl_status.node_groups] == ["main"]
-    assert not any(request.path.endswith("/configmaps") for request in server.seen)
+    assert all("as=Table" in seen.headers["accept"] for seen in server.seen if seen.path.endswith("/configmaps"))
 
 
 def test_forbidden_status_config_map_records_minimal_rbac_rule(admin, server):

@@ -126,7 +126,7 @@ NAMES_THAT_STAY = {
             "DeviceClass",
             "WorkloadPriorityClass",
         ),
-        *("Scheduler", "SchedulerConfiguration", "Lease"),
+        *("Scheduler", "SchedulerConfiguration", "Lease", "ObjectNames"),
     )
 }
 """New manifests refer to classes by name."""

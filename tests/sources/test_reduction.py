@@ -35,7 +35,6 @@ def leaky_metadata(**more: Any) -> dict[str, Any]:
 
 
 LEAKY_SPEC = {
-    "serviceAccountName": SECRET,
     "imagePullSecrets": [{"name": SECRET}],
     "containers": [
         {

@@ -7,7 +7,6 @@ an object, and a cluster can exempt pods from Pod Security admission.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from difflib import get_close_matches
 from functools import cached_property
 from shlex import quote
 from typing import Final
@@ -28,7 +27,7 @@ from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, CreatedPods
 from kschedctl.objects.apps import Job, StatefulSet
-from kschedctl.objects.core import LimitRange, Namespace, PriorityClass, ResourceQuota, RuntimeClass
+from kschedctl.objects.core import LimitRange, Namespace, ResourceQuota
 from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.kinds import object_key
@@ -87,21 +86,6 @@ POD_SECURITY = register(
     "creates none of them.",
     "Pod Security would reject the pods of {}",
     "Change the pod template to meet that level, or use a namespace that allows these pods",
-)
-RUNTIME_CLASS_MISSING = register(
-    "runtime-class-missing",
-    Stage.CREATE,
-    Weight.BLOCKER,
-    "A replacement pod names a RuntimeClass that no longer exists.",
-    "{} does not exist",
-)
-PRIORITY_CLASS_MISSING = register(
-    "priority-class-missing",
-    Stage.CREATE,
-    Weight.BLOCKER,
-    "A new pod names a PriorityClass that is not among those of the cluster.",
-    "{} does not exist",
-    "Correct priorityClassName, or create that PriorityClass before the release",
 )
 LIMIT_RANGE_REJECTED = register(
     "limit-range-rejected",
@@ -258,50 +242,6 @@ def pod_security(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
             blocks=blocked_workloads,
             next_step=host_access_step(reason, workload_keys[0].namespace),
             settings=settings_by_reason[reason],
-        )
-
-
-@runs_on(CreatedPods)
-def missing_runtime_classes(created: CreatedPods) -> Iterator[Finding]:
-    """Report each deleted RuntimeClass that a replacement pod names."""
-    if RuntimeClass in created.cluster.absent or RuntimeClass in created.cluster.gaps:
-        return
-    pods_by_runtime_class: dict[str, list[Pod | None]] = {}
-    for pod_record in created.pods:
-        if (
-            runtime_class_name := pod_record.pod.spec.runtime_class_name
-        ) and not pod_record.pod.metadata.creation_timestamp:
-            pods_by_runtime_class.setdefault(runtime_class_name, []).append(pod_record.pod.source)
-    for runtime_class_name, pods in sorted(pods_by_runtime_class.items()):
-        if created.session.cluster.objects.find(RuntimeClass, runtime_class_name) is None:
-            yield RUNTIME_CLASS_MISSING.finding(
-                f'RuntimeClass "{runtime_class_name}" not found: recreate it, or '
-                "the API server will reject replacement pods",
-                [WorkloadKey("RuntimeClass", "", runtime_class_name)],
-                blocks={created.simulator.api_state.workload_of(pod): None for pod in pods if pod}
-                if created.simulator
-                else (),
-            )
-
-
-@runs_on(CreatedPods)
-def missing_priority_classes(created: CreatedPods) -> Iterator[Finding]:
-    """Report each PriorityClass that a rejected pod names, if the input has the cluster's other classes."""
-    pods = [pod for pod in created.rejected if pod.spec.priority_class_name]
-    if not pods or PriorityClass in created.cluster.gaps:
-        return
-    # Every cluster has the system classes, so an input without them is not the whole list.
-    if not any(isinstance(obj, PriorityClass) and obj.name.startswith("system-") for obj in created.cluster.objects):
-        return
-    known_names = created.session.admission.context.priority_classes
-    own_names = sorted(name for name in known_names if not name.startswith("system-"))
-    for name in sorted({pod.spec.priority_class_name for pod in pods}.difference(known_names)):
-        closest = "".join(f". The closest name is {each}" for each in get_close_matches(name, own_names, 1, 0.5))
-        named_by = (pod for pod in pods if pod.spec.priority_class_name == name)
-        yield PRIORITY_CLASS_MISSING.finding(
-            f'PriorityClass "{name}" not found, so the API server rejects the new pods that name it{closest}',
-            [WorkloadKey("PriorityClass", "", name)],
-            blocks=dict.fromkeys(map(created.simulator.api_state.workload_of, named_by)) if created.simulator else (),
         )
 
 

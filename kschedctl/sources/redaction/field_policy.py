@@ -37,6 +37,7 @@ from kschedctl.objects import node as n
 from kschedctl.objects import pod as p
 from kschedctl.objects.karpenter_labels import ZONE_ID
 from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.references import AUTOMATIC_NAMES, ObjectNames
 from kschedctl.objects.well_known import ZONE
 from kschedctl.products.platforms import OPENSHIFT
 from kschedctl.products.pod_controllers import is_catch_all
@@ -271,6 +272,14 @@ def _device_text(text: str, scope: RedactionScope) -> str:
     return scope.names.device_text(text)
 
 
+def _reference(reference: str, scope: RedactionScope) -> str:
+    kind, _, name = reference.partition("/")
+    if reference in AUTOMATIC_NAMES:
+        return reference
+    is_known_kind = kind in ("ServiceAccount", "ConfigMap", "Secret")
+    return f"{kind}/{scope.names.text(name)}" if is_known_kind else scope.names.text(reference)
+
+
 def _flavor_name(name: str, scope: RedactionScope) -> str:
     return object_name(KIND_BY_TYPE[kueue.ResourceFlavor], name, scope)
 
@@ -290,9 +299,12 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, FieldRule]]] = MappingProxyType(
             "node_name": node_name,
             "node_selector": labels,
             "scheduler_name": scheduler_name,
+            "service_account_name": lambda name, scope: scope.names.text(name),
             "hostname": _cleared,
             "subdomain": _cleared,
         },
+        p.PodTemplateSpec: {"kschedctl_references": _reference},
+        ObjectNames: {"names": _reference},
         p.WorkloadReference: {"name": _local_name, "pod_group": _local_name, "pod_group_replica_key": _cleared},
         containers.Container: {"image": _image},
         containers.ContainerPort: {"host_ip": lambda address, scope: scope.names.address(address)},

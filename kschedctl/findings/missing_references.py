@@ -1,0 +1,133 @@
+"""Decide whether a ServiceAccount, ConfigMap or Secret exists by the time that a pod needs it."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from functools import cached_property
+from math import inf
+
+from kschedctl.findings.finding import Weight, blocker_if
+from kschedctl.findings.subjects import AppliedObjects, ClusterInput
+from kschedctl.objects.apps import CronJob
+from kschedctl.objects.core import Namespace
+from kschedctl.objects.kinds import is_upstream_group
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE, ObjectNames, stored_form
+from kschedctl.sources.completeness import PARTIAL_INPUT
+from kschedctl.sources.stored_kinds import unstored_kinds
+from kschedctl.whatif.manifests import names_of
+from kschedctl.workloads import WORKLOAD_TYPES, Ownership, workload_key
+from kschedctl.workloads.release import Release, ignored_hooks
+from kschedctl.workloads.workload import pod_template
+
+
+def template_references(pod: Pod, ownership: Ownership) -> tuple[str, ...]:
+    """Return the ConfigMaps and Secrets of a cluster's pod. They are stored with its controller's template."""
+    owner = next(filter(None, map(ownership.workload, ownership.owner_chain(pod))), None)
+    return pod_template(owner).kschedctl_references if owner else ()
+
+
+class ClusterNames:
+    """What the input shows about the names in a cluster."""
+
+    def __init__(self, cluster: ClusterInput) -> None:
+        self._cluster, records = cluster, cluster.session.cluster.objects.all(ObjectNames).values()
+        self._listed = {each.namespace: set(each.names) for each in records}
+        self.is_redacted = any(header.redacted for header in cluster.headers)
+        self.is_old = any(ObjectNames in unstored_kinds(header) for header in cluster.headers)
+
+    def listed(self, namespace: str) -> set[str]:
+        """Return the known names. A new namespace soon has those that all others have."""
+        if namespace in self._listed or not self._is_new(namespace):
+            return self._listed.get(namespace, set())
+        whole_lists = [names for names in self._listed.values() if names >= {*IN_EVERY_NAMESPACE.values()}]
+        return set.intersection(*whole_lists or [self._listed.get("kube-public", set())])
+
+    def _is_new(self, namespace: str) -> bool:
+        is_partial = any(note.code in PARTIAL_INPUT for header in self._cluster.headers for note in header.notes)
+        return not is_partial and "kube-system" in self._namespaces and namespace not in self._namespaces
+
+    @cached_property
+    def _namespaces(self) -> set[str]:
+        return {
+            obj.name for obj in self._cluster.objects if type(obj) is Namespace and obj.metadata.creation_timestamp
+        }
+
+    @cached_property
+    def in_use(self) -> dict[str, set[str]]:
+        """By namespace, what existing pods prove to exist. A CronJob counts too, as it has none between its runs."""
+        names, ownership = defaultdict[str, set[str]](set), Ownership(self._cluster.objects)
+        for obj in self._cluster.objects:
+            if type(obj) is Pod:
+                names[obj.namespace].add(f"ServiceAccount/{obj.spec.service_account_name}")
+                if obj.status.phase in ("Running", "Succeeded"):
+                    names[obj.namespace].update(template_references(obj, ownership))
+            elif type(obj) is CronJob:
+                names[obj.namespace].add(f"ServiceAccount/{pod_template(obj).spec.service_account_name}")
+        return names
+
+
+class Suppliers:
+    """The cluster and a release together. A manifest without a namespace counts for any, as its tool sets one."""
+
+    def __init__(self, applied: AppliedObjects) -> None:
+        cluster, manifests = self._cluster, self._manifests = applied.cluster, applied.release
+        self._ignored_ids = ignored_hooks(manifests.objects, cluster.objects)
+        records = names_of(manifests.skipped_objects)
+        self._declared = set(map(_key, records))
+        kept = self._declared | {("", name) for _, name in self._declared}
+        removed = [each for each in names_of(manifests.base_objects) if _key(each) not in kept]
+        steps = Release([*manifests.objects, *records], cluster.objects, removed).steps
+        last_first = list(enumerate(steps))[::-1]
+        self._step_of = {_key(obj): i for i, step in last_first for obj in step.objects if type(obj) is ObjectNames}
+        self._deadline_of = {id(obj): i for i, step in last_first for obj in step.awaited}
+        self._pruned = {_key(obj) for step in steps for obj in step.pruned if type(obj) is ObjectNames}
+
+    def problem(self, namespace: str, reference: str, manifest: TopLevel | None) -> tuple[Weight, str] | None:
+        """Return why a reference may be missing, with `{}` for its name. `manifest` is the workload that needs it."""
+        keys, (kind, _, name) = {(namespace, reference), ("", reference)}, reference.partition("/")
+        deadline = self._deadline_of.get(id(manifest), inf)
+        is_supplied = any(self._step_of[key] <= deadline for key in keys & self._step_of.keys())
+        if is_supplied or reference in AUTOMATIC_NAMES or id(manifest) in self._ignored_ids:
+            return None
+        if keys & self._pruned:
+            return blocker_if(not self._may_be_generated(kind, name)), "the release deletes {}, which new pods need"
+        names = self._cluster.cached(ClusterNames)
+        if reference in (listed := names.listed(namespace)):
+            return None
+        is_declared = bool(keys & self._declared)
+        text = "the release does not create {} in time" if is_declared else "{} is not in the cluster or the release"
+        if IN_EVERY_NAMESPACE.get(kind) in listed and not (manifest and names.is_redacted):
+            return blocker_if(not self._may_be_generated(kind, name)), text
+        if is_declared:  # an earlier release has created it, if there was one
+            return (Weight.UNKNOWN, text) if self._is_install else None
+        if names.is_old or stored_form(reference) in names.in_use[namespace]:
+            return None
+        if kind == "ServiceAccount" or any(each.startswith(f"{kind}/") for each in listed):
+            gap = "is redacted" if names.is_redacted else f"does not list all {kind}s of its namespace"
+            return Weight.UNKNOWN, f"no pod uses {{}}, and the input {gap}"
+        return None if self._may_be_generated(kind, name) else (Weight.NOTE, "assuming that {} will exist")
+
+    @cached_property
+    def _is_install(self) -> bool:
+        keys = {workload_key(obj) for obj in self._manifests.objects if isinstance(obj, WORKLOAD_TYPES)}
+        return keys.isdisjoint(workload_key(obj) for obj in self._cluster.objects if isinstance(obj, WORKLOAD_TYPES))
+
+    def _may_be_generated(self, kind: str, name: str) -> bool:
+        """Return whether a custom resource has the name, as a Certificate or an ExternalSecret does for its Secret."""
+        documents = self._manifests.raw_input.documents if self._manifests.raw_input else ()
+        return kind != "ServiceAccount" and any(
+            not each.object_indexes and not is_upstream_group(each.data["apiVersion"]) and _has_value(each.data, name)
+            for each in documents
+        )
+
+
+def _has_value(data: object, text: str, depth: int = 4) -> bool:
+    if isinstance(data, dict):
+        return depth > 0 and any(_has_value(value, text, depth - 1) for key, value in data.items() if key != "labels")
+    return data == text
+
+
+def _key(record: ObjectNames) -> tuple[str, str]:
+    return record.metadata.namespace, record.names[0]

@@ -1,0 +1,54 @@
+"""List the names of ServiceAccounts and ConfigMaps, as the tables that `kubectl get` prints.
+
+A list of metadata would transfer annotations, in which `kubectl apply` keeps a copy of the data. Table rows without
+metadata do not name their namespace, so each namespace takes its own requests.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from kschedctl.errors import ClusterError
+from kschedctl.live.decoders import DECODE_ERRORS, TABLE_DECODER
+from kschedctl.live.errors import decode_status
+from kschedctl.live.listing import Listing
+from kschedctl.live.parallel import run_all
+from kschedctl.live.retry import RetryingReader
+from kschedctl.objects.kinds import NAMED_KINDS, Kind
+from kschedctl.objects.references import IN_EVERY_NAMESPACE, object_names
+from kschedctl.sources import missing_kinds
+from kschedctl.sources.snapshot import MissingKind
+
+MAX_NAMESPACES = 250
+MAX_NAMES = 5_000
+"""Beyond these limits, a namespace counts as not listed."""
+
+
+def list_names(reader: RetryingReader, namespaces: Sequence[str], workers: int) -> tuple[Listing, list[MissingKind]]:
+    """Return a record for each namespace, and the kinds that could not be listed. The first failure ends a kind."""
+    namespaces, failures = namespaces[:MAX_NAMESPACES], dict[Kind, MissingKind]()
+
+    def names_of(kind: Kind, namespace: str) -> list[str]:
+        path = f"/api/v1/namespaces/{namespace}/{kind.plural}"
+        try:
+            response = reader.get(path, {"includeObject": "None", "limit": str(MAX_NAMES)}, optional=True)
+            if response.status == 200:
+                table = TABLE_DECODER.decode(response.body)
+                names = [f"{kind.kind}/{row.cells[0]}" for row in table.rows or ()]
+                return [] if table.metadata.continue_ else [*names, IN_EVERY_NAMESPACE[kind.kind]]  # marks it as whole
+            if response.status != 404:
+                record = missing_kinds.forbidden if response.status == 403 else missing_kinds.unavailable
+                failures[kind] = record(kind, decode_status(response.body).message)
+        except (ClusterError, IndexError, *DECODE_ERRORS) as error:  # the cluster is usable without names
+            failures[kind] = missing_kinds.unavailable(kind, str(error))
+        return []
+
+    def names_in(namespace: str) -> set[str]:
+        return {name for kind in NAMED_KINDS if kind not in failures for name in names_of(kind, namespace)}
+
+    # The first goes alone, so that a role without these permissions is refused only once.
+    names = [*map(names_in, namespaces[:1])]
+    names += run_all([partial(names_in, namespace) for namespace in namespaces[1:]], workers, reader.stop)
+    listing = Listing([object_names(*each) for each in sorted(zip(namespaces, names, strict=True)) if each[1]])
+    return listing, [failures[kind] for kind in NAMED_KINDS if kind in failures]

@@ -1,0 +1,71 @@
+"""The ServiceAccounts, ConfigMaps and Secrets that pods need. Only their names are read, written as `Kind/name`."""
+
+from collections.abc import Iterator
+from typing import Any, Final
+from zlib import crc32
+
+from kschedctl.objects.meta import ObjectMeta, TopLevel
+
+IN_EVERY_NAMESPACE: Final = {"ServiceAccount": "ServiceAccount/default", "ConfigMap": "ConfigMap/kube-root-ca.crt"}
+"""kube-controller-manager creates these, so a list that has one is taken to be the whole list of its kind."""
+AUTOMATIC_NAMES: Final = frozenset({*IN_EVERY_NAMESPACE.values(), "ConfigMap/openshift-service-ca.crt"})
+
+
+class ObjectNames(TopLevel, frozen=True):
+    """Objects of one namespace. One record for all keeps snapshots small, and has no place for their data."""
+
+    names: tuple[str, ...] = ()
+
+
+def object_names(namespace: str, names: set[str]) -> ObjectNames:
+    """Return the record of a namespace."""
+    metadata = ObjectMeta(name="names", namespace=namespace)
+    return ObjectNames("kschedctl.dev/v1alpha1", "ObjectNames", metadata, tuple(sorted(names)))
+
+
+def stored_form(reference: str) -> str:
+    """Replace the name of a Secret with a checksum, which is enough to recognize it."""
+    return f"Secret/{crc32(reference.encode(errors='replace')):08x}" if reference.startswith("Secret/") else reference
+
+
+def required_references(template: Any) -> dict[str, str]:
+    """Return what a pod or template, given as generic data, cannot run without, and the pod's field for each.
+
+    A missing imagePullSecret is only logged, and the kubelet skips a volume that no container mounts.
+    """
+    spec, references, mounted = _at(template, "spec"), dict[str, str](), list[object]()
+
+    def add(kind: str, path: str, parent: Any, *fields: str) -> None:
+        name = _at(parent, *fields)
+        if name and isinstance(name, str) and not _at(parent, *fields[:-1], "optional"):
+            references.setdefault(f"{kind}/{name}", "/".join((path, *fields)))
+
+    add("ServiceAccount", "/spec", spec, "serviceAccountName" if _at(spec, "serviceAccountName") else "serviceAccount")
+    for path, container in (*_entries("/spec", spec, "initContainers"), *_entries("/spec", spec, "containers")):
+        mounted += (_at(mount, "name") for _, mount in _entries(path, container, "volumeMounts"))
+        for source_path, source in _entries(path, container, "envFrom"):
+            add("ConfigMap", source_path, source, "configMapRef", "name")
+            add("Secret", source_path, source, "secretRef", "name")
+        for variable_path, variable in _entries(path, container, "env"):
+            if _at(variable, "valueFrom"):
+                add("ConfigMap", variable_path, variable, "valueFrom", "configMapKeyRef", "name")
+                add("Secret", variable_path, variable, "valueFrom", "secretKeyRef", "name")
+    for path, volume in _entries("/spec", spec, "volumes"):
+        if _at(volume, "name") in mounted:
+            add("ConfigMap", path, volume, "configMap", "name")
+            add("Secret", path, volume, "secret", "secretName")
+            for source_path, source in _entries(f"{path}/projected", _at(volume, "projected"), "sources"):
+                add("ConfigMap", source_path, source, "configMap", "name")
+                add("Secret", source_path, source, "secret", "name")
+    return references
+
+
+def _at(data: Any, *fields: str) -> Any:
+    for field in fields:
+        data = data.get(field) if isinstance(data, dict) else None
+    return data
+
+
+def _entries(path: str, parent: Any, field: str) -> Iterator[tuple[str, Any]]:
+    if isinstance(entries := _at(parent, field), list):
+        yield from ((f"{path}/{field}/{index}", entry) for index, entry in enumerate(entries))

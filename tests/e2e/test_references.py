@@ -1,0 +1,33 @@
+"""The names that a snapshot lists, and what happens to pods whose ServiceAccount is missing."""
+
+from pathlib import Path
+
+from tests.consistency import manifests as m
+
+from .cluster import Pods
+from .test_admission import expect_event
+
+
+def test_predicts_missing_service_account_and_config_map(cluster):
+    cluster.add_nodes("a1")
+    spec = m.pod_spec(100) | {"serviceAccountName": "orders"}
+    spec["containers"][0]["envFrom"] = [{"configMapRef": {"name": "settings"}}]
+    release = cluster.write(m.deployment("web", 1, spec))
+    prediction = cluster.snapshot().predict("simulate", "-f", release, "--strict-caveats")
+    cluster.kubectl("apply", "-f", release)
+    expect_event(cluster, 'serviceaccount "orders" not found')
+    prediction.check(passed=False)
+    prediction.check_caveat("service-account-missing")
+    prediction.check_caveat("config-missing")
+
+    cluster.kubectl("delete", "-f", release, "--cascade=foreground")
+    cluster.apply(
+        m.manifest("v1", "ServiceAccount", "orders", m.NAMESPACE),
+        m.manifest("v1", "ConfigMap", "settings", m.NAMESPACE, data={"key": "do-not-store-me"}),
+    )
+    snapshot = cluster.snapshot()
+    prediction = snapshot.predict("simulate", "-f", release, "--strict-caveats")
+    cluster.kubectl("apply", "-f", release)
+    cluster.expect(web=Pods(running=1))
+    prediction.check(passed=True)
+    assert "do-not-store-me" not in Path(snapshot.path).read_text()
