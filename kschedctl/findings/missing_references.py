@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from functools import cached_property
 from math import inf
+from typing import Final
 
 from kschedctl.findings.finding import Weight, blocker_if
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput
@@ -20,6 +21,8 @@ from kschedctl.whatif.manifests import names_of
 from kschedctl.workloads import WORKLOAD_TYPES, Ownership, workload_key
 from kschedctl.workloads.release import Release, ignored_hooks
 from kschedctl.workloads.workload import pod_template
+
+PRUNED: Final = "the release deletes {}, which pods still need"
 
 
 def template_references(pod: Pod, ownership: Ownership) -> tuple[str, ...]:
@@ -92,7 +95,7 @@ class Suppliers:
         if is_supplied or reference in AUTOMATIC_NAMES or id(manifest) in self._ignored_ids:
             return None
         if keys & self._pruned:
-            return blocker_if(not self._may_be_generated(kind, name)), "the release deletes {}, which new pods need"
+            return blocker_if(not self._may_be_generated(kind, name)), PRUNED
         names = self._cluster.cached(ClusterNames)
         if reference in (listed := names.listed(namespace)):
             return None

@@ -239,3 +239,12 @@ def test_misspelled_name_is_a_no_with_a_verified_fix(run, command, field, known)
     report, path = json.loads(out), f"/spec/template/spec/{field}"
     assert (code, report["blocked"][0]["cause"]["settings"][0]["path"]) == (1, path)
     assert [(each["path"], each["value"]) for each in report["fixes"][0]["changes"][0]["patch"]] == [(path, "orders")]
+    assert "ordrs to orders" in run(command, [*BASE, *LISTS, *web(), known], release)[1]
+
+
+def test_undoing_another_change_does_not_bring_back_a_pruned_object(ask, cli):
+    Path("base.json").write_text(json.dumps(m.as_list([named("ServiceAccount")])))
+    changed = NEEDS["ServiceAccount"] | {"nodeSelector": {m.HOSTNAME: "a2"}}
+    ask([*LISTS, named("ServiceAccount"), *web(NEEDS["ServiceAccount"])], [m.deployment("web", 1, changed)])
+    code, out = cli("gate", "-f", "m.json", "--base", "base.json", "-c", "c.json", "-o", "json")
+    assert (outcome(code, out), json.loads(out)["fixes"]) == (BLOCKED, [])

@@ -7,7 +7,7 @@ from difflib import get_close_matches
 from typing import NamedTuple
 
 from kschedctl.findings.finding import CheckResult, Finding, Weight
-from kschedctl.findings.missing_references import Suppliers, template_references
+from kschedctl.findings.missing_references import PRUNED, Suppliers, template_references
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, CreatedPods
 from kschedctl.objects.core import PriorityClass, RuntimeClass
@@ -79,7 +79,7 @@ def references_of_manifests(applied: AppliedWorkloads) -> Iterator[Finding]:
             if spec.dry_run and reference.startswith("ServiceAccount/"):
                 continue  # the API server has accepted this pod
             if problem := manifests.cached(Suppliers).problem(obj.namespace, reference, obj):
-                if has_new_pods:
+                if has_new_pods or problem[1] == PRUNED:
                     missing.append(_Missing(key, reference, path, *problem))
                 elif problem[0] is Weight.BLOCKER:  # for the next pod that is replaced
                     missing.append(_Missing(key, reference, path, Weight.UNKNOWN, problem[1]))

@@ -113,7 +113,8 @@ def _step_rows(
 ) -> list[tuple[str, str]]:
     if scenario.passed:
         return [*(("next step", text) for text in caveat_steps(scenario.caveats)), *note_steps(scenario.caveats)]
-    rows = list(simulation_steps(simulation, workloads, scenario.remedies)) if scenario.findings else []
+    has_steps = scenario.findings or scenario.remedies
+    rows = list(simulation_steps(simulation, workloads, scenario.remedies)) if has_steps else []
     unfixed = [each for each in scenario.expectations if not (each.passed or is_complete(scenario.remedies))]
     hints = [text for expectation in unfixed for text in _next_steps(expectation)]
     if not (hints or rows or scenario.blockers):
