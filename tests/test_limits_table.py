@@ -6,9 +6,10 @@ import pytest
 
 from commands.options import DEFAULT_TIMEOUT
 from commands.output import _MAX_WIDTH
+from kschedctl.cel import budget as cel_budget
 from kschedctl.objects.quantity import MAX_DIGITS
 from kschedctl.operations.feature_gate_effects import _MAX_GATES_TIMES_OBJECTS
-from kschedctl.scheduler.dra import cel_budget, search
+from kschedctl.scheduler.dra import search
 from kschedctl.sources import content, yaml_builder
 from kschedctl.sources.object_collector import _MAX_LIST_DEPTH
 from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS

@@ -4,8 +4,8 @@ from copy import copy
 
 import pytest
 
+from kschedctl.cel import semver
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.scheduler.dra import semver
 from kschedctl.scheduler.framework.versions import DEFAULT
 
 

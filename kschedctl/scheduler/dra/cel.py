@@ -6,13 +6,13 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from functools import cached_property, partial
 from typing import Any, TypeVar
 
+from kschedctl.cel import semver
+from kschedctl.cel.budget import BUDGET, COST_LIMIT_EXCEEDED, may_grow_beyond_memory
+from kschedctl.cel.loops import with_counted_loops
+from kschedctl.cel.operators import with_checked_operators
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.dra import DeviceAttribute
-from kschedctl.scheduler.dra import semver
-from kschedctl.scheduler.dra.cel_budget import BUDGET, COST_LIMIT_EXCEEDED, may_grow_beyond_memory
 from kschedctl.scheduler.dra.cel_derived import as_attribute, derived_type_problem
-from kschedctl.scheduler.dra.cel_loops import with_counted_loops
-from kschedctl.scheduler.dra.cel_operators import with_checked_operators
 from kschedctl.scheduler.dra.cel_problem import CelProblem
 from kschedctl.scheduler.dra.cel_text import (
     DOMAIN_LOOKUP_VARIABLES,
@@ -255,7 +255,7 @@ def _new_environment() -> Any:
         raise UnsupportedError(
             "device selectors require the CEL library, which is not installed", hint="pip install cel-expr-python"
         ) from error
-    from kschedctl.scheduler.dra.cel_library import declarations
+    from kschedctl.cel.library import declarations
 
     cel_types = cel.Type
     attributes = cel_types.Map(cel_types.STRING, cel_types.Map(cel_types.STRING, cel_types.DYN))

@@ -8,13 +8,9 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
+from kschedctl.cel.operators import tokenize
 from kschedctl.errors import UnsupportedError
 
-_TOKEN = re.compile(
-    r"""(?P<string>[rRbB]{0,2}(?:\"{3}.*?\"{3}|'{3}.*?'{3}|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'))"""
-    r"""|(?P<comment>//[^\n]*)|(?P<name>[A-Za-z_][A-Za-z_0-9]*)|(?P<space>\s+)|(?P<other>.)""",
-    re.DOTALL,
-)
 _DOMAIN_MAP_FIELDS = ("attributes", "capacity")
 DOMAIN_LOOKUP_VARIABLES = {name: f"device_{name}_by_domain" for name in _DOMAIN_MAP_FIELDS}
 """For `attributes` and `capacity`, the variable in which missing domains are empty maps."""
@@ -101,15 +97,6 @@ class RewrittenExpression(Struct, frozen=True):
     """Whether it passes a domain map elsewhere, which hides the keys that it looks up."""
     references: frozenset[AttributeReference] | None
     """All attributes and capacities that the result depends on, or None if they cannot be determined."""
-
-
-Token = tuple[str, str]
-"""A token's kind (`string`, `comment`, `name`, `space` or `other`) and text. An `other` token is one character."""
-
-
-def tokenize(expression: str) -> list[Token]:
-    """Split an expression into tokens, including whitespace and comments."""
-    return [(match.lastgroup or "", match.group()) for match in _TOKEN.finditer(expression)]
 
 
 def rewrite(expression: str) -> RewrittenExpression:

@@ -5,15 +5,15 @@ from unittest.mock import Mock
 import pytest
 from call_limit import max_calls
 
-from kschedctl.errors import UnsupportedError
-from kschedctl.scheduler.dra import cel_library
-from kschedctl.scheduler.dra.cel import DeviceSelectors
-from kschedctl.scheduler.dra.cel_budget import (
+from kschedctl.cel import library as cel_library
+from kschedctl.cel.budget import (
     COST_LIMIT_EXCEEDED,
     MAX_LIST_ITERATIONS,
     CostBudget,
     may_grow_beyond_memory,
 )
+from kschedctl.errors import UnsupportedError
+from kschedctl.scheduler.dra.cel import DeviceSelectors
 from kschedctl.scheduler.dra.cel_problem import CelProblem
 from kschedctl.scheduler.dra.devices import DeviceSelectorInput
 
@@ -76,7 +76,7 @@ def test_loop_skips_its_body_after_the_cost_limit(monkeypatch, macro):
 
 
 def test_cheap_calls_with_long_lists_count_as_work(monkeypatch):
-    monkeypatch.setattr("kschedctl.scheduler.dra.cel_budget._MAX_STEPS", 10_000)
+    monkeypatch.setattr("kschedctl.cel.budget._MAX_STEPS", 10_000)
     with pytest.raises(UnsupportedError, match="too costly"):
         DeviceSelectors().matches("cel.bind(l, lists.range(200), l.all(x, l.slice(0, 1) == [0]))", GPU)
 

@@ -2,9 +2,9 @@
 
 import pytest
 
+from kschedctl.cel.budget import COST_LIMIT, COST_LIMIT_EXCEEDED
+from kschedctl.cel.costs import call_cost
 from kschedctl.scheduler.dra.cel import DeviceSelectors
-from kschedctl.scheduler.dra.cel_budget import COST_LIMIT, COST_LIMIT_EXCEEDED
-from kschedctl.scheduler.dra.cel_costs import call_cost
 from kschedctl.scheduler.dra.cel_problem import CelProblem
 from kschedctl.scheduler.dra.devices import DeviceSelectorInput
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from kschedctl.cel.operators import with_checked_operators
 from kschedctl.objects.dra import DeviceAttribute
 from kschedctl.scheduler.dra.cel import DeviceSelectors
-from kschedctl.scheduler.dra.cel_operators import with_checked_operators
 from kschedctl.scheduler.dra.cel_problem import CelProblem
 from kschedctl.scheduler.dra.devices import DeviceSelectorInput
 

@@ -6,7 +6,7 @@ from itertools import pairwise
 
 import pytest
 
-from kschedctl.scheduler.dra.semver import SemverError, parse
+from kschedctl.cel.semver import SemverError, parse
 
 
 def test_precedence_follows_the_semver_specification() -> None:

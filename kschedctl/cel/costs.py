@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import Any, Final
 
-from kschedctl.scheduler.dra.cel_loops import ITERATION_FUNCTION
-from kschedctl.scheduler.dra.cel_operators import EQUAL, ORDERED, UNEQUAL
+from kschedctl.cel.loops import ITERATION_FUNCTION
+from kschedctl.cel.operators import EQUAL, ORDERED, UNEQUAL
 
 CostFunction = Callable[..., float]
 """Computes a call's cost from its arguments."""

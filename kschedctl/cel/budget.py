@@ -8,8 +8,8 @@ from collections.abc import Callable
 from functools import wraps
 from typing import Any, Final
 
-from kschedctl.scheduler.dra.cel_costs import call_cost
-from kschedctl.scheduler.dra.cel_text import Token, tokenize
+from kschedctl.cel.costs import call_cost
+from kschedctl.cel.operators import Token, tokenize
 
 COST_LIMIT: Final = 1_000_000
 """kube-scheduler's runtime cost limit for one expression."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from kschedctl.scheduler.dra.cel_text import tokenize
+from kschedctl.cel.operators import tokenize
 
 ITERATION_FUNCTION: Final = "k8s_iteration"
 """The callback. Its argument is whether the loop builds a list. It returns false or fails."""

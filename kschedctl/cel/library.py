@@ -12,13 +12,13 @@ from typing import Any
 
 from cel_expr_python import cel
 
+from kschedctl.cel import semver
+from kschedctl.cel.budget import BUDGET
+from kschedctl.cel.loops import ITERATION_FUNCTION
+from kschedctl.cel.operators import EQUAL, ORDERED, SIZE, UNEQUAL
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects import go_regex
 from kschedctl.objects.quantity import Quantity, is_quantity, parse_quantity
-from kschedctl.scheduler.dra import semver
-from kschedctl.scheduler.dra.cel_budget import BUDGET
-from kschedctl.scheduler.dra.cel_loops import ITERATION_FUNCTION
-from kschedctl.scheduler.dra.cel_operators import EQUAL, ORDERED, SIZE, UNEQUAL
 
 Overloads = Sequence[tuple[Any, Sequence[Any], Callable[..., Any]]]
 """`(return type, parameters, implementation)`."""

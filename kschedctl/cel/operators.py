@@ -1,4 +1,4 @@
-"""Rewriting of CEL operators so that invalid uses of semantic versions fail.
+"""Tokens of CEL, and rewriting of its operators so that invalid uses of semantic versions fail.
 
 kube-scheduler rejects ordering a version, taking its size, or comparing it with another type, but the CEL
 library would return a value. In expressions that read a version, comparisons and `size` therefore become
@@ -7,16 +7,29 @@ calls to checking functions.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
-
-from kschedctl.scheduler.dra.cel_text import Token, tokenize
 
 EQUAL, UNEQUAL, ORDERED, SIZE = "k8s_equal", "k8s_unequal", "k8s_ordered", "k8s_size"
 """EQUAL and UNEQUAL compare a two-element list. ORDERED unwraps a one-element list if it can be ordered."""
 
+_TOKEN = re.compile(
+    r"""(?P<string>[rRbB]{0,2}(?:\"{3}.*?\"{3}|'{3}.*?'{3}|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'))"""
+    r"""|(?P<comment>//[^\n]*)|(?P<name>[A-Za-z_][A-Za-z_0-9]*)|(?P<space>\s+)|(?P<other>.)""",
+    re.DOTALL,
+)
 _CLOSING_BRACKETS = {"(": ")", "[": "]", "{": "}"}
 _RELATIONS = ("==", "!=", "<=", ">=", "<", ">", "in")
 _SEPARATORS = ("&&", "||", "?", ":", ",")
+
+
+Token = tuple[str, str]
+"""A token's kind (`string`, `comment`, `name`, `space` or `other`) and text. An `other` token is one character."""
+
+
+def tokenize(expression: str) -> list[Token]:
+    """Split an expression into tokens, including whitespace and comments."""
+    return [(match.lastgroup or "", match.group()) for match in _TOKEN.finditer(expression)]
 
 
 def with_checked_operators(expression: str) -> str:

@@ -1,0 +1,1 @@
+"""The CEL functions and cost limits that device selectors and admission policies share."""
