@@ -13,10 +13,12 @@ class PodlessKinds(ProductFact, frozen=True):
     Attributes:
         groups: Their API groups, separated by spaces.
         kinds: Their names, separated by spaces. Empty covers the whole groups.
+        mutation_key: The key in a manifest that makes it change other objects, if one does.
     """
 
     groups: str
     kinds: str = ""
+    mutation_key: str = ""
 
 
 PODLESS_KINDS: Final = (
@@ -31,9 +33,10 @@ PODLESS_KINDS: Final = (
     PodlessKinds("elbv2.k8s.aws", source="kubernetes-sigs/aws-load-balancer-controller"),
     PodlessKinds("external-secrets.io", source="external-secrets/external-secrets"),
     PodlessKinds(
-        "config.gatekeeper.sh constraints.gatekeeper.sh mutations.gatekeeper.sh templates.gatekeeper.sh",
+        "config.gatekeeper.sh constraints.gatekeeper.sh templates.gatekeeper.sh",
         source="open-policy-agent/gatekeeper: config/crd/bases",
     ),
+    PodlessKinds("mutations.gatekeeper.sh", mutation_key="location", source="open-policy-agent/gatekeeper: apis"),
     PodlessKinds(
         "grafana.integreatly.org",
         "GrafanaDashboard GrafanaDatasource GrafanaFolder",
@@ -48,6 +51,7 @@ PODLESS_KINDS: Final = (
     PodlessKinds(
         "kyverno.io",
         "CleanupPolicy ClusterCleanupPolicy ClusterPolicy Policy PolicyException",
+        mutation_key="mutate",
         source="kyverno/kyverno: config/crds/kyverno",
     ),
     PodlessKinds("linkerd.io", "ServiceProfile", source="linkerd/linkerd2: charts/linkerd-crds"),
@@ -90,7 +94,12 @@ PODLESS_KINDS: Final = (
 )
 
 
+def podless_kind(api_version: str, kind: str) -> PodlessKinds | None:
+    """Return the row of a kind that is known not to create pods."""
+    rows = (row for row in PODLESS_KINDS if api_version.rpartition("/")[0] in row.groups.split())
+    return next((row for row in rows if not row.kinds or kind in row.kinds.split()), None)
+
+
 def creates_no_pods(api_version: str, kind: str) -> bool:
     """Return whether a kind is known not to create pods."""
-    group = api_version.rpartition("/")[0]
-    return any(group in row.groups.split() and (not row.kinds or kind in row.kinds.split()) for row in PODLESS_KINDS)
+    return podless_kind(api_version, kind) is not None

@@ -6,14 +6,16 @@ from collections.abc import Iterator
 from types import MappingProxyType
 from typing import Final
 
+from kschedctl.admission.validation.field import Field
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import ClusterInput, CreatedPods
+from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.manifest_spec import dry_run_of
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.platforms import selector_labels
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
+from kschedctl.products.podless_kinds import podless_kind
 from kschedctl.scheduler.cache.mutation.vertical_autoscaler import pending_increases
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.session import Session
@@ -30,7 +32,7 @@ MUTATION_UNKNOWN = register(
     "mutation-unknown",
     Stage.CREATE,
     Weight.UNKNOWN,
-    "A webhook or platform probably changes new pods in a way that was not simulated.",
+    "A webhook, policy or platform probably changes new pods in a way that was not simulated.",
     "a webhook may change new pods",
 )
 VPA_UPDATE_PENDING = register(
@@ -90,6 +92,21 @@ def _mutation_messages(workloads_by_mutation: dict[str, list[str]], summary: str
         )
     ):
         yield f"pods of {format_names(omitted_workloads)} {summary}; explain a workload for details"
+
+
+@runs_on(AppliedObjects)
+def applied_mutators(manifests: AppliedObjects) -> Iterator[Finding]:
+    """Report each rule with which a policy engine changes new objects, unless the base revision has it too."""
+    release = manifests.release
+    for document in release.raw_input.documents if release.raw_input else ():
+        manifest = Field("", document.data)
+        row, spec = podless_kind(manifest["apiVersion"].text, manifest["kind"].text), manifest["spec"]
+        mutates = (
+            row and row.mutation_key and any(rule[row.mutation_key].value for rule in (spec, *spec["rules"].items))
+        )
+        if mutates and any(obj.place == document.place for obj in release.skipped_objects):
+            title = f"{manifest['kind'].text} {manifest.at('metadata.name').text}"
+            yield MUTATION_UNKNOWN.finding(f"{title} in the release may change new pods", place=document.place)
 
 
 @runs_on(CreatedPods)

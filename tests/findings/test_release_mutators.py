@@ -1,0 +1,34 @@
+"""A release that adds or changes a policy engine's mutation rule is an unknown."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.consistency import manifests as m
+from tests.findings.asking import BASE, SPEC, YES, outcome
+from tests.findings.test_reference_cluster import exit_code
+
+MUTATED, WEB = (2, {"mutation-unknown"}), m.deployment("web", 2, SPEC)
+
+
+@pytest.mark.parametrize(
+    ("api_version", "kind", "spec", "expected"),
+    [
+        ("mutations.gatekeeper.sh/v1", "Assign", {"location": "spec.nodeSelector"}, MUTATED),
+        ("kyverno.io/v1", "ClusterPolicy", {"rules": [{"mutate": {"patchesJson6902": "[]"}}]}, MUTATED),
+        ("kyverno.io/v1", "ClusterPolicy", {"rules": [{"validate": {"message": "no"}}]}, YES),
+    ],
+)
+def test_mutator_in_the_release(run, api_version, kind, spec, expected):
+    assert outcome(run, "gate", BASE, [WEB, m.manifest(api_version, kind, "rule", spec=spec)]) == expected
+
+
+@pytest.mark.parametrize(("location", "expected"), [("spec.nodeSelector", 0), ("spec.tolerations", 2)])
+def test_mutator_that_the_base_revision_has_is_excused(in_tmp_path, location, expected):
+    base = m.manifest("mutations.gatekeeper.sh/v1", "Assign", "rule", spec={"location": "spec.nodeSelector"})
+    Path("base.json").write_text(json.dumps(m.as_list([WEB, base])))
+    release = [WEB, base | {"spec": {"location": location}}]
+    Path("new.json").write_text(json.dumps(m.as_list(release)))
+    Path("c.json").write_text(json.dumps(m.as_list(BASE)))
+    assert exit_code("gate", "-c", "c.json", "-f", "new.json", "--base", "base.json", "--strict-caveats") == expected
