@@ -89,6 +89,10 @@ class FixSearch:
         fix, blocked = self._solve(review.parts, _GENERATORS), trials.failures(review.parts).blocked
         if not fix.steps or (blocked and blocked <= fix.remaining):
             return []
+        if not (fix.is_complete or fix.remaining) and (
+            both := refusal_fix(trials, trials.review(fix.steps), fix.steps)
+        ):
+            return [replace(both, helps=blocked | both.helps)]
         fixes = [fix, *self._alternatives(review, fix)] if fix.is_complete else [fix]
         return [replace(each, helps=blocked - each.remaining) for each in fixes]
 

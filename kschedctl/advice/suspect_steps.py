@@ -51,9 +51,9 @@ def culprits(
                 yield step, list(dict.fromkeys(pod.node for pod in own_pods if pod.node))
 
 
-def refusal_fix(trials: Trials, review: Review) -> Fix | None:
+def refusal_fix(trials: Trials, review: Review, earlier: Steps = ()) -> Fix | None:
     """Correct a suspect of each workload that a check refuses. Only the whole question shows whether that works."""
-    question, refused, steps = trials.question, frozenset(review.refused), list[ChangeStep]()
+    question, refused, steps = trials.question, frozenset(review.refused), list(earlier)
     for key, settings in islice(review.refused.items(), _MAX_WORKLOADS):
         suspects = [*question.what_changed.suspects(key), *question.what_changed.removals(key, settings)]
         paths = tuple(each.path for each in settings)
@@ -65,7 +65,7 @@ def refusal_fix(trials: Trials, review: Review) -> Fix | None:
                     if not trial.parts and trial.refused.keys() <= review.refused.keys() - {key}:
                         review, steps = trial, [*steps, step]
     remaining = frozenset(review.refused)
-    return Fix(tuple(steps), review.passes, remaining, helps=refused - remaining) if steps else None
+    return Fix(tuple(steps), review.passes, remaining, helps=refused - remaining) if refused > remaining else None
 
 
 def _is_near(suspect: Suspect, paths: Sequence[str]) -> bool:

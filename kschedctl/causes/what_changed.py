@@ -32,7 +32,7 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.whatif.changes.changes import TaintNodes
-from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.manifests import ManifestSet, names_of
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.readiness import is_ready
@@ -52,7 +52,8 @@ class WhatChanged:
 
     def __init__(self, session: Session, cluster: Store, release: ManifestSet, base: ManifestSet | None) -> None:
         self._session, self._cluster, self._release = session, cluster, release
-        self._vocabulary, self._witnesses = Vocabulary(session, release.objects), Witnesses(session, cluster)
+        self._vocabulary = Vocabulary(session, (*release.objects, *names_of(release.skipped_objects)))
+        self._witnesses = Witnesses(session, cluster)
         self._manifests = {_key(each): each for each in release.objects}
         self._base = {_key(each): each for each in base.objects} if base else {}
         self._suspects: dict[WorkloadKey, list[Suspect]] = {}

@@ -137,7 +137,9 @@ def consolidate(
     ]
     report_header = prepared_simulation.checked(
         *settled_clusters,
-        Disruptions(cluster.input, consolidation_result.simulation, requirements.survival),
+        Disruptions(
+            cluster.input, consolidation_result.simulation, requirements.survival, release=prepared_simulation.release
+        ),
         *ignored_flag_caveat,
     )
     kept_pods = consolidation_result.simulation.api_state.pods_on(list(consolidation_result.keep_reasons))

@@ -21,13 +21,14 @@ from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.trials import MIN_RUNS, Trials, trial_options
 from kschedctl.causes.base import BlockCause
 from kschedctl.causes.facts import index_workloads
+from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.blocked_pods import CandidateFinder
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.fix_reports import ReportedFix, reported_fix
-from kschedctl.operations.fixes import whole_question
+from kschedctl.operations.fixes import review_of_checks, whole_question
 from kschedctl.operations.inspectors import add_causes, inspector
 from kschedctl.operations.pod_selection import PodEvaluationRequest
 from kschedctl.operations.prepared import head_of
@@ -126,8 +127,11 @@ class _Asked(Struct, frozen=True, dict=True):
     def review(self, result: SimulationResult, inputs: TrialInputs) -> Review:
         if self.part.problem(result):
             return Review([self.part])
-        has_blocker = any(each.blocks for each in self.cluster.summary.caveats)
-        return Review(is_blocked=has_blocker or not all(self._fit_beside_old_pods(inputs)))
+        caveats = list(self.cluster.summary.caveats)
+        if self.refused:  # only a check reproduces some refusals
+            found = self.cluster.caveats(SettledCluster(self.cluster.input, result, inputs.release))
+            caveats += (each for each in found if set(each.workloads) & set(map(str, self.refused)))
+        return review_of_checks(caveats, is_blocked=not all(self._fit_beside_old_pods(inputs)))
 
     def _fit_beside_old_pods(self, inputs: TrialInputs) -> Iterator[bool]:
         """Try one new pod of each updated Deployment as the command does: before a rollout removes any old one."""
@@ -242,9 +246,9 @@ def fixes_for_all(
         add_causes(first, cluster)
         question = whole_question(cluster, asked.release, options, first, asked.part.question, asked.review)
         trials = Trials(replace(question, applies=asked.applies), len(first.tasks), first)
-        fixes = FixSearch(trials).for_question(trials.review(()))
+        fixes = FixSearch(trials).for_question(review := trials.review(()))
         # A simulation that does not reproduce a refusal cannot verify a fix for it.
-        unproven = frozenset(refused) - trials.failures([asked.part]).blocked
+        unproven = frozenset(refused) - trials.failures([asked.part]).blocked - set(review.refused)
         fixes = [
             replace(fix, is_complete=fix.is_complete and not unproven, remaining=fix.remaining | unproven)
             for fix in fixes

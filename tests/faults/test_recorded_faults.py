@@ -17,6 +17,7 @@ KINDS = [
     "pod-affinity-namespace",
     "priority-class",
     "quota-lowered",
+    "service-account",
     "storage-class",
     "toleration-dropped",
     "topology-key",
