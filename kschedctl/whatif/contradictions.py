@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator
-from functools import cached_property
+from functools import cache, cached_property
 from math import inf
 from typing import Final
 
@@ -98,6 +98,7 @@ class Contradictions:
 
     def __init__(self, records: Records, session: Session) -> None:
         self.records, self._session = records, session
+        self._stall_of = cache(lambda name: scheduler_stall(records, name, session.scheduler_names))
         self._reproduced: dict[Callable[[], bool], bool] = {}
         self._by_scope: dict[Scope, list[Contradiction]] = {}
         pending_objects = [
@@ -258,7 +259,7 @@ class Contradictions:
             is_recent = event.time is not None and not records.is_older(max_age, event.time)
             return event if is_recent and not self._has_changed_since(event, pod) else None
         if records.time.is_known and is_untried(records, pod) and records.is_older(SILENT_GRACE, created):
-            if scheduler_stall(records, pod.spec.scheduler_name or DEFAULT_SCHEDULER, self._session.scheduler_names):
+            if self._stall_of(pod.spec.scheduler_name or DEFAULT_SCHEDULER):
                 return None  # that concerns all its pods, and has a check of its own
             minutes = (records.age(created) or 0) // 60
             return Record(key_of(pod), "Pending", f"no scheduling attempt in {minutes:,.0f} min")
