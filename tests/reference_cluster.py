@@ -180,6 +180,50 @@ def webhooks():
     )
 
 
+def policy(name, resources, *expressions, **fields):
+    """Return a ValidatingAdmissionPolicy and a binding that denies."""
+    rule = {"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["CREATE", "UPDATE"], "resources": resources}
+    validations = [{"expression": expression} for expression in expressions]
+    spec = {"matchConstraints": {"resourceRules": [rule]}, "validations": validations, **fields}
+    binding = {"policyName": name, "validationActions": ["Deny"]}
+    return [
+        m.manifest("admissionregistration.k8s.io/v1", "ValidatingAdmissionPolicy", name, spec=spec),
+        m.manifest("admissionregistration.k8s.io/v1", "ValidatingAdmissionPolicyBinding", name, spec=binding),
+    ]
+
+
+def policies():
+    """Yield policies of the kinds that platforms, add-ons and cluster administrators install."""
+    is_admin = "'platform:admins' in request.userInfo.groups"
+    yield from policy(
+        "protect-namespaces", ["*"], f"request.?namespace.orValue('') != 'platform-system' || {is_admin}"
+    )
+    managed = "has(object.metadata.labels) && 'platform.example.com/managed' in object.metadata.labels"
+    may_edit = "authorizer.group('platform.example.com').resource('addons').check('edit').allowed()"
+    yield from policy("protect-add-ons", ["*"], may_edit, matchConditions=[{"name": "managed", "expression": managed}])
+    is_agent = [{"name": "agent", "expression": "request.userInfo.username == 'system:serviceaccount:gpu:agent'"}]
+    own_node = "object.spec.nodeName == request.userInfo.extra['authentication.kubernetes.io/node-name'][0]"
+    yield from policy("own-node", ["resourceslices", "pods"], own_node, matchConditions=is_agent)
+    yield from policy("no-external-ips", ["services"], "!has(object.spec.externalIPs)")
+    yield from policy("replica-limit", ["deployments", "statefulsets"], "object.spec.replicas <= 100")
+    same_owner = "oldObject == null || oldObject.metadata.?labels.?owner == object.metadata.?labels.?owner"
+    yield from policy("keep-owner", ["deployments", "statefulsets"], same_owner)
+    containers = [
+        {"name": "containers", "expression": "object.spec.containers + object.spec.?initContainers.orValue([])"}
+    ]
+    yield from policy(
+        "pod-rules",
+        ["pods"],
+        "variables.containers.all(c, !c.image.startsWith('untrusted.example/'))",
+        "variables.containers.all(c, !('SYS_MODULE' in c.?securityContext.?capabilities.?add.orValue([])))",
+        "variables.containers.all(c, quantity(c.resources.?requests.?cpu.orValue('0')).isLessThan(quantity('32')))",
+        "!has(object.spec.volumes) || object.spec.volumes.all(v, !has(v.gitRepo))",
+        variables=containers,
+    )
+    audited, binding = policy("team-label", ["deployments"], "'team' in object.metadata.labels")
+    yield from (audited, binding | {"spec": binding["spec"] | {"validationActions": ["Warn", "Audit"]}})
+
+
 def stale_events():
     """Yield the failures that preceded the current, healthy state."""
     for index, (api_version, kind, name, reason, message) in enumerate(
@@ -217,7 +261,7 @@ def definitions():
 def reference_cluster():
     """Return the objects, as `kubectl get` would list them."""
     nodes = cycle(NODES)
-    objects = [*nodes_and_storage(), *webhooks(), *stale_events(), *definitions()]
+    objects = [*nodes_and_storage(), *webhooks(), *policies(), *stale_events(), *definitions()]
     for name, labels in NAMESPACES.items():
         objects.append(live(m.manifest("v1", "Namespace", name), **labels, **{"kubernetes.io/metadata.name": name}))
     objects += [

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from kschedctl.objects.admission_policies import MatchResources
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.extensions import (
     MutatingWebhookConfiguration,
@@ -24,21 +25,30 @@ _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 
 def intercepts_pod_create(webhook: Webhook, subresource: str = "") -> bool:
     """Return whether a rule matches the creation of a pod, or of its subresource, as rules.Matcher does."""
-    return any(_matches(rule, subresource) for rule in webhook.rules)
-
-
-def _matches(rule: WebhookRule, subresource: str) -> bool:
-    resources = (entry.partition("/") for entry in rule.resources)
-    return (
-        rule.scope != "Cluster"
-        and not {"*", "CREATE"}.isdisjoint(rule.operations)
-        and not {"*", ""}.isdisjoint(rule.api_groups)
-        and not {"*", "v1"}.isdisjoint(rule.api_versions)
-        and any(name in ("*", "pods") and part in ("*", subresource) for name, _, part in resources)
+    return any(
+        covers(rule, "CREATE", "", "pods", subresource) and rule.scope != "Cluster" and has_version(rule, "v1")
+        for rule in webhook.rules
     )
 
 
-def may_select(webhook: Webhook, name: str, namespace: Namespace | None, labels: Mapping[str, str]) -> bool:
+def has_version(rule: WebhookRule, version: str) -> bool:
+    """Return whether a rule lists an API version."""
+    return not {"*", version}.isdisjoint(rule.api_versions)
+
+
+def covers(rule: WebhookRule, operation: str, group: str, resource: str, subresource: str = "") -> bool:
+    """Return whether a rule lists an operation on a resource, in any version and scope."""
+    resources = (entry.partition("/") for entry in rule.resources)
+    return (
+        not {"*", operation}.isdisjoint(rule.operations)
+        and not {"*", group}.isdisjoint(rule.api_groups)
+        and any(name in ("*", resource) and part in ("*", subresource) for name, _, part in resources)
+    )
+
+
+def may_select(
+    webhook: Webhook | MatchResources, name: str, namespace: Namespace | None, labels: Mapping[str, str]
+) -> bool:
     """Return whether the selectors admit an object with these labels in the named namespace.
 
     If the input lacks the Namespace, only its name can rule the webhook out.
@@ -50,10 +60,11 @@ def may_select(webhook: Webhook, name: str, namespace: Namespace | None, labels:
             match_expressions=tuple(entry for entry in selector.match_expressions if entry.key == _NAME_LABEL),
         )
     namespace_labels = {**(namespace.metadata.labels if namespace else {}), _NAME_LABEL: name}
-    return _selects(selector, namespace_labels) and _selects(webhook.object_selector, labels)
+    return selects(selector, namespace_labels) and selects(webhook.object_selector, labels)
 
 
-def _selects(selector: LabelSelector | None, labels: Mapping[str, str]) -> bool:
+def selects(selector: LabelSelector | None, labels: Mapping[str, str]) -> bool:
+    """Return whether a selector matches. An absent or invalid one does."""
     try:
         return selector is None or parse_label_selector(selector).matches(labels)
     except SelectorError:

@@ -7,8 +7,11 @@ distinguish these types when it resolves overloads, and they compare by value.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from ipaddress import ip_address, ip_network
 from itertools import islice
 from typing import Any
+from urllib.parse import urlsplit
 
 from cel_expr_python import cel
 
@@ -29,6 +32,7 @@ _SEMVER = _Type.BYTES
 _SCALARS = (_Type.INT, _Type.DOUBLE, _Type.STRING, _Type.BOOL)
 NO_OVERLOAD = "no such overload"
 _MAX_INCLUDES = 48
+_AUTHORIZER = "allowed check errored group name namespace path reason resource serviceAccount subresource"
 
 
 def quantity_value(quantity: Quantity) -> dict[int, str]:
@@ -44,6 +48,52 @@ def semver_value(version: semver.Semver) -> bytes:
 def declarations() -> list[Any]:
     """Return the declarations and implementations of all functions."""
     return [*_quantity_functions(), *_semver_functions(), *_list_functions(), *_other_functions()]
+
+
+def policy_declarations(read_unknown: Callable[[str], None]) -> list[Any]:
+    """Return the functions that only admission policies have. URLs, IPs and CIDRs are represented by their text."""
+    text, boolean = _Type.STRING, _Type.BOOL
+    parsers = {("url", "isURL"): _url, ("ip", "isIP"): _ip, ("cidr", "isCIDR"): _cidr}
+    members: dict[str, Overloads] = {
+        "getScheme": [(text, [text], lambda url: urlsplit(url).scheme)],
+        "getHost": [(text, [text], lambda url: urlsplit(url).netloc.rpartition("@")[2])],
+        "getHostname": [(text, [text], lambda url: urlsplit(url).hostname or "")],
+        "family": [(_Type.INT, [text], lambda ip: ip_address(ip).version)],
+        "containsIP": [(boolean, [text, text], lambda cidr, ip: ip_address(ip) in ip_network(cidr, strict=False))],
+    }
+    # The authorizer is unknown, so these only have to compile.
+    members |= {name: [(_Type.DYN, [text] * count, str) for count in (1, 2, 3)] for name in _AUTHORIZER.split()}
+    functions: dict[str, Overloads] = {"k8s_unknown": [(_Type.DYN, [text], read_unknown)]}
+    for (name, test_name), parse in parsers.items():
+        functions |= {name: [(text, [text], parse)], test_name: [(boolean, [text], partial(_parses, parse))]}
+    return [
+        *(_declare(name, overloads) for name, overloads in members.items()),
+        *(_declare(name, overloads, is_member_function=False) for name, overloads in functions.items()),
+    ]
+
+
+def _url(text: str) -> str:
+    if not (text.startswith("/") or urlsplit(text).scheme) or " " in urlsplit(text).netloc:
+        raise ValueError("invalid URI for request")
+    return text
+
+
+def _ip(text: str) -> str:
+    return str(ip_address(text))
+
+
+def _cidr(text: str) -> str:
+    int(text.partition("/")[2])  # Python also accepts a bare address
+    ip_network(text, strict=False)
+    return text
+
+
+def _parses(parse: Callable[..., object], *arguments: object) -> bool:
+    try:
+        parse(*arguments)
+    except ValueError:
+        return False
+    return True
 
 
 def _declare(name: str, overloads: Overloads, *, is_member_function: bool = True) -> Any:
@@ -154,14 +204,6 @@ def _semver(text: str, normalize: bool = False) -> bytes:
     return semver_value(semver.parse(text, normalize))
 
 
-def _is_semver(text: str, normalize: bool = False) -> bool:
-    try:
-        semver.parse(text, normalize)
-    except semver.SemverError:
-        return False
-    return True
-
-
 def _semver_functions() -> list[Any]:
     signatures: tuple[Sequence[Any], ...] = ([_Type.STRING], [_Type.STRING, _Type.BOOL])
     return [
@@ -170,7 +212,7 @@ def _semver_functions() -> list[Any]:
         ),
         _declare(
             "isSemver",
-            [(_Type.BOOL, parameter_types, _is_semver) for parameter_types in signatures],
+            [(_Type.BOOL, parameter_types, partial(_parses, semver.parse)) for parameter_types in signatures],
             is_member_function=False,
         ),
         _declare("major", [(_Type.INT, [_SEMVER], lambda encoded_version: _decode_semver(encoded_version).major)]),

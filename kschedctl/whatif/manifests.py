@@ -46,6 +46,7 @@ class ManifestSet(Struct, frozen=True):
         raw_input: The raw input, for locating fields. None if there are no manifests.
         dry_run: The API server's answers, if it was asked.
         base_objects: The ignored objects of the base revision, which a deploy tool prunes if this one lacks them.
+        namespace: The namespace of the ignored objects that name none.
     """
 
     objects: tuple[TopLevel, ...] = ()
@@ -56,6 +57,7 @@ class ManifestSet(Struct, frozen=True):
     raw_input: LoadedObjects | None = None
     dry_run: DryRunResults | None = None
     base_objects: Sequence[SkippedObject] = ()
+    namespace: str = "default"
 
     def locate_field(self, target_key: WorkloadKey, field_path: FieldPath = ()) -> Place | None:
         """Locate an object's field, or its nearest existing parent. Return None if the object is not here."""
@@ -151,6 +153,7 @@ def load_manifests(
         loaded_input.unknown,
         loaded_input.skipped_objects,
         loaded_input,
+        namespace=namespace or "default",
     )
 
 

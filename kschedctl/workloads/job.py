@@ -60,6 +60,12 @@ def fails_after_evictions(job: Job, eviction_count: int) -> bool:
     return exceeds_backoff or spec.backoff_limit_per_index == 0
 
 
+def generated_labels(job: Job) -> dict[str, str]:
+    """Return the labels that the API server adds to a Job's template."""
+    uid_labels = {} if job.spec.manual_selector else dict.fromkeys(_UID_LABELS, object_uid(job))
+    return dict.fromkeys(_NAME_LABELS, job.name) | uid_labels
+
+
 def expand_job(job: Job, used_names: Container[str] = frozenset(), max_pods: int | None = None) -> Expansion:
     """Create the pods that a Job runs concurrently, avoiding `used_names` names.
 
@@ -67,9 +73,7 @@ def expand_job(job: Job, used_names: Container[str] = frozenset(), max_pods: int
     """
     if idle_reason(job):
         return Expansion()
-    labels = dict.fromkeys(_NAME_LABELS, job.name)
-    if not job.spec.manual_selector:
-        labels |= dict.fromkeys(_UID_LABELS, object_uid(job))
+    labels = generated_labels(job)
     pod_count, omitted_count = split_pod_count(concurrent_pods(job), max_pods, job)
     if job.spec.completion_mode == "Indexed":
         pods = tuple(

@@ -87,6 +87,11 @@ class Field(Struct):
         return [list_element.text for list_element in self.items]
 
     @property
+    def mapping(self) -> dict[str, Any]:
+        """The value of a map, or an empty one."""
+        return self.value if isinstance(self.value, dict) else {}
+
+    @property
     def entries(self) -> dict[str, Field]:
         """The entries of a map, in order of their keys."""
         if not isinstance(self.value, dict):

@@ -1,0 +1,151 @@
+"""Evaluate the expressions of an admission policy on input that is only partly known.
+
+The CEL library has no unknown values. A read of something unknown is therefore rewritten to fail, and CEL's own
+logic decides whether that matters: `false && unknown` is false.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from functools import cache, lru_cache
+from typing import Any, Final
+
+from msgspec import Struct
+
+from kschedctl.cel.budget import BUDGET, may_grow_beyond_memory
+from kschedctl.cel.loops import with_counted_loops
+from kschedctl.cel.operators import tokenize
+from kschedctl.errors import UnsupportedError
+
+_STEP: Final = re.compile(r"""\.\??(\w+)\b(?!\()|\[\??["'](\w+)["']\]""")
+_CERTAIN_ERRORS: Final = (
+    (r'Key not found in map : "?(.*?)"?$', r"no such key: \1"),
+    (r"Index error: index=(-?\d+)", r"index out of bounds: \1"),
+    (r"No matching overloads found : _[<>]", "no such overload"),
+)
+"""The library's errors that cel-go raises too, with its wording. Any other may be a gap in the library."""
+_MAX_LENGTH: Final = 100_000
+_unknown_reads: list[str] = []
+"""What the current evaluation lacked. It is global because the library's callbacks receive no context."""
+
+
+class ExpressionFailure(Struct, frozen=True):
+    """The API server's error for an expression or, if `is_unknown`, why its result is unknown."""
+
+    text: str
+    is_unknown: bool = True
+
+
+class PolicyScope(Struct, frozen=True):
+    """What a policy's expressions can read.
+
+    Attributes:
+        values: `object`, `request` and so on.
+        known_paths: For each value that is only partly known, the dotted paths that are known.
+        hidden_fields: Names of fields that are unknown wherever they occur.
+        variables: The policy's variables, as expressions by name.
+        results: The results so far, by expression.
+    """
+
+    values: Mapping[str, Any]
+    known_paths: Mapping[str, tuple[str, ...]]
+    hidden_fields: Collection[str]
+    variables: Mapping[str, str]
+    results: dict[str, Any] = {}
+
+    def evaluate(self, expression: str) -> Any:
+        """Return the value of an expression, or an `ExpressionFailure`."""
+        if not expression:
+            return ExpressionFailure("its expressions are redacted")
+        if expression not in self.results:
+            self.results[expression] = ExpressionFailure("a variable refers to itself")
+            try:
+                self.results[expression] = self._run(expression)
+            except ImportError:
+                self.results[expression] = ExpressionFailure("cel-expr-python is not installed")
+            except (RuntimeError, MemoryError, OverflowError, ValueError, UnsupportedError) as error:
+                name = re.search(r"undeclared reference to '(\w+)' .*\n.*\b\1\(", str(error))
+                self.results[expression] = ExpressionFailure(
+                    f"{name[1] + '()' if name else 'its CEL'} is not supported"
+                )
+        return self.results[expression]
+
+    def _run(self, expression: str) -> Any:
+        variables: dict[str, Any] = {}
+        program = _compile(self._rewrite(expression, variables))
+        BUDGET.reset()
+        _unknown_reads.clear()
+        result = program.eval(data={**self.values, "variables": variables})
+        BUDGET.raise_if_interrupted()
+        if result.type().name() != "ERROR":
+            return result.plain_value()
+        if _unknown_reads:
+            return ExpressionFailure(f"it reads {_unknown_reads[0]}")
+        for pattern, wording in _CERTAIN_ERRORS:
+            if match := re.search(pattern, result.value()):
+                return ExpressionFailure(
+                    f"expression '{expression}' resulted in error: {match.expand(wording)}", False
+                )
+        return ExpressionFailure(f"an expression fails here ({result.value().partition(': ')[2][:80]})")
+
+    def _rewrite(self, expression: str, variables: dict[str, Any]) -> str:
+        """Make unknown reads fail, and collect the `variables` that the expression needs."""
+        words = [text for kind, text in tokenize(expression) if kind != "comment"]
+        indexes = [i for i, word in enumerate(words) if not word.isspace()]
+        code = [*(words[i] for i in indexes), "", "", ""]
+        for position, i in enumerate(indexes):
+            word, previous = code[position], code[position - 1]
+            field = code[position + 1 + (code[position + 1] == "?")]
+            if word == "." and field in self.hidden_fields and previous not in ("labels", "annotations"):
+                words[i] = f"[k8s_unknown('{field}')]."
+            elif word[0] in "'\"" and word[1:-1] in self.hidden_fields and code[position + 1] in ("in", "]"):
+                words[i] = f"k8s_unknown({word})"
+            elif word == "variables" and previous != "." and (name := code[position + 2]) in self.variables:
+                if not isinstance(value := self.evaluate(self.variables[name]), ExpressionFailure):
+                    variables[name] = value
+                else:  # an error or an optional value cannot be passed in
+                    words[indexes[position + 1]] = words[indexes[position + 2]] = ""
+                    words[i] = f"({self._rewrite(self.variables[name], variables)})"
+            elif word in self.known_paths and previous != ".":
+                rest, path, end = "".join(code[position + 1 : position + 30]), word, 0
+                while step := _STEP.match(rest, end):
+                    path, end = f"{path}.{step[1] or step[2]}", step.end()
+                known = [f"{word}.{known_path}." for known_path in self.known_paths[word]]
+                tests_presence = code[position - 2] + previous == "has(" or rest[end:].startswith(("==null", "!=null"))
+                if not any(f"{path}.".startswith(k) or (tests_presence and k.startswith(f"{path}.")) for k in known):
+                    words[i] = f"k8s_unknown('{path}')"
+            if len(words[i]) > _MAX_LENGTH:
+                raise MemoryError
+        return "".join(words)
+
+
+def _read_unknown(name: str) -> None:
+    _unknown_reads.append(name)
+    raise ValueError(name)
+
+
+@lru_cache(maxsize=4096)
+def _compile(expression: str) -> Any:
+    if may_grow_beyond_memory(expression):
+        raise MemoryError
+    with suppress(RuntimeError):  # loops with two variables cannot be counted, but the library has a limit too
+        return _environment().compile(with_counted_loops(expression))
+    return _environment().compile(expression)
+
+
+@cache
+def _environment() -> Any:
+    from cel_expr_python import cel
+    from cel_expr_python.ext import ext_bindings, ext_optional, ext_strings
+
+    from kschedctl.cel.library import declarations, policy_declarations
+
+    names = ("object", "oldObject", "request", "params", "namespaceObject", "variables")
+    return cel.NewEnv(
+        config=cel.NewEnvConfigFromYaml("extensions:\n- name: cel.lib.ext.comprev2\n"),
+        variables=dict.fromkeys(names, cel.Type.DYN),
+        extensions=[ext_strings.ExtStrings(2), ext_bindings.ExtBindings(), ext_optional.ExtOptional()],
+        functions=[*declarations(), *policy_declarations(_read_unknown)],
+    )
