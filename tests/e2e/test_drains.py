@@ -108,6 +108,21 @@ def test_bare_pod_needs_force(cluster):
     with_force.check(passed=True, pending=0)
 
 
+@pytest.mark.parametrize(
+    ("flag", "workload"),
+    [
+        ("--delete-emptydir-data", m.deployment("web", 1, m.pod_spec(100, volumes=[{"name": "a", "emptyDir": {}}]))),
+        ("--ignore-daemonsets", m.workload("DaemonSet", "agent", m.pod_spec(100))),
+    ],
+)
+def test_drain_fails_without_a_flag_that_a_pod_needs(cluster, flag, workload):
+    start(cluster, workload)
+    without_flag = drain(cluster, "failed", f"{flag}=false")
+    with_flag = drain(cluster, "drained", flag)
+    without_flag.check(passed=False)
+    with_flag.check(passed=True, pending=0)
+
+
 def test_pod_selector_skips_the_protected_pod(cluster):
     start(cluster, WEB, m.deployment("api", 1, m.pod_spec(1000)), m.pdb("api", minAvailable=1))
     prediction = drain(cluster, "drained", "--pod-selector", "app=web")
