@@ -8,7 +8,7 @@ from kschedctl.objects.extensions import WebhookRule
 from kschedctl.objects.meta import KubeObject, LabelSelector, TopLevel
 
 
-class PolicyRule(WebhookRule, frozen=True):
+class NamedRule(WebhookRule, frozen=True):
     """A NamedRuleWithOperations. Redaction must replace each resource name, because an empty list means all."""
 
     resource_names: tuple[str, ...] = ()
@@ -17,8 +17,8 @@ class PolicyRule(WebhookRule, frozen=True):
 class MatchResources(KubeObject, frozen=True):
     """The requests that a policy or binding covers. An absent selector matches everything."""
 
-    resource_rules: tuple[PolicyRule, ...] = ()
-    exclude_resource_rules: tuple[PolicyRule, ...] = ()
+    resource_rules: tuple[NamedRule, ...] = ()
+    exclude_resource_rules: tuple[NamedRule, ...] = ()
     namespace_selector: LabelSelector | None = None
     object_selector: LabelSelector | None = None
     match_policy: str = ""

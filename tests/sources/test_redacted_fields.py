@@ -156,7 +156,7 @@ OPAQUE = {
         "NodeSpec": ("provider_id",),
         "NodeClaimStatus": ("provider_id",),
         "ContainerPort": ("name",),
-        "PolicyRule": ("resource_names",),
+        "NamedRule": ("resource_names",),
         "ParamRef": ("name", "namespace"),
         "DataSource": ("api_group", "kind", "name"),
         "PodTemplateSpec": ("kschedctl_digest",),

@@ -80,7 +80,7 @@ KEPT: Final = MappingProxyType(
         leases.LeaseSpec: ("renew_time",),
         extensions.Webhook: ("failure_policy", "side_effects"),
         extensions.WebhookRule: ("api_groups", "api_versions", "operations", "resources", "scope"),
-        admission_policies.PolicyRule: ("api_groups", "api_versions", "operations", "resources", "scope"),
+        admission_policies.NamedRule: ("api_groups", "api_versions", "operations", "resources", "scope"),
         admission_policies.MatchResources: ("match_policy",),
         admission_policies.ParamKind: ("api_version", "kind"),
         admission_policies.ParamRef: ("parameter_not_found_action",),
