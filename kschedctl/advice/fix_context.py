@@ -108,11 +108,9 @@ class FixContext:
         self, pod_record: PodRecord, plugins: Collection[str] | None
     ) -> tuple[PreFilterPhase, dict[str, Mask]]:
         """Run each of the plugins independently. None selects all."""
-        node_count, pre_filter_phase, rejected_by_plugin = (
-            self.cluster.nodes.count,
-            PreFilterPhase(),
-            dict[str, Mask](),
-        )
+        node_count = self.cluster.nodes.count
+        pre_filter_phase = PreFilterPhase()
+        rejected_by_plugin = dict[str, Mask]()
         if plugins is not None:
             pre_filter_phase.skipped |= {plugin.name for plugin in self.framework.plugins} - set(plugins)
         for plugin in self.framework.plugins_at(ExtensionPoint.PRE_FILTER):

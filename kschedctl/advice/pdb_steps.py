@@ -300,10 +300,8 @@ def overlap_steps(_: Trials, failures: Failures) -> Iterator[Steps]:
             is_covered = all(kept.selects(pod) for pod in pods if spare.selects(pod))
             is_as_strict = kept.expected_pods - kept.desired_healthy <= spare.expected_pods - spare.desired_healthy
             if is_covered and is_as_strict and spare.source.metadata.controller is None:
-                key, source = (
-                    WorkloadKey("PodDisruptionBudget", *object_key(spare.source)),
-                    deployment_source(spare.source),
-                )
+                key = WorkloadKey("PodDisruptionBudget", *object_key(spare.source))
+                source = deployment_source(spare.source)
                 step = ChangeStep(
                     "pdb",
                     f"Delete PDB {spare.name}, since {kept.name} protects the same pods",

@@ -79,10 +79,8 @@ def binding_mode_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     open_classes = (name for _, result in failures.failing for name in result.api_state.immediate_volumes.open_classes)
     targets = [Reference("StorageClass", "", name) for name in dict.fromkeys(open_classes)]
     if targets and all(map(failures.definitions.has, targets)):
-        names, operations = (
-            format_names([each.name for each in targets]),
-            (add_op(WAIT_FOR_FIRST_CONSUMER, "volumeBindingMode"),),
-        )
+        names = format_names([each.name for each in targets])
+        operations = (add_op(WAIT_FOR_FIRST_CONSUMER, "volumeBindingMode"),)
         yield (
             ChangeStep(
                 "storage-class",
@@ -288,10 +286,8 @@ def headroom_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         usage = Utilization.from_cluster(failures.session.cluster)
         for node_type in _node_types(failures, [node for node in loaded_nodes if node.name in selected])[:1]:
             if (node_usage := usage.total({node_type.like}).get(headroom.resource)) and node_usage.allocatable:
-                count, zones = (
-                    ceil(missing_capacity(headroom, result) / node_usage.allocatable),
-                    node_type.zones or ("",),
-                )
+                count = ceil(missing_capacity(headroom, result) / node_usage.allocatable)
+                zones = node_type.zones or ("",)
                 counts = Counter(zones[index % len(zones)] for index in range(count))
                 yield (_add_nodes_step(failures, [(node_type, zone, n) for zone, n in counts.items()]),)
 

@@ -168,10 +168,8 @@ class Screen:
         """Return whether `other_fix` is a part of `fix`, or by default, a cheaper alternative to a workaround."""
         if other_fix.verification.unscheduled_replicas:
             return False
-        fix_kind, is_cheaper = (
-            fix.changes[0].kind,
-            not self._search_limits.allow_disruptive and other_fix.cost < fix.cost,
-        )
+        fix_kind = fix.changes[0].kind
+        is_cheaper = not self._search_limits.allow_disruptive and other_fix.cost < fix.cost
         if is_cheaper and (
             fix_kind in ("spread-drop", "pod-limit")
             or fix_kind == other_fix.changes[0].kind == "spread-relax"

@@ -50,10 +50,8 @@ def _translate_operation(operation: Operation, pod: Any, template: Any) -> Opera
     *parent_tokens, last_token = split_pointer(operation["path"])
     for path_token in parent_tokens:
         path_tokens.append(_index_in_template(path_token, pod_value, template_value))
-        pod_value, template_value = (
-            _child_value(pod_value, path_token),
-            _child_value(template_value, path_tokens[-1]),
-        )
+        pod_value = _child_value(pod_value, path_token)
+        template_value = _child_value(template_value, path_tokens[-1])
     if operation["op"] != "remove" and (last_token == "-" or not isinstance(pod_value, list)):
         return add_with_parents(template, operation["value"], *path_tokens, last_token)
     return {**operation, "path": pointer(*path_tokens, _index_in_template(last_token, pod_value, template_value))}

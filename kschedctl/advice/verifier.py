@@ -228,11 +228,9 @@ class FixVerifier:
 
     def apply(self, forked_simulator: Simulator, steps: Sequence[FixStep]) -> Pod:
         """Apply all edits other than evictions, settle the fork, and return the edited candidate."""
-        composed_patches, pod, api_state = (
-            compose_patches(steps, self._document_for),
-            self.pod,
-            forked_simulator.api_state,
-        )
+        composed_patches = compose_patches(steps, self._document_for)
+        pod = self.pod
+        api_state = forked_simulator.api_state
         for patch_target, document in composed_patches.documents.items():
             if patch_target is None:
                 pod = with_dry_run_of(self.pod, msgspec.convert(document, Pod))

@@ -48,10 +48,8 @@ def request_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iter
     if spec.runtime_class_name and 2 * origin.overhead > to_resource_units(
         resource, pod_requests(spec).get(resource, ZERO)
     ):
-        owner, path = (
-            NamedObject(kind="RuntimeClass", name=spec.runtime_class_name),
-            ("overhead", "podFixed", resource),
-        )
+        owner = NamedObject(kind="RuntimeClass", name=spec.runtime_class_name)
+        path = ("overhead", "podFixed", resource)
         origin = replace(origin, owner=owner, field=".".join(path), path=pointer(*path))
     yield origin
 

@@ -198,10 +198,8 @@ def _restore_label(key: str, value: str, hosts: Sequence[str], others: Sequence[
 
 
 def _restore_taint(taint: Taint, value: str, index_by_node: Mapping[str, int]) -> Suspect:
-    names, paths = (
-        sorted(index_by_node),
-        {name: ("spec", "taints", index, "value") for name, index in index_by_node.items()},
-    )
+    names = sorted(index_by_node)
+    paths = {name: ("spec", "taints", index, "value") for name, index in index_by_node.items()}
     evidence = (
         SuspectField(
             WorkloadKey("Node", "", name), pointer(*paths[name]), f"taint {taint.key}", taint.value, value, WITNESSES

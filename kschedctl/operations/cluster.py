@@ -163,10 +163,8 @@ class Cluster(Struct, frozen=True, dict=True):
             scheduler = given_settings.configuration(shown=inferred_gates)
             if (exposed_settings := given_settings.with_exposed(platform, loaded.objects)) is not given_settings:
                 try:
-                    given_settings, scheduler = (
-                        exposed_settings,
-                        exposed_settings.configuration(shown=inferred_gates),
-                    )
+                    given_settings = exposed_settings
+                    scheduler = exposed_settings.configuration(shown=inferred_gates)
                 except KschedError as error:
                     warning_text = (
                         f"ignored {exposed_settings.path}: {error.message}; pass the "

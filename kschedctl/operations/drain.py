@@ -82,11 +82,9 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
     """
     cluster = cluster.with_autoscaler_changes(question.changes)
     prepared_simulation = PreparedSimulation.read(cluster, question, observer=observer)
-    report_header, options, spec = (
-        prepared_simulation.head,
-        prepared_simulation.scheduling,
-        prepared_simulation.plan(record_events=question.timeline, measures_slack=cluster.options.orders != 1),
-    )
+    report_header = prepared_simulation.head
+    options = prepared_simulation.scheduling
+    spec = prepared_simulation.plan(record_events=question.timeline, measures_slack=cluster.options.orders != 1)
     drain_options = DrainOptions(
         question.force,
         Selector(parse_selector(question.pod_selector) if question.pod_selector else ()),

@@ -120,10 +120,8 @@ def explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Ex
     if not pod_records:
         return []
     cluster_state = cluster.session.cluster
-    report_header, claim_users = (
-        ReportHeader(cluster.scheduler_summary(None), cluster.summary),
-        ClaimUsers(cluster_state),
-    )
+    report_header = ReportHeader(cluster.scheduler_summary(None), cluster.summary)
+    claim_users = ClaimUsers(cluster_state)
     return [
         replace(
             bound_explanation(

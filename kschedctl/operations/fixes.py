@@ -57,10 +57,8 @@ def whole_question(
     base: ManifestSet | None = None,
 ) -> WholeQuestion:
     """Describe a question whose `main` simulation gave `first`, which was inspected."""
-    definitions, blocked_pods = (
-        Definitions(release, first.api_state.loaded, base),
-        dict[WorkloadKey, PodToFix | None](),
-    )
+    definitions = Definitions(release, first.api_state.loaded, base)
+    blocked_pods = dict[WorkloadKey, PodToFix | None]()
 
     def blocked_pod(result: SimulationResult, pod: TrackedPod) -> PodToFix | None:
         if pod.workload not in blocked_pods:
@@ -161,10 +159,8 @@ class Advice:
         count = (
             1 if len(first.tasks) > _MAX_PODS_FOR_SEVERAL else _MAX_WORKLOADS_IF_LARGE if is_large else _MAX_WORKLOADS
         )
-        searches, gangs = (
-            iter(range(count)),
-            {f"{pod.pod.namespace}/{pod.pod.spec.pod_group}": pod for pod in reversed(pending.values())},
-        )
+        searches = iter(range(count))
+        gangs = {f"{pod.pod.namespace}/{pod.pod.spec.pod_group}": pod for pod in reversed(pending.values())}
 
         def suggestions(pods: Sequence[TrackedPod]) -> list[SuggestionReport]:
             return self._for_workload(pods, scale_up) if pods and next(searches, None) is not None else []

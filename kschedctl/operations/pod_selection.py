@@ -318,11 +318,9 @@ def _replacement(cluster: Cluster, reference: str, namespace: str | None) -> Pod
     from kschedctl.simulation.store import Store  # a single pod does not need it
 
     loaded_objects = cluster.session.autoscaling.loaded.objects
-    before, after, found = (
-        Store(loaded_objects),
-        Store(cluster.objects),
-        resolve_reference(loaded_objects, reference, namespace),
-    )
+    before = Store(loaded_objects)
+    after = Store(cluster.objects)
+    found = resolve_reference(loaded_objects, reference, namespace)
     if found.kind.lower() != "pod" or (old_pod := before.pod((found.namespace, found.name))) is None:
         return None
     pods = after.descendant_pods(before.workload_of(old_pod))

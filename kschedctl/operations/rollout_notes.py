@@ -62,10 +62,8 @@ def _uneven_spread_notes(
     if fixed_manifests and (len(simulation_result.tasks) <= _MAX_PODS_TO_RESIMULATE or spec.replay is not None):
         evenly_spread = _evenly_spread(run_plan(cluster.session, options, replace(spec, manifests=manifests)))
     elif fixed_manifests:
-        evenly_spread, verification_text = (
-            _evenly_spread_afterward(simulation_result, fixed_manifests),
-            "verified as a follow-up rollout",
-        )
+        evenly_spread = _evenly_spread_afterward(simulation_result, fixed_manifests)
+        verification_text = "verified as a follow-up rollout"
     return [
         f"{spread.workload} ends unevenly spread over {spread.topology_key}: "
         f"{', '.join(map(str, spread.domain_counts))} pods (skew "

@@ -118,13 +118,11 @@ def simulate_with_report(
     it has another idea of success, and so compares the orders of events itself.
     """
     prepared_simulation, wants_detail = PreparedSimulation(cluster, question, manifest_set), question.detail
-    options, spec = (
-        scheduling_options(cluster, question),
-        replace(
-            simulation_spec(question, manifest_set, stdin),
-            count_excess_pods=True,
-            measures_slack=cluster.options.orders != 1,
-        ),
+    options = scheduling_options(cluster, question)
+    spec = replace(
+        simulation_spec(question, manifest_set, stdin),
+        count_excess_pods=True,
+        measures_slack=cluster.options.orders != 1,
     )
     run = partial(
         run_plan,

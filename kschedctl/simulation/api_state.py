@@ -324,12 +324,10 @@ class ApiState(Store):
 
     def bind(self, tracked_pod: TrackedPod, pod_record: PodRecord, node: str) -> None:
         """Record that the scheduler bound a pod."""
-        tracked_pod.outcome, tracked_pod.node, tracked_pod.message, tracked_pod.record = (
-            Outcome.SCHEDULED,
-            node,
-            "",
-            pod_record,
-        )
+        tracked_pod.outcome = Outcome.SCHEDULED
+        tracked_pod.node = node
+        tracked_pod.message = ""
+        tracked_pod.record = pod_record
         pod = running_pod(pod_record.pod, node)
         if not self.becomes_ready(pod):
             pod = replace(pod, status=replace(pod.status, conditions=_NOT_READY))
@@ -400,11 +398,9 @@ class ApiState(Store):
             if shutdown is ShutdownMode.GRACEFUL:
                 self.watch.terminating[key] = pod, grace_period
         if (tracked_pod := self.tracked_by_key.pop(key, None)) is not None:
-            tracked_pod.node, tracked_pod.outcome, tracked_pod.message = (
-                None,
-                Outcome.UNSCHEDULABLE,
-                "evicted and not recreated",
-            )
+            tracked_pod.node = None
+            tracked_pod.outcome = Outcome.UNSCHEDULABLE
+            tracked_pod.message = "evicted and not recreated"
             if deletion.origin is None or (origin is PodOrigin.DISPLACED and pod.metadata.controller is None):
                 tracked_pod.withdrawn = True
                 self.tracked_pods.pop(tracked_pod, None)

@@ -179,10 +179,8 @@ class DisruptionBudgets:
         if len(pdb_states) != 1 or not pdb_states[0].allows_eviction(pod):
             return pdb_states
         if is_healthy(pod):
-            pdb_states[0].healthy, pdb_states[0].disruptions_allowed = (
-                pdb_states[0].healthy - 1,
-                pdb_states[0].disruptions_allowed - 1,
-            )
+            pdb_states[0].healthy = pdb_states[0].healthy - 1
+            pdb_states[0].disruptions_allowed = pdb_states[0].disruptions_allowed - 1
         return []
 
     def _sync_status(self, pdb_state: PdbState) -> PdbState:

@@ -39,10 +39,8 @@ def evaluate_gang_member(session: Session, pod: PodRecord) -> Iterator[Decision]
     if min_count is None:
         yield session.scheduler.decide(pod, cluster)
         return
-    running_count, pending_members = (
-        len(GroupMembers.for_cluster(cluster).scheduled_pod_ids(gang_key)),
-        pending_gang_members(session, pod),
-    )
+    running_count = len(GroupMembers.for_cluster(cluster).scheduled_pod_ids(gang_key))
+    pending_members = pending_gang_members(session, pod)
     with cluster.fork():
         member_results = [_schedule_member(session, pod_record) for pod_record in pending_members]
     has_quorum = running_count + sum(member_result.node is not None for member_result in member_results) >= min_count

@@ -66,11 +66,9 @@ class PodCreation:
 
     def on_write(self, old_pod: Pod | None, new_pod: Pod | None, pending_record: PodRecord | None) -> list[TrackedPod]:
         """Update quota usage for a changed or deleted pod, and return the requests that are worth retrying."""
-        pod, quotas, admit_existing = (
-            old_pod or new_pod,
-            self._session.quotas,
-            self._session.admission.admit_existing,
-        )
+        pod = old_pod or new_pod
+        quotas = self._session.quotas
+        admit_existing = self._session.admission.admit_existing
         if pod is None:
             return []
         if quotas.quotas_in(pod.namespace):
@@ -187,11 +185,9 @@ class PodCreation:
                 Stage.CREATE, BlockCode.ADMISSION, rejecting_object, wait_text, (), settings
             )
             return
-        tracked_pod.outcome, tracked_pod.message, tracked_pod.invalid_field = (
-            Outcome.INVALID,
-            admission_rejection.explained,
-            admission_rejection.errors[0].path,
-        )
+        tracked_pod.outcome = Outcome.INVALID
+        tracked_pod.message = admission_rejection.explained
+        tracked_pod.invalid_field = admission_rejection.errors[0].path
         stage = Stage.APPLY if rejecting_object is None else Stage.CREATE
         tracked_pod.blocked = self._earlier_replica_block(pod) or BlockReason(
             stage, BlockCode.INVALID, rejecting_object or tracked_pod.workload, tracked_pod.message, (), settings

@@ -326,10 +326,8 @@ class QueueAdmission:
             return False
         if is_changed := self._configuration != [world.all(kind) for kind in CONFIGURATION_KINDS]:
             self._start_manager()
-        has_new_owners, self._swept_revision = (
-            world.ownership.revision != self._swept_revision,
-            world.ownership.revision,
-        )
+        has_new_owners = world.ownership.revision != self._swept_revision
+        self._swept_revision = world.ownership.revision
         for workload in list(self.manager.workloads.values()):
             is_single_pod = owner_key(workload.source).kind == "Pod"
             if (

@@ -150,10 +150,8 @@ class QuotaLedger:
                     (total_usage(quota, [pod]), pod_count) for pod, pod_count in pods if pod.namespace == namespace
                 ]
                 for resource_name, used_amount in self.used(quota).items():
-                    hard_limit, requested_amount = (
-                        parse_quantity(quota.spec.hard[resource_name]),
-                        sum((multiply(u[resource_name], n) for u, n in usage_per_pod), ZERO),
-                    )
+                    hard_limit = parse_quantity(quota.spec.hard[resource_name])
+                    requested_amount = sum((multiply(u[resource_name], n) for u, n in usage_per_pod), ZERO)
                     if requested_amount != ZERO and used_amount + requested_amount > hard_limit:
                         exceeded_limits.append(
                             (quota, QuotaShortage(resource_name, hard_limit, used_amount, requested_amount))

@@ -92,11 +92,9 @@ class Session:
         self.cluster: ClusterState
         reused_records: Mapping[int, PodRecord] | None
         if base_session is not None and base_session.admission.context == context:
-            self.admission, pod_classes, reused_records = (
-                base_session.admission,
-                base_session.cluster.pods.classes,
-                base_session._records,
-            )
+            self.admission = base_session.admission
+            pod_classes = base_session.cluster.pods.classes
+            reused_records = base_session._records
         else:
             self.admission, reused_records = AdmissionChain(context), None
             pod_classes = PodClasses(resize_rules(gates))

@@ -166,10 +166,8 @@ class Simulator:
         Raises:
             EndlessError: The cluster does not converge.
         """
-        controllers, max_rounds = (
-            [*self.controllers, *extra_controllers],
-            _MAX_ROUNDS + 2 * len(self.session.cluster.pods),
-        )
+        controllers = [*self.controllers, *extra_controllers]
+        max_rounds = _MAX_ROUNDS + 2 * len(self.session.cluster.pods)
         for _ in range(max_rounds):
             for controller in controllers:
                 controller.reconcile(self.api_state)

@@ -202,10 +202,8 @@ def workload_reason(tracked_pods: Iterable[TrackedPod]) -> BlockReason | None:
 
     A replica that waits for an earlier one counts last, because the earlier one's reason is the cause.
     """
-    reasons, stage_order = (
-        dict.fromkeys(filter(None, (tracked_pod.reason for tracked_pod in tracked_pods))),
-        list(Stage),
-    )
+    reasons = dict.fromkeys(filter(None, (tracked_pod.reason for tracked_pod in tracked_pods)))
+    stage_order = list(Stage)
     return min(reasons, key=lambda r: (r.code == BlockCode.EARLIER_REPLICA, stage_order.index(r.stage)), default=None)
 
 

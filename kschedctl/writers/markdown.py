@@ -158,10 +158,8 @@ def _inline_code(text: str) -> str:
 
 
 def _render_fact(fact: Fact) -> str:
-    label, escaped_texts = (
-        f"- **{escape_markdown(sentence_case(fact.label))}**:",
-        list(map(escape_markdown, fact.texts)),
-    )
+    label = f"- **{escape_markdown(sentence_case(fact.label))}**:"
+    escaped_texts = list(map(escape_markdown, fact.texts))
     lines = (
         [f"{label} {escaped_texts[0]}"]
         if len(escaped_texts) == 1

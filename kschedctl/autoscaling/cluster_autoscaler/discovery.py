@@ -164,10 +164,8 @@ class _GroupFinder:
         return {name_by_group_id[group]: rule.priority for rule in ascending_rules for group in rule.groups}
 
     def _build_group(self, name: str, member_nodes: Sequence[Node], priority: int | None) -> AutoscaledGroup:
-        group_entry, status = (
-            self._entry_by_group.get(name, GroupEntry(name)),
-            self._status_by_group.get(name, NodeGroupStatus()),
-        )
+        group_entry = self._entry_by_group.get(name, GroupEntry(name))
+        status = self._status_by_group.get(name, NodeGroupStatus())
         sample_nodes = member_nodes
         if group_entry.like:
             like_name = match_node_name([node.name for node in self._nodes], group_entry.like)

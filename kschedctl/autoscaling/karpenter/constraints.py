@@ -45,10 +45,8 @@ class PodConstraints(Struct, frozen=True):
         """Return the constraints of a pod before any relaxation."""
         affinity = spec.affinity or Affinity()
         node_affinity = affinity.node_affinity or NodeAffinity()
-        pod_affinity, anti_affinity = (
-            affinity.pod_affinity or PodAffinity(),
-            affinity.pod_anti_affinity or PodAffinity(),
-        )
+        pod_affinity = affinity.pod_affinity or PodAffinity()
+        anti_affinity = affinity.pod_anti_affinity or PodAffinity()
         return cls(
             spec.node_selector,
             node_affinity.required.node_selector_terms if node_affinity.required else (),

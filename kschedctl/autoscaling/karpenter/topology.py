@@ -92,10 +92,8 @@ class TopologyTracker:
             )
             selector = replace(selector, match_expressions=selector.match_expressions + added_requirements)
         node_term_alternatives = constraints.node_term_alternatives()
-        honors_affinity, honors_taints = (
-            spread_constraint.node_affinity_policy != "Ignore",
-            spread_constraint.node_taints_policy == "Honor",
-        )
+        honors_affinity = spread_constraint.node_affinity_policy != "Ignore"
+        honors_taints = spread_constraint.node_taints_policy == "Honor"
         topology_group = TopologyGroup(
             TopologyKind.SPREAD,
             spread_constraint.topology_key,

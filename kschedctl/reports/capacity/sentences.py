@@ -19,10 +19,8 @@ def verdict(report: Capacity) -> str:
     """Summarize the result in one sentence."""
     fitting_node_count = sum(node.total > 0 for node in report.nodes)
     location_text = f"on {f'{fitting_node_count} of ' if report.sets else ''}{plural(len(report.nodes), 'node')}"
-    unit_text, location_text = (
-        counted_unit_text(report),
-        "within the ResourceQuota" if report.blocked_by_quota else location_text,
-    )
+    unit_text = counted_unit_text(report)
+    location_text = "within the ResourceQuota" if report.blocked_by_quota else location_text
     if report.blocked_by is not None and report.blocked_by.kind in ("ClusterQueue", "LocalQueue"):
         location_text = f"in {report.blocked_by.kind} {report.blocked_by.name}"
     if not report.sets:

@@ -79,12 +79,10 @@ def _missing_text(failures: Sequence[Failure]) -> str:
 
 
 def _shortage_text(detail: FailureDetail) -> str:
-    resource, requested_amount, free_amount, allocatable_amount = (
-        detail.subject,
-        detail.needs or 0,
-        detail.free or 0,
-        detail.total,
-    )
+    resource = detail.subject
+    requested_amount = detail.needs or 0
+    free_amount = detail.free or 0
+    allocatable_amount = detail.total
     available_amount, availability_word = (
         (allocatable_amount, "allocatable")
         if allocatable_amount is not None and allocatable_amount < requested_amount

@@ -98,11 +98,9 @@ def _added_affinity_notes(decision: Decision) -> Iterator[str]:
 def _assumed_request_notes(decision: Decision) -> Iterator[str]:
     """Note if the default requests assumed for scoring decided the winner."""
     plugin_name = NodeResourcesFit.spec.name
-    score_phase, score_column, plugin_args = (
-        decision.scores,
-        _score_column(decision, plugin_name),
-        _plugin_args(decision, plugin_name),
-    )
+    score_phase = decision.scores
+    score_column = _score_column(decision, plugin_name)
+    plugin_args = _plugin_args(decision, plugin_name)
     if (
         score_phase is None
         or score_column is None

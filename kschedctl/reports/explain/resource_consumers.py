@@ -69,10 +69,8 @@ def _consumers_on_node(decision: Decision, node: NodeReport) -> Iterator[Holder]
 
 def _affinity_matches(decision: Decision, pod_records: Sequence[PodRecord]) -> list[str]:
     """Name the pods that match all of the pod's required affinity terms, if it has any."""
-    affinity_terms, matching_pod_names = (
-        parse_affinity_terms(decision.pod.pod.spec, decision.pod.namespace).required,
-        [],
-    )
+    affinity_terms = parse_affinity_terms(decision.pod.pod.spec, decision.pod.namespace).required
+    matching_pod_names = []
     for pod_record in pod_records if affinity_terms else ():
         namespace = decision.cluster.objects.find(Namespace, pod_record.namespace)
         namespace_labels = namespace.metadata.labels if namespace else {}
@@ -210,10 +208,8 @@ def device_consumers(decision: Decision, rejected_nodes: Sequence[NodeReport]) -
     for node in nearest_nodes([node for node in rejected_nodes if node.name in contended_nodes], 1):
         details = decision.row_details(decision.cluster.nodes.row_of[node.name])
         for held_device in dict.fromkeys(held_device for detail in details for held_device in detail.held):
-            claim, pods = (
-                f"{held_device.namespace}/{held_device.claim}",
-                [f"{held_device.namespace}/{pod}" for pod in held_device.pods],
-            )
+            claim = f"{held_device.namespace}/{held_device.claim}"
+            pods = [f"{held_device.namespace}/{pod}" for pod in held_device.pods]
             consumers.setdefault(claim, DeviceHolder(claim=claim, pods=pods, devices=[])).devices.append(
                 held_device.device
             )

@@ -37,11 +37,9 @@ def allocation_samples(tracked_pods: Sequence[TrackedPod], final_utilization: Ut
         {} if tracked_pod.record is None else {**tracked_pod.record.pod_class.requests, PODS: 1}
         for tracked_pod in tracked_pods
     ]
-    is_placed_by_pod, final_usage, sample_stride = (
-        [tracked_pod.placed for tracked_pod in tracked_pods],
-        final_utilization.total(),
-        -(-len(tracked_pods) // _MAX_SAMPLES),
-    )
+    is_placed_by_pod = [tracked_pod.placed for tracked_pod in tracked_pods]
+    final_usage = final_utilization.total()
+    sample_stride = -(-len(tracked_pods) // _MAX_SAMPLES)
     samples = [
         AllocationSample(arrived_count, {}, {})
         for arrived_count in (*range(0, len(tracked_pods), sample_stride), len(tracked_pods))

@@ -196,10 +196,8 @@ def _evictions_table(evictions: Sequence[EvictedVictim]) -> Table:
             f"{victim.pod} (priority {victim.priority}) on {victim.node}",
             f"  by {victim.by}; replacement: {outcome_text}",
         ]
-        source_node, destination_node = (
-            NodeNames.from_names([victim.node]),
-            NodeNames.from_names([_destination_text(victim)]),
-        )
+        source_node = NodeNames.from_names([victim.node])
+        destination_node = NodeNames.from_names([_destination_text(victim)])
         return Row([victim.pod, victim.priority, source_node, victim.by, destination_node], told=narrow_lines)
 
     return Table(columns, LazyRows(evictions, victim_row), row_noun="pod", limits=_ROW_LIMITS, is_essential=True)

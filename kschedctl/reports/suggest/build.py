@@ -72,10 +72,8 @@ def _commands(step: ChangeStep, definitions: Definitions) -> list[str]:
 
 def pdb_fix_report(fix: PdbFix, definitions: Definitions) -> SuggestionReport:
     """Report a fix with the PDB that it unblocks."""
-    steps, verification = (
-        (fix.step.as_candidate(),),
-        Verification(fix.nodes[0], tuple(fix.nodes), unscheduled_replicas=0),
-    )
+    steps = (fix.step.as_candidate(),)
+    verification = Verification(fix.nodes[0], tuple(fix.nodes), unscheduled_replicas=0)
     suggestion = Suggestion(steps, fix_cost(steps), verification, highest_risk(steps))
     namespace, _, name = fix.pdb.partition("/")
     target = PatchTarget(Reference("PodDisruptionBudget", namespace, name))

@@ -84,10 +84,8 @@ class ImageTable(Mapping[str, ImageSpread]):
     def __getitem__(self, image_name: str) -> ImageSpread:
         if image_name not in self._spread_by_image:
             size_by_position = self._sizes_by_image[image_name]
-            rows, reported_sizes = (
-                self._rows_with_images[list(size_by_position)],
-                np.array(list(size_by_position.values()), np.int64),
-            )
+            rows = self._rows_with_images[list(size_by_position)]
+            reported_sizes = np.array(list(size_by_position.values()), np.int64)
             self._spread_by_image[image_name] = ImageSpread(rows, reported_sizes, self._retained_sizes.get(image_name))
         return self._spread_by_image[image_name]
 

@@ -86,9 +86,9 @@ class PodCount(Struct):
         """Follow only the classes with a nonzero weight, if there are few enough."""
         class_weights = self.weights.amounts
         has_few_classes = len(class_weights) <= _MAX_TRACKED_CLASSES
-        self._moves_by_class, self._class_cursors = (
-            moves,
-            [moves.log_for_class(class_index).cursor() for class_index in class_weights] if has_few_classes else None,
+        self._moves_by_class = moves
+        self._class_cursors = (
+            [moves.log_for_class(class_index).cursor() for class_index in class_weights] if has_few_classes else None
         )
 
     def extend(self, new_weights: Mapping[int, int], class_count: int) -> None:

@@ -108,10 +108,11 @@ class DemandCache:
             init_requests = [
                 (container.resources.requests, container.restart_policy) for container in spec.init_containers
             ]
-            demand_key, status = (
-                (_encode((container_requests, init_requests, host_ports(spec), spec.overhead, spec.resources)), b""),
-                _NO_STATUS,
+            demand_key = (
+                _encode((container_requests, init_requests, host_ports(spec), spec.overhead, spec.resources)),
+                b"",
             )
+            status = _NO_STATUS
         else:
             demand_key = (
                 _encode((spec.containers, spec.init_containers, spec.overhead, spec.resources)),

@@ -64,9 +64,7 @@ class PodsByTemplate:
     def _sort_by_template(self, template_by_pod: Ints) -> None:
         self._sorted_pods = np.argsort(template_by_pod, kind="stable")
         self._template_offsets = np.append(0, np.cumsum(np.bincount(template_by_pod)))
-        self._indexed_count, self._changed_pod_ids, self._unsorted_pods, self._unsorted_count = (
-            len(template_by_pod),
-            [],
-            {},
-            0,
-        )
+        self._indexed_count = len(template_by_pod)
+        self._changed_pod_ids = []
+        self._unsorted_pods = {}
+        self._unsorted_count = 0

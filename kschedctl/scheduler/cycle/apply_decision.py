@@ -132,12 +132,10 @@ def run_permit_plugins(
 
 def unreserve_and_forget(decision: Decision) -> None:
     """Run Unreserve for a pod that waited at Permit, and remove it from its node. Later changes remain."""
-    cluster, framework, pre_filter_phase, pod = (
-        decision.cluster,
-        decision.framework,
-        decision.pre_filter_phase,
-        decision.pod,
-    )
+    cluster = decision.cluster
+    framework = decision.framework
+    pre_filter_phase = decision.pre_filter_phase
+    pod = decision.pod
     assert decision.selected is not None
     assert framework is not None
     assert pre_filter_phase is not None

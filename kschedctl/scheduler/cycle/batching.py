@@ -211,9 +211,7 @@ def _rescore_last_node(
     scores = run_score_plugins(framework, pod, cluster, rows, cached_scores=old_scores)
     if scores.error is not None:
         return False
-    batch.names, batch.raw_scores = (
-        node_names,
-        {score_column.plugin: score_column.raw for score_column in scores.columns},
-    )
+    batch.names = node_names
+    batch.raw_scores = {score_column.plugin: score_column.raw for score_column in scores.columns}
     batch.heap = NodeHeap(zip(scores.totals.tolist(), range(len(node_names)), strict=True))
     return True

@@ -104,11 +104,9 @@ class BestNodes:
 
     def _apply_changed_rows(self, changed_rows: Sequence[int]) -> None:
         """Update the queue after some rows' totals changed."""
-        total_scores, static_scores, tie_break_ranks = (
-            self._row_results.total_by_row,
-            self._static_score_by_row,
-            self._rank_by_row,
-        )
+        total_scores = self._row_results.total_by_row
+        static_scores = self._static_score_by_row
+        tie_break_ranks = self._rank_by_row
         top_score, queued_rows = self._top_score, self._queued_rows
         for row in changed_rows:
             total_score = total_scores[row] if static_scores is None else total_scores[row] + static_scores[row]
@@ -144,11 +142,9 @@ class BestNodesCache:
         static_scores: Ints,
         normalizing_plugins: Sequence[tuple[AnyPlugin, int, Ints]] = (),
     ) -> None:
-        self._row_results, self._static_scores, self._normalizing_plugins = (
-            row_results,
-            static_scores,
-            tuple(normalizing_plugins),
-        )
+        self._row_results = row_results
+        self._static_scores = static_scores
+        self._normalizing_plugins = tuple(normalizing_plugins)
         self._search_order: Ints | None = None
         self._search_start = 0
         self._by_feasible_set: BoundedCache[bytes, BestNodes | None] = BoundedCache(_MAX_CACHE_BYTES)

@@ -245,10 +245,8 @@ class TemplateEvaluation(Struct):
             )
             if not cluster.present.has_all_rows:
                 mask &= cluster.present.mask
-            self._feasible_nodes, self._feasible_valid_for = (
-                _FeasibleNodes.from_mask(mask, self.search_order),
-                (self.row_results.passes_version, cluster.present),
-            )
+            self._feasible_nodes = _FeasibleNodes.from_mask(mask, self.search_order)
+            self._feasible_valid_for = (self.row_results.passes_version, cluster.present)
         return self._feasible_nodes
 
     def _run_pod_filters(

@@ -275,11 +275,9 @@ class _Cycle(Struct, frozen=True):
     def _unschedulable_decision(
         self, node_search: NodeSearch, extender_filter_result: ExtenderFilterResult
     ) -> Decision:
-        pre_filter_phase, filter_phase, total_node_count = (
-            self.evaluation.phase,
-            self.evaluation.filters,
-            self._node_count,
-        )
+        pre_filter_phase = self.evaluation.phase
+        filter_phase = self.evaluation.filters
+        total_node_count = self._node_count
         if self.framework.is_resize(self.pod):
             total_node_count = 1
         examined_mask = self._examined_mask(node_search.examined)

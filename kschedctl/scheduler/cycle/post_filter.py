@@ -97,9 +97,7 @@ def _preemption_success_message(
     """Return the event text for a successful preemption. Of several tied nodes, it names the first."""
     if not framework.version.facts.preemption_is_told or preemption_result.nominated is None:
         return ""
-    node, victims = (
-        cluster.nodes.names[preemption_result.nominated],
-        preemption_result.candidates[preemption_result.nominated].victims,
-    )
+    node = cluster.nodes.names[preemption_result.nominated]
+    victims = preemption_result.candidates[preemption_result.nominated].victims
     found_text = "potential victims for pod resize" if framework.is_resize(pod) else "a potential placement for pod"
     return f"{PREEMPTION_PREFIX}found {found_text} on node {node}, preempting {len(victims)} victims"

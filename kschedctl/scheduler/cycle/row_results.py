@@ -143,10 +143,8 @@ class RowResults(Struct, eq=False):
                     self.passes[row] = row_passes
                     self.passes_version += 1
             return
-        rows, usage_class_results = (
-            np.array(changed_rows, np.int64),
-            cluster.extension(_ResultsByUsageClass, _ResultsByUsageClass),
-        )
+        rows = np.array(changed_rows, np.int64)
+        usage_class_results = cluster.extension(_ResultsByUsageClass, _ResultsByUsageClass)
         if formula is not None and resource_table is not None:
             passing_mask, total_scores = formula.evaluate(resource_table.terms.take(rows, axis=1), ARRAY_OPS)
         elif self.needs_full_evaluation or not self._reads_only_usage or not usage_class_results.is_worth_trying():
@@ -205,10 +203,8 @@ class _ResultsByUsageClass:
         passing_mask, total_scores = self._results.get(evaluate_rows) or (np.zeros(0, bool), np.zeros(0, np.int64))
         if class_ids[class_ids.argmax()] >= len(passing_mask):
             new_results = evaluate_rows(usage_classes.synthetic_rows(len(passing_mask)))
-            passing_mask, total_scores = (
-                np.append(passing_mask, new_results[0]),
-                np.append(total_scores, new_results[1]),
-            )
+            passing_mask = np.append(passing_mask, new_results[0])
+            total_scores = np.append(total_scores, new_results[1])
             self._results.put(
                 evaluate_rows,
                 (passing_mask, total_scores),

@@ -355,10 +355,8 @@ def _as_bool(eval_result: Any) -> bool | CelProblem:
         return CelProblem("runtime", runtime_problem(str(native_value)))
     conversion_error = f"unsupported type conversion from '{type_name}' to bool"
     if encoded_type := _encoded_type_name(native_value):
-        type_name, conversion_error = (
-            f"kubernetes.{encoded_type}",
-            f"type conversion error from '{encoded_type}' to 'bool'",
-        )
+        type_name = f"kubernetes.{encoded_type}"
+        conversion_error = f"type conversion error from '{encoded_type}' to 'bool'"
     error_text = f"CEL result of type {type_name} could not be converted to bool: {conversion_error}"
     return CelProblem("runtime", error_text)
 

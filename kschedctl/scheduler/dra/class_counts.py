@@ -86,10 +86,8 @@ class ClassCounts:
         for pool in self._groups_by_pool if changed_pools is None else set(changed_pools):
             usage = self._usage.pool_usage(pool)
             for device_group in self._groups_by_pool.get(pool, ()):
-                previous_count, device_group.allocated_count = (
-                    device_group.allocated_count,
-                    device_group.count_allocated(usage),
-                )
+                previous_count = device_group.allocated_count
+                device_group.allocated_count = device_group.count_allocated(usage)
                 self._allocated[device_group.rows] += device_group.allocated_count - previous_count
         return self._allocated
 

@@ -300,10 +300,8 @@ class DeviceSearch:
     def _selector_error(self, selector: RequestSelector, problem: CelProblem, candidate: CandidateDevice) -> str:
         selector_source, error_text = selector.source, problem.message
         if self._rules.selector_errors_name_the_device and problem.kind == "runtime":
-            selector_source, error_text = (
-                f"{selector_source} on device {candidate.id}",
-                with_optional_field_hint(error_text),
-            )
+            selector_source = f"{selector_source} on device {candidate.id}"
+            error_text = with_optional_field_hint(error_text)
         return f"{selector_source}: CEL {problem.kind} error: {error_text}"
 
     def _matches_node(self, request: ExactRequest, candidate: CandidateDevice) -> bool:

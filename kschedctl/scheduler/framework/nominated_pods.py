@@ -35,12 +35,10 @@ def find_nominated_pods(pod: PodRecord, rows: Rows, row_mask: Mask | None = None
     nodes, pods = cluster.nominations.by_row(cluster.nodes)
     counts_in_full, counts_as_empty = _classify_nominated(pod, pods, cluster)
     is_relevant = counts_in_full | counts_as_empty
-    nodes, pods, counts_in_full, counts_as_empty = (
-        nodes[is_relevant],
-        pods[is_relevant],
-        counts_in_full[is_relevant],
-        counts_as_empty[is_relevant],
-    )
+    nodes = nodes[is_relevant]
+    pods = pods[is_relevant]
+    counts_in_full = counts_in_full[is_relevant]
+    counts_as_empty = counts_as_empty[is_relevant]
     starts_node = np.diff(nodes, prepend=-1) != 0
     nominated_nodes, node_position = nodes[starts_node], np.cumsum(starts_node) - 1
     column_by_node = np.full(cluster.nodes.count, -1, np.int64)

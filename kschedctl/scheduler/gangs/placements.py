@@ -45,10 +45,8 @@ def find_best_placement(
     group_results: list[GroupResult] = []
     tried_placements: list[PlacementResult] = []
     feasible_indexes: list[int] = []
-    nominated_placement, target_count = (
-        _nominated_placement(context, group, placements),
-        _num_feasible_placements_to_find(context, placements),
-    )
+    nominated_placement = _nominated_placement(context, group, placements)
+    target_count = _num_feasible_placements_to_find(context, placements)
     for placement in sorted(placements, key=lambda placement: placement is not nominated_placement):
         with context.trial():
             group_result = try_placement(placement)

@@ -119,10 +119,8 @@ def check_node_resources(
         if not is_hugepages and (resource_name not in (CPU, MEMORY, EPHEMERAL_STORAGE) or amount <= 0):
             continue
         column = rows.cluster.resources.column(resource_name)
-        allocatable_amount, requested_amount = (
-            _amount_at(rows.allocatable, row, column),
-            _amount_at(rows.requested, row, column),
-        )
+        allocatable_amount = _amount_at(rows.allocatable, row, column)
+        requested_amount = _amount_at(rows.requested, row, column)
         if amount > allocatable_amount - requested_amount:
             reasons.append(f"Insufficient {resource_name}")
             if amount > allocatable_amount:
@@ -170,10 +168,8 @@ def _pod_level_limit_errors(
             uncovered_description = "the aggregated container and node-allocatable DRA limits"
             yield f"pod level limit for {resource_name} is insufficient to cover {uncovered_description}"
     for container in (*(pod.spec.init_containers if rules.node_costs_by_container else ()), *pod.spec.containers):
-        limits, device_overhead = (
-            parse_quantities(container.resources.limits),
-            _container_device_usage(container, status),
-        )
+        limits = parse_quantities(container.resources.limits)
+        device_overhead = _container_device_usage(container, status)
         for resource_name in sorted(limits.keys() & pod_level_limits.keys()):
             if (
                 not resource_name.startswith(HUGEPAGES_PREFIX)

@@ -90,11 +90,9 @@ class ExistingTerms:
     def __init__(self, cluster: ClusterState) -> None:
         self._cluster = cluster
         self._term_index = _INDEXES.setdefault(cluster.pods.classes, _TermIndex())
-        self.terms, self.classes_by_term, self.indexed_class_count = (
-            self._term_index.terms,
-            self._term_index.classes_by_term,
-            0,
-        )
+        self.terms = self._term_index.terms
+        self.classes_by_term = self._term_index.classes_by_term
+        self.indexed_class_count = 0
         self._matches_by_group: dict[int, MatchingExistingTerms] = {}
 
     def matching(self, pod: PodRecord) -> MatchingExistingTerms:

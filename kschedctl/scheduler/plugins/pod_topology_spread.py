@@ -135,10 +135,8 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
         soft_counts, selector = [], None
         for constraint, weight, counted_nodes in per_constraint:
             if constraint.selector is not selector:  # the default constraints share one
-                selector, pods = (
-                    constraint.selector,
-                    None if constraint.counts_nothing else constraint.pods(pod, cluster),
-                )
+                selector = constraint.selector
+                pods = None if constraint.counts_nothing else constraint.pods(pod, cluster)
             counts = _count_soft_constraint(constraint, counted_nodes, pods)
             soft_counts.append(SoftConstraintCounts(constraint, weight, counts))
         return PreScoreResult(SpreadScoreState(tuple(soft_counts), topology.ignored_nodes, topology.has_ignored_nodes))

@@ -169,10 +169,8 @@ class ResourceFormula(Struct, frozen=True, dict=True):
             for resource_request in requests
         ):
             return None
-        strategy, balanced_scoring = (
-            plugin.context.args.scoring_strategy.type,
-            scoring_by_plugin.get(NodeResourcesBalancedAllocation),
-        )
+        strategy = plugin.context.args.scoring_strategy.type
+        balanced_scoring = scoring_by_plugin.get(NodeResourcesBalancedAllocation)
         if strategy not in ("LeastAllocated", "MostAllocated"):
             return None
         return cls(

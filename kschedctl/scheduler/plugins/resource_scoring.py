@@ -151,10 +151,8 @@ def _weighted_mean_percent(state: Sequence[ScoredResource], rows: Rows, *, free:
         )
         weight: Ints | int = resource.weight
         if np.count_nonzero(allocatable_amounts) < len(allocatable_amounts):
-            weight, allocatable_amounts = (
-                np.where(allocatable_amounts, weight, 0),
-                np.where(allocatable_amounts, allocatable_amounts, 1),
-            )
+            weight = np.where(allocatable_amounts, weight, 0)
+            allocatable_amounts = np.where(allocatable_amounts, allocatable_amounts, 1)
         used_amounts = np.minimum(resource.with_pod(used_amounts, rows), allocatable_amounts)
         percent = _percent(allocatable_amounts - used_amounts if free else used_amounts, allocatable_amounts, rows)
         scores += percent if isinstance(weight, int) and weight == 1 else percent * weight

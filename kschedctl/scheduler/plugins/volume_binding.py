@@ -212,10 +212,8 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
         details = []
         for volume_conflict in (conflict for conflict in state.binding_result.conflicts if conflict.mask[node]):
             requested, free_capacity = capacity_shortfall(volume_conflict, binder, node) or (None, None)
-            subject_text, message_text = (
-                conflict_group_key(volume_conflict, binder, node),
-                describe_conflict(volume_conflict, binder, node),
-            )
+            subject_text = conflict_group_key(volume_conflict, binder, node)
+            message_text = describe_conflict(volume_conflict, binder, node)
             claim = volume_conflict.claim
             cause = Cause.of_pvc(
                 _CAUSE_BY_OBSTACLE[volume_conflict.reason], claim.namespace, claim.name, claim_class_name(claim)

@@ -135,10 +135,8 @@ def filter_units_with_pdb_violation(
         stops_at_first: Stop counting a unit's pods after its first violation.
         facts: Version-specific behavior.
     """
-    pod_table, pdb_lookup = (
-        cluster.pods,
-        PdbIndex.for_cluster(cluster, empty_matches=facts.empty_budget_selector_matches),
-    )
+    pod_table = cluster.pods
+    pdb_lookup = PdbIndex.for_cluster(cluster, empty_matches=facts.empty_budget_selector_matches)
     pdb_keys = list(cluster.objects.all(PodDisruptionBudget))
     disruptions_left = [pdb.status.disruptions_allowed for pdb in pdb_lookup.pdbs]
 

@@ -80,11 +80,9 @@ class ImageStates:
             image_spread = node_table.reported_images.get(image)
             if image_spread is None:
                 continue
-            image_size, stale_counts, counts = (
-                self._first_reported_size(image, image_spread),
-                self._stale_node_counts.get(image),
-                None,
-            )
+            image_size = self._first_reported_size(image, image_spread)
+            stale_counts = self._stale_node_counts.get(image)
+            counts = None
             if stale_counts:
                 node_counts = (
                     stale_counts.get(node_table.names[row], len(image_spread.rows))

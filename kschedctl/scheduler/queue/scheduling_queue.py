@@ -270,11 +270,9 @@ class SchedulingQueue:
             skip_backoff: Skip the backoff and keep its queue position, because its group was scheduled without it.
             error: Whether the group failed with an error.
         """
-        pod.record, pod.unschedulable_plugins, pod.event_count_at_failure = (
-            pod_record,
-            frozenset(),
-            self._event_count,
-        )
+        pod.record = pod_record
+        pod.unschedulable_plugins = frozenset()
+        pod.event_count_at_failure = self._event_count
         self._pods[pod.key] = pod
         if skip_backoff:
             self._move_to_active_q(pod, event_name)

@@ -109,12 +109,10 @@ class FillResult(Struct):
 
     def block(self, supply_index: int, reason: BlockReason) -> None:
         """Record a pod that does not reach the scheduler."""
-        self.blocking_supply, self.outcome, self.message, self.reason = (
-            supply_index,
-            Outcome.UNSCHEDULABLE,
-            reason.message,
-            reason,
-        )
+        self.blocking_supply = supply_index
+        self.outcome = Outcome.UNSCHEDULABLE
+        self.message = reason.message
+        self.reason = reason
 
     def clear_blocker(self) -> None:
         """Forget the pod that was unschedulable."""
@@ -158,17 +156,15 @@ def fill_cluster(
         and not fill_result.reason
         and scale_up(fill_result, allowed_sets)
     ):
-        earlier_result, fill_result = (
-            fill_result,
-            _fill_existing_nodes(
-                session,
-                supplies,
-                allowed_sets - fill_result.sets,
-                inspect_decision,
-                new_pods,
-                undone_set,
-                has_hooks=has_hooks,
-            ),
+        earlier_result = fill_result
+        fill_result = _fill_existing_nodes(
+            session,
+            supplies,
+            allowed_sets - fill_result.sets,
+            inspect_decision,
+            new_pods,
+            undone_set,
+            has_hooks=has_hooks,
         )
         fill_result.sets += earlier_result.sets
         for node, earlier_counts in earlier_result.by_node.items():
@@ -398,10 +394,8 @@ def max_copies_per_node(session: Session, pod: PodRecord, max_pods: int) -> Ints
         return None
     if not framework.has_additive_row_states(pre_filter_phase):
         return None
-    open_rows, copies_per_node = (
-        rows_allowed_by_pre_filter(pre_filter_phase, cluster),
-        np.zeros(cluster.nodes.count, np.int64),
-    )
+    open_rows = rows_allowed_by_pre_filter(pre_filter_phase, cluster)
+    copies_per_node = np.zeros(cluster.nodes.count, np.int64)
     copies_per_step = 1
     while len(open_rows):
         added_counts = copies_per_node[open_rows].repeat(copies_per_step) + np.tile(

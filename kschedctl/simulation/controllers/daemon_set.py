@@ -102,10 +102,8 @@ class DaemonSetRollout(WorkloadRollout):
         super().__init__(api_state, workload, new_pods, updated_pods)
         self._new_pod_by_node = {pinned_node(pod): pod for pod in new_pods}
         self._target_nodes = {*self._new_pod_by_node, *map(pinned_node, updated_pods)}
-        self._update_limits, self._is_on_delete = (
-            update_limits(workload, len(new_pods) + len(updated_pods)),
-            uses_on_delete_strategy(workload),
-        )
+        self._update_limits = update_limits(workload, len(new_pods) + len(updated_pods))
+        self._is_on_delete = uses_on_delete_strategy(workload)
         self._pod_spec, self._has_started = daemon_pod_spec(workload), False
         if not self._is_on_delete:
             api_state.outdated_pods.update(map(pod_key, self._old_pods()))

@@ -199,10 +199,8 @@ class _KarpenterPass:
 
 def _is_known_ready(api_state: ApiState, pool: NodePool) -> bool:
     """Return whether a NodePool was Ready, or now uses another node class that is."""
-    loaded_pool, reference = (
-        api_state.original.find(NodePool, pool.name) or pool,
-        pool.spec.template.spec.node_class_ref,
-    )
+    loaded_pool = api_state.original.find(NodePool, pool.name) or pool
+    reference = pool.spec.template.spec.node_class_ref
     node_class = api_state.find(Ec2NodeClass, reference.name) or Ec2NodeClass()
     return loaded_pool.is_ready or (
         reference != loaded_pool.spec.template.spec.node_class_ref

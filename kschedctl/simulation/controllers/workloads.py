@@ -45,12 +45,10 @@ class WorkloadController(Controller):
 
     def reconcile(self, api_state: ApiState) -> None:
         """Create missing pods, and take the first step of each new rollout."""
-        scaled_workloads, applied_workloads, api_state.scaled_workloads, api_state.deployed = (
-            api_state.scaled_workloads,
-            api_state.deployed,
-            {},
-            {},
-        )
+        scaled_workloads = api_state.scaled_workloads
+        applied_workloads = api_state.deployed
+        api_state.scaled_workloads = {}
+        api_state.deployed = {}
         earlier_rollout_count = len(self.rollouts)
         for key in scaled_workloads:
             if key not in applied_workloads and (workload := api_state.ownership.workload(key)) is not None:
@@ -193,10 +191,8 @@ def _expand_applied_workload(
             p.name for p in api_state.pods_in(workload.namespace) if p.name.rpartition("-")[0] == workload.name
         ]
         return expand_missing_replicas(workload, map(pod_ordinal, replica_names), max_pods)
-    nodes, used_names = (
-        api_state.nodes if isinstance(workload, DaemonSet) else (),
-        api_state.pod_names_in(workload.namespace),
-    )
+    nodes = api_state.nodes if isinstance(workload, DaemonSet) else ()
+    used_names = api_state.pod_names_in(workload.namespace)
     # A rollout needs a new ReplicaSet, even if the running one differs only in fields that are not kept.
     running_owners = {owner.name for pod in old_pods if (owner := pod.metadata.controller)}
     replica_sets = [

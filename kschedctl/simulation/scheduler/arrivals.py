@@ -185,10 +185,8 @@ def _parse_arrival(raw_entry: Mapping[str, Any], source_location: Place) -> Arri
         raise InputError(
             "at is required", place=source_location, hint="Set it to seconds from the start, or to a timestamp."
         )
-    end_time, duration = (
-        _parse_time(raw_entry, "end", source_location),
-        _parse_time(raw_entry, "duration", source_location),
-    )
+    end_time = _parse_time(raw_entry, "end", source_location)
+    duration = _parse_time(raw_entry, "duration", source_location)
     if pod is None and (end_time or duration):
         raise InputError("end and duration apply only to an entry that creates a pod", place=source_location)
     return Arrival(arrival_time, raw_entry, pod, end_time, None if duration is None else duration.seconds)

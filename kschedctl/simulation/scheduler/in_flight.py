@@ -85,11 +85,9 @@ class InFlightLoop(SchedulerLoop):
             for pod_name in pods_to_activate:
                 scheduler_run.queue.activate(pod_name)
             scheduler_run.run(until=self._end_seconds)
-        self.passes, self.seconds, self.hints_taken = (
-            scheduler_run.scheduling_passes,
-            scheduler_run.clock.seconds,
-            scheduler_run.batched_pod_count,
-        )
+        self.passes = scheduler_run.scheduling_passes
+        self.seconds = scheduler_run.clock.seconds
+        self.hints_taken = scheduler_run.batched_pod_count
 
     def retry_leftover_pods(self) -> bool:
         """Wait for upstream flushUnschedulablePodsLeftover, if it helps a pod that the queueing hints have missed."""
@@ -198,10 +196,8 @@ class InFlightLoop(SchedulerLoop):
     def _on_event(self, event: RunEvent) -> None:
         event_type = event.event_type
         if event_type is EventType.PREEMPTED:
-            victim, preemptor = (
-                self._run.cache.records[event.pod],
-                self._find_tracked_pod(event.trigger) or event.trigger,
-            )
+            victim = self._run.cache.records[event.pod]
+            preemptor = self._find_tracked_pod(event.trigger) or event.trigger
             self._api_state.preempt(
                 victim,
                 event.node or "",
@@ -216,15 +212,11 @@ class InFlightLoop(SchedulerLoop):
             self._informer.bind(tracked_pod, pod_record, event.node or "")
         elif event_type is EventType.WAITS:
             wait_message = f"waits for {', '.join(event.plugins)}, with {event.node} reserved"
-            tracked_pod.outcome, tracked_pod.message = (
-                Outcome.UNSCHEDULABLE,
-                ": ".join(filter(None, (wait_message, event.message))),
-            )
+            tracked_pod.outcome = Outcome.UNSCHEDULABLE
+            tracked_pod.message = ": ".join(filter(None, (wait_message, event.message)))
         elif event_type is EventType.FAILED:
-            tracked_pod.outcome, tracked_pod.message = (
-                Outcome.UNSCHEDULABLE if event.plugins else Outcome.ERROR,
-                event.message,
-            )
+            tracked_pod.outcome = Outcome.UNSCHEDULABLE if event.plugins else Outcome.ERROR
+            tracked_pod.message = event.message
             if event.message == ERR_NO_NODES_AVAILABLE:
                 tracked_pod.outcome, self._pods_that_saw_no_nodes[event.pod] = Outcome.UNSCHEDULABLE, None
             failed_individually = event.plugins and GANG_PLUGIN not in event.plugins

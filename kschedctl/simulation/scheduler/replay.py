@@ -142,10 +142,8 @@ class ReplayLoop(InFlightLoop):
             for name in (owner.name, owner.name.rpartition("-")[0])  # the owner's own Deployment or CronJob
         }
         self._start_time = _replay_start(informer.session, replay_settings.arrivals)
-        delayed_pods, api_state.watch.created = (
-            [tracked_pod for tracked_pod in api_state.watch.created if not tracked_pod.withdrawn],
-            [],
-        )
+        delayed_pods = [tracked_pod for tracked_pod in api_state.watch.created if not tracked_pod.withdrawn]
+        api_state.watch.created = []
         super().__init__(informer, reporting_options, datetime.fromtimestamp(int(self._start_time), UTC))
         self._end_seconds, informer.bind = replay_settings.until, self._bind_pod
         for pod_record in cluster.pods.records:  # an arrival may refer to any pod

@@ -51,10 +51,8 @@ def check_nodes_needed(
         InputError: The node file is invalid.
     """
     node_type = expectation.parsed_node_type or _parse_node_type(expectation)
-    trial_simulation, trial_count = (
-        simulate(scenario_inputs.base_session, scenario_inputs.options, scenario_inputs.spec),
-        0,
-    )
+    trial_simulation = simulate(scenario_inputs.base_session, scenario_inputs.options, scenario_inputs.spec)
+    trial_count = 0
     unscheduled_pods, unscheduled_count = _unscheduled(trial_simulation, scenario_inputs)
 
     def pods_gained_with(count: int) -> int:
@@ -63,10 +61,8 @@ def check_nodes_needed(
         spec = replace(
             scenario_inputs.spec, changes=(*scenario_inputs.spec.changes, dataclasses.replace(node_type, count=count))
         )
-        trial_simulation, trial_count = (
-            simulate(scenario_inputs.base_session, scenario_inputs.options, spec),
-            trial_count + 1,
-        )
+        trial_simulation = simulate(scenario_inputs.base_session, scenario_inputs.options, spec)
+        trial_count = trial_count + 1
         return unscheduled_count - _unscheduled(trial_simulation, scenario_inputs)[1]
 
     count = f"at most {plural(expectation.max_nodes, 'more node')}" if expectation.max_nodes else "no more nodes"

@@ -33,10 +33,8 @@ def _check(expectation: tuple[int, int, FailMode], context: CheckContext) -> Ite
 
 
 def _check_survival(failure_tolerance: FailureTolerance, context: CheckContext) -> ExpectationResult:
-    failure_unit, simultaneous_failures = (
-        FailureUnit.ZONES if failure_tolerance.zones else FailureUnit.NODES,
-        failure_tolerance.zones or failure_tolerance.nodes,
-    )
+    failure_unit = FailureUnit.ZONES if failure_tolerance.zones else FailureUnit.NODES
+    simultaneous_failures = failure_tolerance.zones or failure_tolerance.nodes
     loss_text = (
         f"any single {failure_unit.singular}"
         if simultaneous_failures == 1

@@ -150,10 +150,8 @@ def _add_containers(
 
 def _with_containers(spec: PodSpec, sample_spec: PodSpec, added_containers: dict[str, Container]) -> PodSpec:
     """Keep the source's init container order, because a native sidecar adds to the init containers after it."""
-    init_container_names, declared_containers = (
-        [c.name for c in sample_spec.init_containers],
-        containers_by_name(spec),
-    )
+    init_container_names = [c.name for c in sample_spec.init_containers]
+    declared_containers = containers_by_name(spec)
     split_index = next(
         (index for index, container_name in enumerate(init_container_names) if container_name in declared_containers),
         len(init_container_names),
@@ -182,10 +180,8 @@ def _container_with_overrides(
     injector = next((injector for injector in INJECTORS if container_name in injector.containers), None)
     if injector is None:
         return container
-    overrides, sample_overrides = (
-        injector.overrides(draft.pod, namespace),
-        injector.overrides(sample.pod, sample.namespace),
-    )
+    overrides = injector.overrides(draft.pod, namespace)
+    sample_overrides = injector.overrides(sample.pod, sample.namespace)
     if overrides == sample_overrides:
         return container
     warn = draft.warn if container_name == injector.containers[0] else lambda _: None
@@ -226,11 +222,9 @@ def _with_limit(container: Container, resource: str, amount: str, keeps_request:
 def _set_requests(draft: PodDraft, sample: WorkloadSample, vpa_managed: Collection[tuple[str, str]]) -> Iterator[str]:
     """Carry over a changed request if it cannot have come from an in-place resize of some replicas."""
     for changed_request in sample.changed_requests:
-        container_name, resource, highest_request = (
-            changed_request.container,
-            changed_request.resource,
-            changed_request.actual[-1],
-        )
+        container_name = changed_request.container
+        resource = changed_request.resource
+        highest_request = changed_request.actual[-1]
         container = containers_by_name(draft.spec).get(container_name)
         if container is None or (container_name, resource) in vpa_managed:
             continue

@@ -26,10 +26,8 @@ def vpas_by_target(store: ObjectStore, loaded_store: ObjectStore) -> dict[Worklo
     vpas = store.all(VerticalPodAutoscaler).values()
     for vpa in sorted(vpas, key=lambda vpa: (vpa.metadata.creation_timestamp or "~", vpa.name)):
         if not _is_off(vpa) or _has_startup_boost(vpa):  # as in GetMatchingVPA
-            live_vpa, target_ref = (
-                loaded_store.find(VerticalPodAutoscaler, vpa.name, vpa.namespace) or vpa,
-                vpa.spec.target_ref,
-            )
+            live_vpa = loaded_store.find(VerticalPodAutoscaler, vpa.name, vpa.namespace) or vpa
+            target_ref = vpa.spec.target_ref
             active_vpas.setdefault(
                 WorkloadKey(target_ref.kind, vpa.namespace, target_ref.name), replace(vpa, status=live_vpa.status)
             )
@@ -115,10 +113,8 @@ def pending_increases(pod: Pod, vpa: VerticalPodAutoscaler, limit_ranges: Sequen
     }
     for old_container, new_container in zip(pod.spec.containers, draft.spec.containers, strict=True):
         for resource, amount in new_container.resources.requests.items():
-            current_request, target_request = (
-                parse_quantity(container_requests(old_container).get(resource, "0")).nano,
-                parse_quantity(amount).nano,
-            )
+            current_request = parse_quantity(container_requests(old_container).get(resource, "0")).nano
+            target_request = parse_quantity(amount).nano
             lower_bound = lower_bounds.get(old_container.name, {}).get(resource)
             is_below_lower_bound = lower_bound is not None and current_request < parse_quantity(lower_bound).nano
             if current_request < target_request and (

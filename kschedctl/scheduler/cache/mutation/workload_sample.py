@@ -189,10 +189,8 @@ class WorkloadSample:
 
 
 def _changed_requests(container: Container, replicas: Sequence[Container]) -> Iterator[ChangedRequest]:
-    declared_requests, actual_requests = (
-        container_requests(container),
-        [container_requests(replica) for replica in replicas],
-    )
+    declared_requests = container_requests(container)
+    actual_requests = [container_requests(replica) for replica in replicas]
     for resource in sorted({name for requests in actual_requests for name in requests}):
         raw_by_quantity = {
             parse_quantity(raw_quantity): raw_quantity

@@ -15,10 +15,8 @@ def utilization_score_gap(
     scored_resources: Sequence[ScoredResource], row: int, other_row: int, cluster: ClusterState
 ) -> str:
     """Compare two nodes' utilization of the scored resources, including the pod."""
-    scored_amounts, gap_phrases = (
-        ScoredAmounts.for_rows(scored_resources, Rows(cluster, np.array([row, other_row]))),
-        [],
-    )
+    scored_amounts = ScoredAmounts.for_rows(scored_resources, Rows(cluster, np.array([row, other_row])))
+    gap_phrases = []
     for resource, has_resource, allocatable_amounts, used_amounts in zip(
         scored_amounts.resources, scored_amounts.has_resource, scored_amounts.total, scored_amounts.used, strict=True
     ):

@@ -238,10 +238,8 @@ class _ProfileTranslator:
 
     def _keep_old_default_weights(self) -> None:
         """Set the old default weights explicitly for plugins that are enabled by default."""
-        disabled_plugins, enabled_plugins = (
-            self._plugin_names("score", "disabled"),
-            self._plugin_names("score", "enabled"),
-        )
+        disabled_plugins = self._plugin_names("score", "disabled")
+        enabled_plugins = self._plugin_names("score", "enabled")
         old_weights = [
             {"name": plugin_name, "weight": weight}
             for plugin_name, weight in _OLD_WEIGHTS.items()
