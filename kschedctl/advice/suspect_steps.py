@@ -55,7 +55,10 @@ def refusal_fix(trials: Trials, review: Review, earlier: Steps = ()) -> Fix | No
     """Correct a suspect of each workload that a check refuses. Only the whole question shows whether that works."""
     question, refused, steps = trials.question, frozenset(review.refused), list(earlier)
     for key, settings in islice(review.refused.items(), _MAX_WORKLOADS):
-        suspects = [*question.what_changed.suspects(key), *question.what_changed.removals(key, settings)]
+        suspects = [
+            *question.what_changed.suspects(key, with_images=True),
+            *question.what_changed.removals(key, settings),
+        ]
         paths = tuple(each.path for each in settings)
         for suspect in sorted(suspects, key=lambda each: not _is_near(each, paths))[:_MAX_SUSPECTS]:
             step = replace(_step(suspect, key, question.definitions), workloads=frozenset([key]))

@@ -17,7 +17,7 @@ _SERVER_DEFAULTS: Final = frozenset(
     {"default-scheduler", "Always", "TCP", "RollingUpdate", "25%", "OrderedReady", "Filesystem", "Equal", 0, 30}
 )
 """The API server fills in these values, so a manifest without them has not changed."""
-_WITHOUT_EFFECT: Final = frozenset({"image", "status", "apiVersion", "kind", HASH_LABEL})
+_WITHOUT_EFFECT: Final = frozenset({"status", "apiVersion", "kind", HASH_LABEL})
 _ENUM_VALUE: Final = re.compile(r"(?:[A-Z][a-z]+)+")
 _AMOUNT: Final = re.compile(r"(\d+(?:\.\d+)?)(m|[kMGTPE]|[KMGTPE]i|%)?")
 _SLIP_RATIO: Final = 100
@@ -150,6 +150,8 @@ def _looks_meant(difference: _Difference, is_known: Callable[[str], bool]) -> bo
     path, old, new = difference
     if "tolerations" in path and old is not None:  # they only permit, so nobody narrows one to keep its pods pending
         return False
+    if path[-1] == "image":
+        return True
     if old is None or new is None:
         return old is None and not (isinstance(new, str) and not _is_choice(new, is_known))
     if (before := _amount(old)) and (now := _amount(new)):

@@ -32,6 +32,7 @@ class Refusal(NamedTuple):
         if self.kind == "Namespace":
             return WorkloadKey(self.kind, "", namespace)
         match = self.pattern.search(message)
+        namespace = namespace if self.kind == "ResourceQuota" else ""
         return WorkloadKey(self.kind, namespace, match["name"]) if match and match.groupdict().get("name") else None
 
 
@@ -81,6 +82,13 @@ _REFUSALS: Final = (
         "",
         "/spec/serviceAccountName",
         "Create that ServiceAccount, or correct serviceAccountName in the template",
+    ),
+    Refusal(
+        re.compile(r"ValidatingAdmissionPolicy '(?P<name>[\w.-]{1,253})' with binding"),
+        "admission-policy",
+        "ValidatingAdmissionPolicy",
+        "/spec/validations",
+        "Change the template to meet the policy, or ask the policy's owner for an exemption",
     ),
     Refusal(
         re.compile("failed calling webhook"),

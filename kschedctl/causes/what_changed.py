@@ -58,8 +58,8 @@ class WhatChanged:
         self._base = {_key(each): each for each in base.objects} if base else {}
         self._suspects: dict[WorkloadKey, list[Suspect]] = {}
 
-    def suspects(self, key: WorkloadKey) -> list[Suspect]:
-        """Return the suspects for a workload, the likeliest first."""
+    def suspects(self, key: WorkloadKey, *, with_images: bool = False) -> list[Suspect]:
+        """Return the suspects for a workload, the likeliest first. Only a policy can object to an image."""
         if key not in self._suspects:
             obj = self._manifests.get(key) or self._cluster.ownership.workload(key)
             own = self._own_suspects(key, obj) if obj is not None and embedded_template_path(obj) is None else []
@@ -68,7 +68,7 @@ class WhatChanged:
             for suspect in (*own, *others):
                 unique.setdefault(_effect(suspect), suspect)
             self._suspects[key] = sorted(unique.values(), key=_rank)
-        return self._suspects[key]
+        return [each for each in self._suspects[key] if with_images or not each.evidence[0].path.endswith("/image")]
 
     def has_new_taint(self, key: WorkloadKey) -> bool:
         """Return whether the nodes of a workload were tainted after its pods were scheduled, and for no other pod."""
