@@ -93,8 +93,10 @@ def select_nodes(nodes: list[Node], target: str) -> list[Node]:
         matches |= _groups_named(nodes, target)
     if not matches:
         label_key = target.removeprefix("label/")
-        if label_key != target or any(label_key in node.metadata.labels for node in nodes):
+        if any(label_key in node.metadata.labels for node in nodes):
             return _nodes_matching(nodes, label_key)
+        if label_key != target:  # `drain -l` has always taken a name too
+            return select_nodes(nodes, label_key)
         name = _NODE_PREFIX.sub("", target)
         known_names = node_names if "." in name else list(map(_short_name, node_names))
         raise UsageError(f"node {name!r} not found", hint=did_you_mean(name, sorted(set(known_names))))

@@ -35,6 +35,7 @@ UNEVALUATED_VERDICTS: Final[Mapping[OutcomeName, tuple[str, str]]] = MappingProx
 """Singular and plural verdicts for pods whose scheduling cycle did not complete."""
 
 
+_MAX_CLOCK_SKEW: Final = 300
 UNREADABLE_DEPENDENCIES_TEXT: Final = "objects that it depends on could not be read"
 """The short reason why a pod cannot be evaluated."""
 
@@ -122,10 +123,9 @@ def snapshot_age_text(report: ClusterReport, now: datetime | None) -> str:
     taken_at = report.cluster.taken_at
     if taken_at is None:
         return ""
-    if now is None:
+    if now is None or (age := int((now - datetime.fromisoformat(taken_at)).total_seconds())) < -_MAX_CLOCK_SKEW:
         return f"taken {taken_at}"
-    age_seconds = max(0, int((now - datetime.fromisoformat(taken_at)).total_seconds()))
-    return f"taken {format_duration(age_seconds)} ago"
+    return f"taken {format_duration(max(0, age))} ago"
 
 
 def format_duration(seconds: int) -> str:

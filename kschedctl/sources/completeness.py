@@ -23,7 +23,7 @@ COLLECTION_ERROR: Final = "collection-error"
 DIRECTORIES_LEFT_OUT: Final = "directories-left-out"
 OBJECT_MALFORMED: Final = "object-malformed"
 PARTIAL_INPUT: Final = {
-    OBJECT_MALFORMED: "a malformed autoscaler or scheduler object was ignored",
+    OBJECT_MALFORMED: "a malformed object was ignored",
     NAMESPACE_ONLY: "the input covers only some namespaces; pods in the others are not counted",
     LIST_TRUNCATED: "the input was truncated; the missing objects are not counted",
     COLLECTION_ERROR: "an error occurred while the input was collected; objects may be missing",

@@ -115,7 +115,7 @@ def _reduce_pod_spec(spec: PodSpec, keep_annotations: AnnotationFilter) -> PodSp
         volumes=tuple(
             _reduce_volume(pod_volume, keep_annotations)
             for pod_volume in spec.volumes
-            if pod_volume.has_source or pod_volume.is_local_storage
+            if pod_volume.has_source or pod_volume.is_local_storage or pod_volume.empty_dir is not None
         ),
     )
 
