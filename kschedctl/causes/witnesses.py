@@ -106,7 +106,9 @@ class Witnesses:
         """Yield the PriorityClass of a template if it is gone, with the value that it gave a running pod."""
         name = template.priority_class_name
         pod = next((each for each in running if each.spec.priority_class_name == name), None)
-        if name and pod and pod.spec.priority is not None and self._cluster.find(PriorityClass, name) is None:
+        known = [each.name for each in self._cluster.all(PriorityClass)]
+        is_whole_list = any(each.startswith("system-") for each in known)  # every cluster has those
+        if name and pod and pod.spec.priority is not None and is_whole_list and name not in known:
             fields = {"value": pod.spec.priority, "preemptionPolicy": pod.spec.preemption_policy}
             manifest = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": name}}
             yield Suspect(

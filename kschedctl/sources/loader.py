@@ -14,6 +14,7 @@ from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import Observer
 from kschedctl.sources import completeness
+from kschedctl.sources.completeness import OBJECT_MALFORMED
 from kschedctl.sources.content import Input
 from kschedctl.sources.document import EMPTY_INPUT_MESSAGE, ParsedInput, parse
 from kschedctl.sources.object_collector import UNUSED_EVIDENCE, ObjectCollector
@@ -160,7 +161,7 @@ class Loader:
             kind = dump.layout.kind_of(file)
             if self.problems[problem_count:] and kind in (EVENTS, LEASES, CUSTOM_RESOURCE_DEFINITIONS, *NAMED_KINDS):
                 del self.problems[problem_count:]  # the dump is usable without this evidence
-                self._notes.append(Note(code=completeness.OBJECT_MALFORMED, text=f"ignored errors in {file}"))
+                self._notes.append(Note(code=OBJECT_MALFORMED, text=f"ignored errors in {file}"))
         self._observer.note(
             f"{path}: {dump.layout.name}; read {read_file_count} of {len(dump.paths)} YAML and JSON files"
         )

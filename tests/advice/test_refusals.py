@@ -1,9 +1,14 @@
 """A refusal names the rule and the field that breaks it, and a fix corrects one of them."""
 
+import contextlib
+import json
+from pathlib import Path
+
 import pytest
 
 from kschedctl.admission.refused_fields import field_tokens
 from tests.advice.test_what_changed import SPEC, first_paths, running
+from tests.consistency import cli
 from tests.consistency import manifests as m
 from tests.findings import recorded_states as s
 
@@ -96,3 +101,13 @@ def test_new_taint_is_tolerated_only_if_it_reserves_the_node(ask, is_reserved, k
 def test_keys_in_a_field_path_keep_their_dots():
     path = "spec.containers[1].resources.limits[example.com/gpu]"
     assert field_tokens(path) == ["spec", "containers", 1, "resources", "limits", "example.com/gpu"]
+
+
+def test_priority_class_is_not_created_again_if_the_input_lacks_that_kind(ask):
+    spec = m.pod_spec(100, priorityClassName="low")
+    cluster = running(spec)
+    cluster[-1]["spec"] = cluster[-1]["spec"] | {"priority": -5}
+    with contextlib.suppress(cli.NoAnswerError):
+        ask("gate -f r.json --output-file json=report.json", cluster, [m.deployment("web", 2, spec)])
+    fixes = json.loads(Path("report.json").read_text())["fixes"]
+    assert "PriorityClass" not in [change["object"]["kind"] for fix in fixes for change in fix["changes"]]

@@ -500,7 +500,7 @@ def test_missing_pvc_is_reported_with_hint(run):
     ],
 )
 def test_exits_0_when_no_pods_are_pending(run, in_the_root, output, text):
-    result = run("explain", "-c", "fixtures/explain-tie/cluster.yaml", "-o", output)
+    result = run("explain", "-c", "fixtures/affinity-directions/cluster.yaml", "-o", output)
     assert (result.code, result.out) == (0, text)
 
 

@@ -12,9 +12,9 @@ from builders import node, pod
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 IGNORED_VOLUMES = [
-    {"name": "tmp", "emptyDir": {}},
-    {"name": "config", "configMap": {"name": "settings"}},
-    {"name": "tls", "secret": {"secretName": "tls"}},
+    {"name": "info", "downwardAPI": {}},
+    {"name": "config", "configMap": {"name": "settings", "optional": True}},
+    {"name": "tls", "secret": {"secretName": "tls", "optional": True}},
     {"name": "logs", "hostPath": {"path": "/var/log"}},
     {"name": "kube-api-access-x7k2p", "projected": {"sources": [{"serviceAccountToken": {"path": "token"}}]}},
 ]

@@ -124,7 +124,7 @@ def test_headroom_skips_the_control_plane_unless_selected(ask, headroom, code):
     assert ask("gate g.json -c c.json", c=cluster, g=scenario({"headroom": headroom}))[0] == code
 
 
-@pytest.mark.parametrize("command", ["plan --catalogue k.json", "plan --shrink"])
+@pytest.mark.parametrize("command", ["plan --catalogue k.json", "plan --shrink --allow-caveat no-pods"])
 def test_zone_survival_fails_if_nodes_have_no_zone(ask, command):
     code, report = ask(f"{command} --survive zones=1 -c c.json", c=[node("a"), node("b")], k=catalogue("a"))
     assert (code, report["blocker"].startswith("cannot simulate the loss of 1 zone")) == (1, True)

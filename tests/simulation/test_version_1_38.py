@@ -119,4 +119,4 @@ def test_every_command_reports_a_kubelet_version_mismatch(ask, command, source):
     cluster = [node(name, nodeInfo={"kubeletVersion": "v1.33.4-eks-3025e55"}) for name in "ab"]
     ask("snapshot convert c.json -o s.json", c=cluster)
     gate = scenario({"schedulable": "all"}, manifests=["p.json"])
-    assert "version-assumed" in str(ask(f"{command} -c {source}", p=pod("p"), g=gate)[1])
+    assert "version-assumed" in str(ask(f"{command} -c {source} --allow-caveat no-pods", p=pod("p"), g=gate)[1])

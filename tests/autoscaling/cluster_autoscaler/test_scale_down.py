@@ -177,7 +177,7 @@ def test_autoscaler_removes_only_the_nodes_that_can_go_together(ask, minimum, cp
 def test_plan_shrink_keeps_a_system_pool_of_fixed_size(ask, pool, removed):
     system = [member(name, pool, taints=["CriticalAddonsOnly=true:NoSchedule"]) for name in ("s1", "s2")]
     cluster = [*GROUP[:2], *system, status(group("main", 4 if pool == "main" else 2))]
-    _, report = ask("plan --shrink --keep n2 -c cluster.json", cluster=cluster)
+    _, report = ask("plan --shrink --keep n2 -c cluster.json --allow-caveat no-pods", cluster=cluster)
     assert sorted(each["name"] for each in report["nodes"]) == removed
 
 
@@ -210,5 +210,5 @@ def test_cluster_without_an_autoscaler_reports_no_scale_down_blockers(ask):
     ],
 )
 def test_plan_shrink_keeps_nodes_that_the_autoscaler_would_not_remove(ask, cluster, removed):
-    _, report = ask("plan --shrink --keep n2 -c cluster.json", cluster=cluster)
+    _, report = ask("plan --shrink --keep n2 -c cluster.json --allow-caveat no-pods", cluster=cluster)
     assert len(report["nodes"]) == removed
