@@ -54,9 +54,8 @@ def volume_claim_source(context: FixContext, claim_use: ClaimUse, claim: Persist
     """Trace a PVC to itself, an ephemeral volume or a volumeClaimTemplate."""
     claim_reference = Reference("PersistentVolumeClaim", claim.namespace, claim.name)
     if claim_use.ephemeral:
-        template_pointer = pointer(
-            "spec", "volumes", volume_index(context, claim_use), "ephemeral", "volumeClaimTemplate"
-        )
+        index = volume_index(context, claim_use)
+        template_pointer = pointer("spec", "volumes", index, "ephemeral", "volumeClaimTemplate")
         return ClaimSource(claim_reference, f"volume {claim_use.volume}", _POD, template_pointer)
     claim_exists, stateful_set = _exists(claim), stateful_set_of(context)
     for template_index, template in enumerate(stateful_set.spec.volume_claim_templates if stateful_set else ()):
@@ -94,9 +93,9 @@ def _is_repeated(
 
 def _exists(claim: PersistentVolumeClaim | None) -> bool:
     """Return False also for a PVC that only the simulation has created."""
-    return claim is not None and bool(
-        claim.metadata.uid or claim.metadata.creation_timestamp or claim.status.phase == "Bound"
-    )
+    if claim is None:
+        return False
+    return bool(claim.metadata.uid or claim.metadata.creation_timestamp or claim.status.phase == "Bound")
 
 
 def resource_claim_source(context: FixContext, pod_claim: PodResourceClaim, claim: ResourceClaim) -> ClaimSource:

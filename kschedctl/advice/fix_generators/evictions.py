@@ -51,9 +51,8 @@ def eviction_fixes(
 
 def single_evictions_per_node(context: FixContext, node_rows: Ints, plugins: Collection[str]) -> Iterator[FixStep]:
     """Yield, for each node, the least important pod whose eviction is enough."""
-    yield from _RemovalTrial(context, node_rows, plugins).single_evictions(
-        lambda pod: context.cluster.pods.node[pod.id]
-    )
+    trial = _RemovalTrial(context, node_rows, plugins)
+    yield from trial.single_evictions(lambda pod: context.cluster.pods.node[pod.id])
 
 
 class _RemovalTrial:
@@ -184,9 +183,8 @@ class _RemovalTrial:
 
     def _scale_down_steps(self, workload_key: WorkloadKey) -> Iterator[FixStep]:
         """Remove a workload's replicas in its controller's order, and yield each count that frees a node."""
-        replicas = [
-            (pod_id, pod) for pod_id, pod in self._bound_pods_of_workload(workload_key) if not pod.is_terminating
-        ]
+        bound_pods = self._bound_pods_of_workload(workload_key)
+        replicas = [(pod_id, pod) for pod_id, pod in bound_pods if not pod.is_terminating]
         if len(replicas) > _MAX_REPLICAS:
             return
         pod_id_by_name, pods = {pod.name: pod_id for pod_id, pod in replicas}, [pod for _, pod in replicas]
@@ -196,19 +194,15 @@ class _RemovalTrial:
             pods = replica_deletion_order(pods)
         deleted_ids = [pod_id_by_name[pod.name] for pod in pods[:-1][:_MAX_EVICTIONS]]
         on_row = self._node_rows[:, None] == self._cluster.pods.node[deleted_ids]
-        for removed_count, trial_rows in enumerate(
-            self._remove_stepwise(self._node_rows, np.where(on_row, deleted_ids, -1).tolist()), 1
-        ):
-            if (affected_rows := on_row[:, removed_count - 1]).any() and self._pod_fits_rows(trial_rows)[
-                affected_rows
-            ].any():
+        trials = self._remove_stepwise(self._node_rows, np.where(on_row, deleted_ids, -1).tolist())
+        for removed_count, trial_rows in enumerate(trials, 1):
+            affected_rows = on_row[:, removed_count - 1]
+            if affected_rows.any() and self._pod_fits_rows(trial_rows)[affected_rows].any():
+                removed = [self._pod_records[pod_id] for pod_id in deleted_ids[:removed_count]]
                 yield FixStep(
                     "scale-down",
                     f"Scale {workload_key} from {len(pods)} to {len(pods) - removed_count}",
-                    tuple(
-                        _pod_eviction(self._pod_records[pod_id], will_be_recreated=False)
-                        for pod_id in deleted_ids[:removed_count]
-                    ),
+                    tuple(_pod_eviction(record, will_be_recreated=False) for record in removed),
                     cost_factor=removed_count,
                     changes=(Scale(Reference(*workload_key).path, len(pods) - removed_count),),
                 )
@@ -218,19 +212,15 @@ class _RemovalTrial:
         pod_table, ownership = self._cluster.pods, self._context.ownership
         class_in_workload = np.array(
             [
-                (source_pod := pod_class.pod.source) is not None
+                (pod := pod_class.pod.source) is not None
                 and pod_class.namespace == workload_key.namespace
                 and pod_class.controller is not None
-                and ownership.root_owner(source_pod) == workload_key
+                and ownership.root_owner(pod) == workload_key
                 for pod_class in map(pod_table.classes.__getitem__, range(len(pod_table.classes)))
             ]
         )
-        bound_pod_ids = np.flatnonzero(class_in_workload[pod_table.pod_class] & (pod_table.node >= 0)).tolist()
-        return [
-            (pod_id, source_pod)
-            for pod_id in bound_pod_ids
-            if (source_pod := self._pod_records[pod_id].pod.source) is not None
-        ]
+        bound_ids = np.flatnonzero(class_in_workload[pod_table.pod_class] & (pod_table.node >= 0)).tolist()
+        return [(pod_id, pod) for pod_id in bound_ids if (pod := self._pod_records[pod_id].pod.source) is not None]
 
     def _is_evictable(self, pod: int) -> bool:
         """Exclude DaemonSet, static, system-critical, terminating and spared pods."""

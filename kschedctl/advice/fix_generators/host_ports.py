@@ -16,14 +16,11 @@ _MAX_SETS: Final = 4
 
 def host_port_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
     """Remove each set of ports that conflicts on some node."""
-    conflict_mask_by_port = {
-        port: context.rows.port_conflicts(port)[node_rows] for port in context.record.pod_class.ports
-    }
-    if not conflict_mask_by_port:
+    conflicts = {port: context.rows.port_conflicts(port)[node_rows] for port in context.record.pod_class.ports}
+    if not conflicts:
         return
     conflict_sets = dict.fromkeys(
-        tuple(port for port, in_use in conflict_mask_by_port.items() if in_use[index])
-        for index in range(len(node_rows))
+        tuple(port for port, in_use in conflicts.items() if in_use[index]) for index in range(len(node_rows))
     )
     for ports in sorted(conflict_sets, key=len)[:_MAX_SETS]:
         yield _remove_ports_step(context, set(ports))

@@ -102,14 +102,8 @@ def _label_volume(volume: PersistentVolume, missing_labels: Mapping[str, str]) -
     edit = ObjectPatch(Reference("PersistentVolume", "", volume.name), add_labels(volume, missing_labels))
     label_pairs = [f"{key}={value}" for key, value in missing_labels.items()]
     fix_text = f"Label PersistentVolume {volume.name} with {' and '.join(label_pairs)}"
-    return FixStep(
-        "claim",
-        fix_text,
-        (edit,),
-        cost_factor=0.9,
-        risk=Risk.DISRUPTIVE,
-        note="the pod gets a volume that may be meant for another workload",
-    )
+    note = "the pod gets a volume that may be meant for another workload"
+    return FixStep("claim", fix_text, (edit,), cost_factor=0.9, risk=Risk.DISRUPTIVE, note=note)
 
 
 def _shrink_claim(
@@ -127,9 +121,8 @@ def _shrink_claim(
         for raw_quantity in (capacity.maximum_volume_size, capacity.capacity):
             if capacity.storage_class_name == class_name and raw_quantity is not None:
                 size_text_by_bytes[storage_bytes({"storage": raw_quantity})] = str(raw_quantity)
-    for size_bytes in sorted(
-        (size_bytes for size_bytes in size_text_by_bytes if 0 < size_bytes < requested_bytes), reverse=True
-    )[:_MAX_SIZES]:
+    smaller_sizes = sorted((size for size in size_text_by_bytes if 0 < size < requested_bytes), reverse=True)
+    for size_bytes in smaller_sizes[:_MAX_SIZES]:
         operation = add_op(size_text_by_bytes[size_bytes], "spec", "resources", "requests", "storage")
         yield FixStep(
             "claim",

@@ -109,18 +109,14 @@ def _add_nodes_step(
     for index, (template, source_node) in enumerate(templates[:new_node_count]):
         node_count, labels = len(range(index, new_node_count, len(templates))), template.metadata.labels
         edits.append(ObjectCreation(_new_node_objects(context, template, source_node, node_count)))
-        changed_labels = {
-            label_key: label_value
-            for label_key, label_value in labels.items()
-            if source_node.metadata.labels.get(label_key) != label_value
-        }
+        changed_labels = {key: value for key, value in labels.items() if source_node.metadata.labels.get(key) != value}
         additions.append(AddNode(node_count, source_node.name, labels=changed_labels, first=True))
         location = labels.get(ZONE) if ZONE in changed_labels or not changed_labels else _labels_text(changed_labels)
         if location:
             locations.append(location if node_count == new_node_count else f"{location} ({node_count})")
-    fix_text = add_nodes_text(templates[0][1], new_node_count) + (
-        f" in {', '.join(locations)}" if is_zonal and locations else ""
-    )
+    fix_text = add_nodes_text(templates[0][1], new_node_count)
+    if is_zonal and locations:
+        fix_text += f" in {', '.join(locations)}"
     step = FixStep(
         "new-node",
         fix_text,
@@ -130,9 +126,8 @@ def _add_nodes_step(
         with_node_count=partial(_add_nodes_step, context, templates, is_zonal),
     )
     healthy_zones = _healthy_zones(context)
-    if doubtful_zones := [
-        zone for template, _ in templates[:new_node_count] if (zone := _zone(template)) and zone not in healthy_zones
-    ]:
+    zones = [_zone(template) for template, _ in templates[:new_node_count]]
+    if doubtful_zones := [zone for zone in zones if zone and zone not in healthy_zones]:
         return replace(step, cost_factor=2, risk=Risk.TRADE_OFF, note=f"only if zone {doubtful_zones[0]} is available")
     if _needs_devices(context):
         return replace(step, cost_factor=2, risk=Risk.TRADE_OFF, note="nodes with these devices can be expensive")
@@ -217,9 +212,7 @@ def _distinct_node_types(context: FixContext, node_rows: list[int]) -> list[int]
 def _rejected_mask(context: FixContext, *plugins: str) -> Mask:
     """Return the mask of nodes that any of the plugins rejects."""
     empty_mask = np.zeros(context.cluster.nodes.count, bool)
-    return np.asarray(
-        np.any([context.rejected_by_plugin.get(plugin_name, empty_mask) for plugin_name in plugins], axis=0)
-    )
+    return np.asarray(np.any([context.rejected_by_plugin.get(plugin, empty_mask) for plugin in plugins], axis=0))
 
 
 def _volume_topology(context: FixContext) -> Mapping[str, str]:
@@ -242,12 +235,10 @@ def _volume_topology(context: FixContext) -> Mapping[str, str]:
 def _with_topology(node: Node, topology: Mapping[str, str]) -> Node:
     """Copy a node to another location, keeping its zone and region consistent with the driver's labels."""
     old_labels = node.metadata.labels
-    new_value_by_old = {
-        old_labels[label_key]: label_value for label_key, label_value in topology.items() if label_key in old_labels
-    }
+    new_value_by_old = {old_labels[key]: value for key, value in topology.items() if key in old_labels}
     labels = {
-        label_key: new_value_by_old.get(label_value, label_value) if label_key in TOPOLOGY_LABELS else label_value
-        for label_key, label_value in old_labels.items()
+        key: new_value_by_old.get(value, value) if key in TOPOLOGY_LABELS else value
+        for key, value in old_labels.items()
     }
     return replace(node, metadata=replace(node.metadata, labels=labels | dict(topology)))
 

@@ -75,16 +75,13 @@ def node_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSte
 
 def is_managed_label(label_key: str) -> bool:
     """Return whether the kubelet, a cloud provider, a node pool or an autoscaler owns a node label."""
-    return bool(_MANAGED_LABEL.match(label_key)) or label_key.endswith(
-        ("/control-plane", "/master", "pool", "nodegroup")
-    )
+    managed_suffixes = ("/control-plane", "/master", "pool", "nodegroup")
+    return bool(_MANAGED_LABEL.match(label_key)) or label_key.endswith(managed_suffixes)
 
 
 def selects_pool(spec: PodSpec) -> bool:
     """Return whether a pod selects nodes by more than their platform and location."""
-    return any(
-        not label_key.endswith(_PLATFORM_LABELS + _LOCATION_SUFFIXES) for label_key, _ in _required_labels(spec)
-    )
+    return any(not key.endswith(_PLATFORM_LABELS + _LOCATION_SUFFIXES) for key, _ in _required_labels(spec))
 
 
 def selects_value(spec: PodSpec, value: str) -> bool:
@@ -239,22 +236,19 @@ def _missing_labels(spec: PodSpec, node: Node) -> dict[str, str]:
     if (required_affinity := _required_affinity(spec)) is None or _affinity_matches_node(required_affinity, node):
         return missing_labels
     for term in required_affinity.node_selector_terms:
-        if not all(
-            _requirement_accepts_node(field_requirement, node, is_field=True)
-            for field_requirement in term.match_fields
-        ):
+        if not all(_requirement_accepts_node(field, node, is_field=True) for field in term.match_fields):
             continue
-        unmatched_requirements = [
-            expression
-            for expression in term.match_expressions
-            if not _requirement_accepts_node(expression, node, is_field=False)
+        unmatched = [
+            requirement
+            for requirement in term.match_expressions
+            if not _requirement_accepts_node(requirement, node, is_field=False)
         ]
         labels = {
-            expression.key: expression.values[0] if expression.operator == "In" else "true"
-            for expression in unmatched_requirements
-            if expression.operator in ("In", "Exists")
+            requirement.key: requirement.values[0] if requirement.operator == "In" else "true"
+            for requirement in unmatched
+            if requirement.operator in ("In", "Exists")
         }
-        if unmatched_requirements and len(labels) == len(unmatched_requirements) and all(labels.values()):
+        if unmatched and len(labels) == len(unmatched) and all(labels.values()):
             return missing_labels | labels
     return {}
 

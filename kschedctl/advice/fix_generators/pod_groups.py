@@ -131,18 +131,12 @@ def evictions_in_domain(context: FixContext, node_rows: Ints) -> list[FixStep]:
 def smaller_requests(context: FixContext, node_rows: Ints, member_count: int) -> list[FixStep]:
     """Lower the only insufficient request to values that divide a node's free capacity, largest first."""
     requests = context.requests
-    short_resources = [
-        resource_name
-        for resource_name, request in requests.items()
-        if (context.free(resource_name)[node_rows] < request).any()
-    ]
+    short_resources = [name for name, request in requests.items() if (context.free(name)[node_rows] < request).any()]
     if len(short_resources) != 1:
         return []
     (resource_name,) = short_resources
     free_amounts = context.free_without_protected(resource_name)[node_rows].tolist()
-    free_shares = {
-        free_amount // pods_per_node for free_amount in free_amounts for pods_per_node in range(1, member_count + 1)
-    }
+    free_shares = {free // pods_per_node for free in free_amounts for pods_per_node in range(1, member_count + 1)}
     candidate_amounts = sorted((share for share in free_shares if 0 < share < requests[resource_name]), reverse=True)
     return [
         step

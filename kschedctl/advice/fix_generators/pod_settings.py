@@ -27,15 +27,12 @@ def priority_fixes(context: FixContext) -> Iterator[FixStep]:
 
     A DaemonSet pod cannot move, so for it this is the usual fix, with a new class if none exists.
     """
-    is_daemon = is_daemon_set_pod(context.record.pod)
-    priority_floor = (
-        context.record.priority - 1 if context.record.pod.preemption_policy == "Never" else context.record.priority
-    )
-    priority_classes = context.cluster.objects.all(PriorityClass).values()
+    record = context.record
+    is_daemon = is_daemon_set_pod(record.pod)
+    priority_floor = record.priority - 1 if record.pod.preemption_policy == "Never" else record.priority
+    classes = context.cluster.objects.all(PriorityClass).values()
     higher_classes = [
-        c
-        for c in priority_classes
-        if priority_floor < c.value <= _MAX_USER_PRIORITY and c.preemption_policy != "Never"
+        c for c in classes if priority_floor < c.value <= _MAX_USER_PRIORITY and c.preemption_policy != "Never"
     ]
     new_class = None
     if is_daemon and not higher_classes and priority_floor < _DAEMON_PRIORITY:
@@ -47,9 +44,7 @@ def priority_fixes(context: FixContext) -> Iterator[FixStep]:
     for priority_class in sorted(higher_classes, key=lambda c: (c.value, c.name))[:_MAX_CLASSES]:
         operations = [add_with_parents(context.document, priority_class.name, "spec", "priorityClassName")]
         operations += [
-            remove_op("spec", spec_field)
-            for spec_field in ("priority", "preemptionPolicy")
-            if spec_field in context.document["spec"]
+            remove_op("spec", key) for key in ("priority", "preemptionPolicy") if key in context.document["spec"]
         ]
         fix_text = f"Use PriorityClass {priority_class.name} ({priority_class.value})"
         step = FixStep("priority", fix_text, (PodPatch(tuple(operations)),), dedup_key="class")
@@ -72,12 +67,10 @@ def profile_fixes(context: FixContext) -> Iterator[FixStep]:
 
 def scheduling_gate_fixes(context: FixContext) -> Iterator[FixStep]:
     """Remove the pod's scheduling gates."""
-    scheduling_gates = context.spec.scheduling_gates
-    if scheduling_gates:
-        fix_text = (
-            f"Wait for a controller to remove scheduling gate {' and '.join(gate.name for gate in scheduling_gates)}"
-        )
-        gate_domains = " and ".join(dict.fromkeys(gate.name.partition("/")[0] for gate in scheduling_gates))
+    gates = context.spec.scheduling_gates
+    if gates:
+        fix_text = f"Wait for a controller to remove scheduling gate {' and '.join(gate.name for gate in gates)}"
+        gate_domains = " and ".join(dict.fromkeys(gate.name.partition("/")[0] for gate in gates))
         note = (
             "this is normal for a queued pod, and it then fits. If it stays gated, check the logs of the "
             f"controller for {gate_domains}; do not remove the gate by hand"

@@ -51,20 +51,16 @@ def new_claim(
     namespace: str, claim_name: str, class_name: str, source_claim: PersistentVolumeClaim | None
 ) -> PersistentVolumeClaim:
     """Build an unbound PVC from `source_claim`, or else a 1Gi ReadWriteOnce one."""
-    spec = (
-        source_claim.spec
-        if source_claim
-        else PersistentVolumeClaimSpec(
-            access_modes=("ReadWriteOnce",), resources=VolumeResourceRequirements(requests={"storage": "1Gi"})
-        )
-    )
-    owner_references = (
-        source_claim.metadata.owner_references if source_claim and source_claim.name == claim_name else ()
-    )
+    if source_claim:
+        spec = source_claim.spec
+    else:
+        resources = VolumeResourceRequirements(requests={"storage": "1Gi"})
+        spec = PersistentVolumeClaimSpec(access_modes=("ReadWriteOnce",), resources=resources)
+    owners = source_claim.metadata.owner_references if source_claim and source_claim.name == claim_name else ()
     return PersistentVolumeClaim(
         api_version="v1",
         kind="PersistentVolumeClaim",
-        metadata=ObjectMeta(name=claim_name, namespace=namespace, owner_references=owner_references),
+        metadata=ObjectMeta(name=claim_name, namespace=namespace, owner_references=owners),
         spec=replace(spec, volume_name="", selector=None, storage_class_name=class_name),
         status=PersistentVolumeClaimStatus(phase="Pending"),
     )
@@ -77,9 +73,8 @@ def delete_claim(claim: PersistentVolumeClaim) -> Delete:
 
 def claim_name_patch(context: FixContext, claim_use: ClaimUse, claim: str) -> PodPatch:
     """Point a volume at another PVC."""
-    return PodPatch(
-        (add_op(claim, "spec", "volumes", volume_index(context, claim_use), "persistentVolumeClaim", "claimName"),)
-    )
+    index = volume_index(context, claim_use)
+    return PodPatch((add_op(claim, "spec", "volumes", index, "persistentVolumeClaim", "claimName"),))
 
 
 def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> FixStep:
@@ -92,13 +87,12 @@ def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> FixSt
         provisioner=provisioner,
         volume_binding_mode=WAIT_FOR_FIRST_CONSUMER,
     )
-    note = "assumes a working provisioner and WaitForFirstConsumer"
     return FixStep(
         "new-class",
         f"Create StorageClass {class_name}",
         (ObjectCreation((storage_class,)),),
         cost_factor=1.1 if provisioning_classes(catalog) else 0.5,  # a class that exists is known to work
-        note=note,
+        note="assumes a working provisioner and WaitForFirstConsumer",
     )
 
 

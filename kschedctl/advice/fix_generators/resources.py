@@ -109,75 +109,50 @@ def _best_rows(context: FixContext, node_rows: Ints) -> Iterator[tuple[tuple[str
     cluster = context.cluster
     has_pod_slot = context.rows.pod_count[node_rows] < cluster.nodes.allowed_pods[node_rows]
     node_rows = node_rows[has_pod_slot]
-    resource_names = list(context.requests)
-    is_short = np.array(
-        [context.free(resource_name)[node_rows] < context.requests[resource_name] for resource_name in resource_names],
-        bool,
-    )
+    names = list(context.requests)
+    is_short = np.array([context.free(name)[node_rows] < context.requests[name] for name in names], bool)
     missing_fractions = [
-        1 - _max_suggested_request(context, resource_name)[node_rows] / context.requests[resource_name]
-        for resource_name in resource_names
+        1 - _max_suggested_request(context, name)[node_rows] / context.requests[name] for name in names
     ]
     shortfall = (np.array(missing_fractions) * is_short).sum(axis=0)
-    best_index_by_shortage: dict[tuple[str, ...], int] = {}
+    best_indexes: dict[tuple[str, ...], int] = {}
     for index in range(len(node_rows)):
-        short_resources = tuple(
-            resource_name for resource_name, mask in zip(resource_names, is_short, strict=True) if mask[index]
-        )
-        if short_resources and shortfall[index] < shortfall[best_index_by_shortage.setdefault(short_resources, index)]:
-            best_index_by_shortage[short_resources] = index
-    for short_resources, index in sorted(
-        best_index_by_shortage.items(), key=lambda item: (len(item[0]), shortfall[item[1]])
-    ):
+        short_resources = tuple(name for name, mask in zip(names, is_short, strict=True) if mask[index])
+        if short_resources and shortfall[index] < shortfall[best_indexes.setdefault(short_resources, index)]:
+            best_indexes[short_resources] = index
+    for short_resources, index in sorted(best_indexes.items(), key=lambda item: (len(item[0]), shortfall[item[1]])):
         yield short_resources, int(node_rows[index])
 
 
-def _with_lower_request(spec: PodSpec, resource_name: str, max_request: int) -> PodSpec | None:
+def _with_lower_request(spec: PodSpec, resource: str, max_request: int) -> PodSpec | None:
     """Lower a request by cutting the largest of the containers that run together."""
-    if (
-        spec.resources is not None
-        and resource_name in spec.resources.requests
-        and is_pod_level_resource(resource_name)
-    ):
-        remaining_request = _requested_amount(resource_name, spec.resources) - (
-            _pod_request(resource_name, spec) - max_request
+    if spec.resources is not None and resource in spec.resources.requests and is_pod_level_resource(resource):
+        excess = _pod_request(resource, spec) - max_request
+        remaining = _requested_amount(resource, spec.resources) - excess
+        if remaining < 0:
+            return None
+        lowered = _with_lower_request(replace(spec, resources=None, overhead={}), resource, remaining)
+        return lowered and replace(
+            lowered, resources=_with_request(spec.resources, resource, remaining), overhead=spec.overhead
         )
-        containers_spec = (
-            _with_lower_request(replace(spec, resources=None, overhead={}), resource_name, remaining_request)
-            if remaining_request >= 0
-            else None
-        )
-        return containers_spec and replace(
-            containers_spec,
-            resources=_with_request(spec.resources, resource_name, remaining_request),
-            overhead=spec.overhead,
-        )
-    containers, init_container_count = [*spec.init_containers, *spec.containers], len(spec.init_containers)
+    containers = [*spec.init_containers, *spec.containers]
+    init_count = len(spec.init_containers)
 
     def with_only(indexes: Collection[int]) -> PodSpec:
-        init_containers = tuple(containers[i] for i in range(init_container_count) if i in indexes)
-        return replace(
-            spec,
-            init_containers=init_containers,
-            containers=tuple(containers[i] for i in indexes if i >= init_container_count),
-        )
+        init_containers = tuple(containers[i] for i in range(init_count) if i in indexes)
+        app_containers = tuple(containers[i] for i in indexes if i >= init_count)
+        return replace(spec, init_containers=init_containers, containers=app_containers)
 
     # Each init container runs with the sidecars before it, and the app containers run with all sidecars.
-    sidecar_indexes = [i for i in range(init_container_count) if containers[i].is_sidecar]
-    init_phases = [
-        [i, *(s for s in sidecar_indexes if s < i)] for i in range(init_container_count) if i not in sidecar_indexes
-    ]
-    for running_indexes in (*init_phases, [*range(init_container_count, len(containers)), *sidecar_indexes]):
-        while (excess_amount := _pod_request(resource_name, with_only(running_indexes)) - max_request) > 0:
-            largest_index = max(
-                running_indexes, key=lambda i: _requested_amount(resource_name, containers[i].resources)
-            )
-            if (amount := _requested_amount(resource_name, containers[largest_index].resources)) <= 0:
+    sidecar_indexes = [i for i in range(init_count) if containers[i].is_sidecar]
+    init_phases = [[i, *(s for s in sidecar_indexes if s < i)] for i in range(init_count) if i not in sidecar_indexes]
+    for running_indexes in (*init_phases, [*range(init_count, len(containers)), *sidecar_indexes]):
+        while (excess := _pod_request(resource, with_only(running_indexes)) - max_request) > 0:
+            largest = max(running_indexes, key=lambda i: _requested_amount(resource, containers[i].resources))
+            if (amount := _requested_amount(resource, containers[largest].resources)) <= 0:
                 return None
-            resources = _with_request(
-                containers[largest_index].resources, resource_name, max(amount - excess_amount, 0)
-            )
-            containers[largest_index] = replace(containers[largest_index], resources=resources)
+            resources = _with_request(containers[largest].resources, resource, max(amount - excess, 0))
+            containers[largest] = replace(containers[largest], resources=resources)
     return with_only(range(len(containers)))
 
 

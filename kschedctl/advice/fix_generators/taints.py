@@ -113,9 +113,8 @@ def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -
         operation = add_with_parents(context.document, msgspec.to_builtins(toleration), "spec", "tolerations", "-")
         step = FixStep("toleration", f"Tolerate {taint}", (PodPatch((operation,)),))
         if not _is_own_pool(context, taint):
-            step = msgspec.structs.replace(
-                step, risk=Risk.DISRUPTIVE, note="uses nodes that are reserved for other workloads"
-            )
+            note = "uses nodes that are reserved for other workloads"
+            step = msgspec.structs.replace(step, risk=Risk.DISRUPTIVE, note=note)
         yield step
 
 

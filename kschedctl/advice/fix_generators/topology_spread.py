@@ -138,15 +138,8 @@ def _label_fixes(
             domain_values = constraint.column.values
             domain_value = domain_values[int(constraint_counts.counts.argmin())] if len(domain_values) else node.name
             # Only the user knows the node's real domain, so there is no command.
-            other_nodes_text = ", and the other unlabeled nodes with theirs" if len(unlabeled_rows) > 1 else ""
-            fix_text = (
-                f"If {constraint.topology_key} is the right key, label {node.name} with its value{other_nodes_text}"
-            )
+            others_text = ", and the other unlabeled nodes with theirs" if len(unlabeled_rows) > 1 else ""
+            fix_text = f"If {constraint.topology_key} is the right key, label {node.name} with its value{others_text}"
             note = f"simulated with {domain_value}" if len(domain_values) else f"simulated for {node.name} only"
-            note = f"spreading will rely on these labels; {note}"
-            yield replace(
-                label_node_step(node, row, {constraint.topology_key: domain_value}),
-                text=fix_text,
-                is_manual=True,
-                note=note,
-            )
+            step = label_node_step(node, row, {constraint.topology_key: domain_value})
+            yield replace(step, text=fix_text, is_manual=True, note=f"spreading will rely on these labels; {note}")

@@ -86,15 +86,12 @@ def delete_conflicting_claim(
     """Delete a PVC whose name conflicts with the pod's ephemeral volume."""
     replacement_claim = _claim_from_template(context, claim_use)
     if replacement_claim is not None:
-        edits = ObjectReplacement(replacement_claim)
-        note = f"{reason}, and its data is lost; renaming the pod or the volume avoids that"
-        fix_text = f"Delete the conflicting PVC {claim.name}"
         yield FixStep(
             "claim",
-            fix_text,
-            (edits,),
+            f"Delete the conflicting PVC {claim.name}",
+            (ObjectReplacement(replacement_claim),),
             changes=(delete_claim(claim),),
-            note=note,
+            note=f"{reason}, and its data is lost; renaming the pod or the volume avoids that",
             risk=Risk.DISRUPTIVE,
             dedup_key=f"claim {claim.name}",
         )

@@ -84,11 +84,8 @@ def _after_waiting_class(step: FixStep, storage_class: StorageClass) -> FixStep:
 
 
 def _is_used_by_other_pods(context: FixContext, claim_use: ClaimUse) -> bool:
-    claim_user_ids = ClusterStorage.of(context.cluster).volume_users.pods_using(claim_use.key)
-    return any(
-        context.cluster.pods.records[user_pod_id].full_name != context.record.full_name
-        for user_pod_id in claim_user_ids
-    )
+    user_ids = ClusterStorage.of(context.cluster).volume_users.pods_using(claim_use.key)
+    return any(context.cluster.pods.records[pod_id].full_name != context.record.full_name for pod_id in user_ids)
 
 
 def _change_class(claim: PersistentVolumeClaim, claim_source: ClaimSource, storage_class: StorageClass) -> FixStep:
