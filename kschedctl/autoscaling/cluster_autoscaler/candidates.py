@@ -90,11 +90,7 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
     def best_fit(self) -> TemplateFit:
         """The known zone that accepts the most classes, and among those the one with the fewest nodes."""
         return min(
-            self.known_fits,
-            key=lambda template_fit: (
-                -len(template_fit.schedulable_classes),
-                self.nodes_per_zone[template_fit.template.zone],
-            ),
+            self.known_fits, key=lambda fit: (-len(fit.schedulable_classes), self.nodes_per_zone[fit.template.zone])
         )
 
     @property
@@ -178,9 +174,7 @@ def no_scale_up_reasons(candidates: Sequence[GroupCandidate], pod_class: int) ->
 def not_triggered_message(reasons_by_group: Iterable[Sequence[str]]) -> str:
     """Return the message of the NotTriggerScaleUp event, whose numbers count groups."""
     reason_counts = Counter(reason for reasons in reasons_by_group for reason in reasons)
-    return _NOT_TRIGGERED_PREFIX + ", ".join(
-        f"{group_count} {reason_text}" for reason_text, group_count in sorted(reason_counts.items())
-    )
+    return _NOT_TRIGGERED_PREFIX + ", ".join(f"{count} {text}" for text, count in sorted(reason_counts.items()))
 
 
 def group_candidates(
@@ -203,21 +197,19 @@ def group_candidates(
     topology_keys = sorted({key for pod in sample_pods for key in spread_keys(pod)} - {HOSTNAME})
     templates_by_domain: dict[tuple[str | None, ...], list[NewNode]] = {}
     for template in templates:
-        templates_by_domain.setdefault(tuple(map(template.node.metadata.labels.get, topology_keys)), []).append(
-            template
-        )
+        domains = tuple(map(template.node.metadata.labels.get, topology_keys))
+        templates_by_domain.setdefault(domains, []).append(template)
     template_fits = [
-        template_fit
+        fit
         for template_batch in templates_by_domain.values()
-        for template_fit in _template_fits(snapshot, template_batch, sample_pods, with_reasons=with_reasons)
+        for fit in _template_fits(snapshot, template_batch, sample_pods, with_reasons=with_reasons)
     ]
     candidates = []
     for name, group in autoscaler.groups.items():
         nodes_per_zone = census.nodes_per_zone[name]
-        group_size = GroupSize(
-            nodes_per_zone.total() + group.instances_without_node, settings.max_sizes.get(name, group.max_size)
-        )
-        group_fits = [template_fit for template_fit in template_fits if template_fit.template.pool == name]
+        node_count = nodes_per_zone.total() + group.instances_without_node
+        group_size = GroupSize(node_count, settings.max_sizes.get(name, group.max_size))
+        group_fits = [fit for fit in template_fits if fit.template.pool == name]
         unavailable_reason = group.unavailable_reason or (NOT_READY if name in census.unhealthy_groups else "")
         skip_reason = _skip_reason(group, group_size, group_fits, census.limits, unavailable_reason)
         candidates.append(GroupCandidate(group, group_size, nodes_per_zone, group_fits, skip_reason))

@@ -124,19 +124,15 @@ class ClusterSnapshot:
     def filter_statuses(self, pod: PodRecord, nodes: Sequence[str]) -> list[Status | None]:
         """Return the first failing filter's status for each node, or None if the pod fits."""
         evaluation = evaluate_filters(self._framework, pod, self.cluster, None)
-        if (filter_results := evaluation.filters) is None:
+        if (filters := evaluation.filters) is None:
             return [evaluation.phase.status] * len(nodes)
         rows = [self.cluster.nodes.row_of[name] for name in nodes]
-        return [
-            filter_results.row_status(row) if filter_results.evaluated[row] else evaluation.absent_nodes_status
-            for row in rows
-        ]
+        return [filters.row_status(row) if filters.evaluated[row] else evaluation.absent_nodes_status for row in rows]
 
     def place(self, pod: PodRecord, row: int, evaluation: Evaluation) -> None:
         """Put a pod on a node that passed, and reserve its volumes and devices."""
-        assume_and_reserve(
-            Decision(pod, self.cluster, Outcome.SCHEDULED, "", self._framework, evaluation, selected=row)
-        )
+        decision = Decision(pod, self.cluster, Outcome.SCHEDULED, "", self._framework, evaluation, selected=row)
+        assume_and_reserve(decision)
 
     def place_anywhere(self, pod: PodRecord, *, in_turns: bool = False, except_row: int = -1) -> bool:
         """Put a pod on the first node that passes, and return whether there is one.

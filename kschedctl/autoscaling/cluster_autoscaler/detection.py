@@ -22,9 +22,8 @@ class AutoscalerObjects(Struct, frozen=True):
 
 def autoscaler_objects(autoscaling: AutoscalingSettings) -> AutoscalerObjects:
     """Return what the loaded cluster shows of Cluster Autoscaler."""
-    return autoscaling.loaded.cached(
-        AutoscalerObjects, lambda: _collect_autoscaler_objects(autoscaling.loaded.objects)
-    )
+    loaded = autoscaling.loaded
+    return loaded.cached(AutoscalerObjects, lambda: _collect_autoscaler_objects(loaded.objects))
 
 
 def has_cluster_autoscaler(autoscaling: AutoscalingSettings) -> bool:

@@ -127,13 +127,11 @@ class _GroupFinder:
         membership = GroupMembership(tuple(sorted({*self._status_by_group, *self._entry_by_group})), selectors)
         nodes_by_group = membership.nodes_by_group(self._nodes)
         # A group in the file replaces the discovered groups whose nodes it takes over.
-        taken_over_groups = {
-            self._group_matcher.group_for_node(node) for name in selectors for node in nodes_by_group[name]
-        }
+        taken_over = {self._group_matcher.group_for_node(node) for name in selectors for node in nodes_by_group[name]}
         group_names = [
             name
             for name in nodes_by_group
-            if nodes_by_group[name] or name in self._entry_by_group or name not in taken_over_groups
+            if nodes_by_group[name] or name in self._entry_by_group or name not in taken_over
         ]
         priorities = self._priorities(group_names)
         groups = {name: self._build_group(name, nodes_by_group[name], priorities.get(name)) for name in group_names}
@@ -153,14 +151,9 @@ class _GroupFinder:
         name_by_group_id = {
             self._status_by_group[name].name if name in self._status_by_group else name: name for name in group_names
         }
-        priority_rules = [
-            rule
-            for config_map in self._autoscaler_objects.config_maps
-            for rule in config_map.kschedctl_priorities or ()
-        ]
-        ascending_rules = sorted(
-            resolve_priorities(priority_rules, list(name_by_group_id)), key=lambda rule: rule.priority
-        )
+        config_maps = self._autoscaler_objects.config_maps
+        rules = [rule for config_map in config_maps for rule in config_map.kschedctl_priorities or ()]
+        ascending_rules = sorted(resolve_priorities(rules, list(name_by_group_id)), key=lambda rule: rule.priority)
         return {name_by_group_id[group]: rule.priority for rule in ascending_rules for group in rule.groups}
 
     def _build_group(self, name: str, member_nodes: Sequence[Node], priority: int | None) -> AutoscaledGroup:

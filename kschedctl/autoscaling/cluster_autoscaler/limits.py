@@ -40,9 +40,9 @@ class ClusterLimit(Struct, frozen=True):
     def cap_node_count(self, node_count: int, template: Node) -> int:
         """Reduce a number of new nodes to what the limit allows."""
         amount_per_node = self.node_amount(template)
-        return (
-            min(node_count, max(self.maximum - self.used, 0) // amount_per_node) if amount_per_node > 0 else node_count
-        )
+        if amount_per_node <= 0:
+            return node_count
+        return min(node_count, max(self.maximum - self.used, 0) // amount_per_node)
 
 
 class NodeCensus:
@@ -82,9 +82,8 @@ def cluster_limits(flags: AutoscalerFlags, nodes: Sequence[Node]) -> list[Cluste
         ("--memory-total", "memory", flags.memory_total, 2**30),
     ):
         minimum, maximum = (int(bound) * unit_size for bound in bounds_text.split(":"))
-        limits.append(
-            ClusterLimit(flag, resource, minimum, maximum, sum(capacity.get(resource, 0) for capacity in capacities))
-        )
+        used = sum(capacity.get(resource, 0) for capacity in capacities)
+        limits.append(ClusterLimit(flag, resource, minimum, maximum, used))
     return limits
 
 

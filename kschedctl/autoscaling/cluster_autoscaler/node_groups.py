@@ -110,9 +110,8 @@ def is_unready(node: Node, flags: AutoscalerFlags) -> bool:
 
 def is_startup_taint(taint: Taint, flags: AutoscalerFlags) -> bool:
     """Return whether the autoscaler expects a taint to disappear once its node has started."""
-    return taint.key in flags.startup_taint + flags.ignore_taint or taint.key.startswith(
-        _STARTUP_PREFIXES + flags.startup_taint_prefix
-    )
+    prefixes = _STARTUP_PREFIXES + flags.startup_taint_prefix
+    return taint.key in flags.startup_taint + flags.ignore_taint or taint.key.startswith(prefixes)
 
 
 def node_zone(node: Node) -> str:

@@ -54,25 +54,19 @@ def group_templates(
     group_entry: GroupEntry, sample_nodes: Sequence[Node], flags: AutoscalerFlags, labels: ClusterLabels
 ) -> tuple[NewNode, ...]:
     """Return a new node for each zone of a group, or none if there are no `sample_nodes` to copy and no resources."""
-    if not sample_nodes and not {"cpu", "memory"} <= {
-        *group_entry.template.allocatable,
-        *group_entry.template.capacity,
-    }:
+    template = group_entry.template
+    if not sample_nodes and not {"cpu", "memory"} <= {*template.allocatable, *template.capacity}:
         return ()
+    ready_nodes = [node for node in sample_nodes if not is_unready(node, flags)]
     sample_by_zone: dict[str, Node] = {}
-    for node in sorted(
-        [n for n in sample_nodes if not is_unready(n, flags)] or sample_nodes or [_DEFAULT_NODE], key=_sample_sort_key
-    ):
+    for node in sorted(ready_nodes or sample_nodes or [_DEFAULT_NODE], key=_sample_sort_key):
         sample_by_zone.setdefault(node_zone(node), node)
     template_by_zone = {}
     for zone in group_entry.zones or sorted(sample_by_zone):
         sample_node = sample_by_zone.get(zone) or next(iter(sample_by_zone.values()))
-        zone_labels = (
-            sample_node.metadata.labels
-            if zone in sample_by_zone
-            else labels.labels_in_zone(sample_node.metadata.labels, zone)
-        )
-        node = _new_node(group_entry, sample_node, zone_labels | group_entry.template.labels, flags)
+        sample_labels = sample_node.metadata.labels
+        zone_labels = sample_labels if zone in sample_by_zone else labels.labels_in_zone(sample_labels, zone)
+        node = _new_node(group_entry, sample_node, zone_labels | template.labels, flags)
         label_items = node.metadata.labels.items()
         template_by_zone[node_zone(node)] = NewNode(
             autoscaler=AutoscalerName.CLUSTER_AUTOSCALER,
@@ -95,20 +89,18 @@ def _sample_sort_key(node: Node) -> tuple[int, int, int, int, int, str]:
     return spec.unschedulable, len(spec.taints), *cpu_and_memory, len(node.metadata.labels), node.name
 
 
-def _new_node(group_entry: GroupEntry, sample_node: Node, labels: dict[str, str], flags: AutoscalerFlags) -> Node:
-    pool = next(
-        (labels[key] for key in CLOUD_GROUP_LABELS if key in labels and not group_entry.like), group_entry.name
-    )
+def _new_node(entry: GroupEntry, sample_node: Node, labels: dict[str, str], flags: AutoscalerFlags) -> Node:
+    pool = next((labels[key] for key in CLOUD_GROUP_LABELS if key in labels and not entry.like), entry.name)
     name = re.sub("[^a-z0-9]+", "-", pool.rpartition("/")[2].lower())[:_MAX_NAME_LENGTH].strip("-") or "node"
-    taints = sample_node.spec.taints if group_entry.template.taints is None else group_entry.template.taints
+    taints = sample_node.spec.taints if entry.template.taints is None else entry.template.taints
     return Node(
         api_version="v1",
         kind="Node",
         metadata=ObjectMeta(
-            name=name, labels=labels | {HOSTNAME: name}, annotations={NODE_GROUP_ANNOTATION: group_entry.name}
+            name=name, labels=labels | {HOSTNAME: name}, annotations={NODE_GROUP_ANNOTATION: entry.name}
         ),
         spec=NodeSpec(taints=tuple(taint for taint in taints if not _is_transient(taint, flags))),
-        status=_template_status(sample_node.status, group_entry.template),
+        status=_template_status(sample_node.status, entry.template),
     )
 
 

@@ -183,9 +183,8 @@ class ScaleUpRound:
         classes = similar_groups[0].best_fit.schedulable_classes
         node_count = min(limit.cap_node_count(len(option.nodes), option.template) for limit in self._limits)
         zone_counts, nodes = [Counter(group.nodes_per_zone) for group in similar_groups], list[NewNode]()
-        for pods, group_index in zip(
-            option.nodes, balance_scale_up(node_count, [g.size for g in similar_groups]), strict=False
-        ):
+        group_indexes = balance_scale_up(node_count, [group.size for group in similar_groups])
+        for pods, group_index in zip(option.nodes, group_indexes, strict=False):
             group, counts = similar_groups[group_index], zone_counts[group_index]
             # The cloud provider keeps the zones of a group even, whichever zone the pods need.
             fit = min(

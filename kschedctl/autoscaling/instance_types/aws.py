@@ -155,11 +155,8 @@ def _max_pods(ec2_type: Ec2InstanceType, node_class: AwsNodeClass) -> int:
 
 def _overhead(ec2_type: Ec2InstanceType, node_class: AwsNodeClass, capacity: ResourceList) -> ResourceList:
     vcpu_count = ec2_type.v_cpu_info.default_v_cpus
-    pod_limit = (
-        _max_pods(ec2_type, node_class)
-        if node_class.is_windows or node_class.is_bottlerocket
-        else _eni_limit(ec2_type)
-    )
+    uses_max_pods = node_class.is_windows or node_class.is_bottlerocket
+    pod_limit = _max_pods(ec2_type, node_class) if uses_max_pods else _eni_limit(ec2_type)
     kube_reserved: ResourceList = {
         "cpu": f"{sum((60, 10, 5, 5)[:vcpu_count]) + max(vcpu_count - 4, 0) * 5 // 2}m",
         "memory": f"{255 + 11 * pod_limit}Mi",

@@ -114,10 +114,8 @@ class Ec2InstanceType(_Ec2Object, frozen=True):
     @property
     def arch(self) -> str:
         """The value of `kubernetes.io/arch`, or "" if the type cannot be a node."""
-        architecture_names = (
-            self.processor_info.supported_architectures if "hvm" in self.supported_virtualization_types else ()
-        )
-        return next((_ARCHITECTURES[name] for name in architecture_names if name in _ARCHITECTURES), "")
+        names = self.processor_info.supported_architectures if "hvm" in self.supported_virtualization_types else ()
+        return next((_ARCHITECTURES[name] for name in names if name in _ARCHITECTURES), "")
 
 
 class _Ec2Response(_Ec2Object, frozen=True):

@@ -48,17 +48,8 @@ def instance_types_from_nodes(nodes: Iterable[Node], csi_nodes: Iterable[CsiNode
     offerings_by_type: dict[str, set[Offering]] = {}
     for node in nodes:
         if (type_name := node.metadata.first_label(INSTANCE_TYPE_LABELS)) and _resource_count(node):
-            type_and_class = (
-                type_name,
-                next(
-                    (
-                        label_value
-                        for label_key, label_value in node.metadata.labels.items()
-                        if label_key.endswith("nodeclass")
-                    ),
-                    "",
-                ),
-            )
+            node_class = next((value for key, value in node.metadata.labels.items() if key.endswith("nodeclass")), "")
+            type_and_class = (type_name, node_class)
             sample_nodes[type_and_class] = max(sample_nodes.get(type_and_class, node), node, key=_resource_count)
             offerings_by_type.setdefault(type_name, set()).add(_offering(node))
     instance_types = (
@@ -77,10 +68,9 @@ def instance_types_from_nodes(nodes: Iterable[Node], csi_nodes: Iterable[CsiNode
 
 def instance_type_from_node(name: str, node: Node, csi_node: CsiNode | None = None) -> InstanceType:
     """Return the machine of one node, without the labels and taints of its pool."""
+    node_labels = node.metadata.labels
     labels = {
-        key: value
-        for key, value in node.metadata.labels.items()
-        if key in _MACHINE_KEYS or key.startswith(_MACHINE_PREFIXES)
+        key: value for key, value in node_labels.items() if key in _MACHINE_KEYS or key.startswith(_MACHINE_PREFIXES)
     }
     capacity, overhead = _capacity_and_overhead(node)
     return InstanceType(
@@ -101,23 +91,15 @@ def instance_type_from_node(name: str, node: Node, csi_node: CsiNode | None = No
 
 def _capacity_and_overhead(node: Node) -> tuple[ResourceList, ResourceList]:
     """Return the figures for which `InstanceType.allocatable` equals the node's."""
-    usable_amounts = {
-        name: parse_quantity(raw_quantity)
-        for name, raw_quantity in (node.status.allocatable or node.status.capacity).items()
-    }
-    for name in usable_amounts:
-        if name.startswith("hugepages-") and "memory" in usable_amounts:
-            usable_amounts["memory"] += max(parse_quantity(node.status.capacity.get(name, 0)), usable_amounts[name])
-    capacity = {
-        name: max(parse_quantity(node.status.capacity.get(name, 0)), usable_amounts[name]) for name in usable_amounts
-    }
+    allocatable = node.status.allocatable or node.status.capacity
+    usable = {name: parse_quantity(quantity) for name, quantity in allocatable.items()}
+    for name in usable:
+        if name.startswith("hugepages-") and "memory" in usable:
+            usable["memory"] += max(parse_quantity(node.status.capacity.get(name, 0)), usable[name])
+    capacity = {name: max(parse_quantity(node.status.capacity.get(name, 0)), usable[name]) for name in usable}
     return (
         {name: str(amount) for name, amount in capacity.items()},
-        {
-            name: str(amount - usable_amounts[name])
-            for name, amount in capacity.items()
-            if amount != usable_amounts[name]
-        },
+        {name: str(amount - usable[name]) for name, amount in capacity.items() if amount != usable[name]},
     )
 
 
@@ -130,7 +112,5 @@ def _offering(node: Node) -> Offering:
 
 
 def _resource_count(node: Node) -> int:
-    return sum(
-        not parse_quantity(raw_quantity).is_zero
-        for raw_quantity in (node.status.allocatable or node.status.capacity).values()
-    )
+    allocatable = node.status.allocatable or node.status.capacity
+    return sum(not parse_quantity(quantity).is_zero for quantity in allocatable.values())

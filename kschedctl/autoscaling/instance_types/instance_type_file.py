@@ -60,14 +60,12 @@ class InstanceTypeFile(Struct, frozen=True):
         memory_by_type: dict[str | None, list[Quantity]] = {}
         for node in nodes:
             if raw_memory := node.status.capacity.get("memory"):
-                memory_by_type.setdefault(node.metadata.first_label(INSTANCE_TYPE_LABELS), []).append(
-                    parse_quantity(raw_memory)
-                )
+                type_name = node.metadata.first_label(INSTANCE_TYPE_LABELS)
+                memory_by_type.setdefault(type_name, []).append(parse_quantity(raw_memory))
         for ec2_type in self.ec2_types:
             if ec2_type.arch == "amd64" or not node_class.is_windows:
-                yield aws_instance_type(
-                    ec2_type, node_class, min(memory_by_type.get(ec2_type.instance_type, ()), default=None)
-                )
+                memory = min(memory_by_type.get(ec2_type.instance_type, ()), default=None)
+                yield aws_instance_type(ec2_type, node_class, memory)
 
     def _resolve_catalogue(
         self, nodes: Sequence[Node], csi_nodes: Iterable[CsiNode], default_zones: Sequence[str]

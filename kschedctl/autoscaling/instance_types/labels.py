@@ -80,10 +80,9 @@ class ClusterLabels:
     def with_kubelet_labels(self, labels: Mapping[str, str]) -> dict[str, str]:
         """Add the OS and architecture labels, defaulting to Linux on the cluster's most common architecture."""
         default_labels = {}
-        for label_key, default in ((OS, "linux"), (ARCH, next(iter(self.architectures), "amd64"))):
-            default_labels[label_key] = default_labels[f"beta.{label_key}"] = labels.get(label_key) or labels.get(
-                f"beta.{label_key}", default
-            )
+        for key, default in ((OS, "linux"), (ARCH, next(iter(self.architectures), "amd64"))):
+            beta_key = f"beta.{key}"
+            default_labels[key] = default_labels[beta_key] = labels.get(key) or labels.get(beta_key, default)
         return default_labels | dict(labels)
 
 

@@ -69,9 +69,5 @@ def build_csi_node(instance_type: InstanceType, name: str) -> CsiNode | None:
     )
     if not drivers:
         return None
-    return CsiNode(
-        api_version="storage.k8s.io/v1",
-        kind="CSINode",
-        metadata=ObjectMeta(name=name),
-        spec=CsiNodeSpec(drivers=drivers),
-    )
+    spec = CsiNodeSpec(drivers=drivers)
+    return CsiNode(api_version="storage.k8s.io/v1", kind="CSINode", metadata=ObjectMeta(name=name), spec=spec)

@@ -86,14 +86,12 @@ class StateNode:
         reported_resources = (self.node.status.allocatable or self.node.status.capacity) if self.node else {}
         return self._with_expected_resources(reported_resources, self.claim.status.allocatable if self.claim else {})
 
-    def _with_expected_resources(self, reported_resources: ResourceList, estimated_resources: ResourceList) -> Amounts:
+    def _with_expected_resources(self, reported: ResourceList, estimated: ResourceList) -> Amounts:
         """Fill in resources that a starting node does not report yet, such as GPUs."""
-        amounts = parse_amounts(reported_resources)
+        amounts = parse_amounts(reported)
         if self.is_initialized:
             return amounts
-        return amounts | {
-            name: amount for name, amount in parse_amounts(estimated_resources).items() if not amounts.get(name)
-        }
+        return amounts | {name: amount for name, amount in parse_amounts(estimated).items() if not amounts.get(name)}
 
 
 def state_nodes(nodes: Iterable[Node], claims: Sequence[NodeClaim]) -> list[StateNode]:

@@ -65,19 +65,13 @@ class PodConstraints(Struct, frozen=True):
 
     def active_terms(self) -> RequirementTerms:
         """Return the node requirements in force, including the heaviest preference."""
-        active_node_terms = (*self.node_terms[:1], *self.preferred_node_terms[:1])
-        return build_terms(
-            self.node_selector, (expression for term in active_node_terms for expression in term.match_expressions)
-        )
+        terms = (*self.node_terms[:1], *self.preferred_node_terms[:1])
+        return build_terms(self.node_selector, (expression for term in terms for expression in term.match_expressions))
 
     def without_preferences(self) -> PodConstraints:
         """Return the constraints under `PREFERENCE_POLICY=Ignore`."""
-        spread_constraints = tuple(
-            constraint for constraint in self.spread if constraint.when_unsatisfiable == "DoNotSchedule"
-        )
-        return replace(
-            self, preferred_node_terms=(), preferred_affinity=(), preferred_anti_affinity=(), spread=spread_constraints
-        )
+        spread = tuple(constraint for constraint in self.spread if constraint.when_unsatisfiable == "DoNotSchedule")
+        return replace(self, preferred_node_terms=(), preferred_affinity=(), preferred_anti_affinity=(), spread=spread)
 
     def relaxed(self, *, soft_taints: bool) -> PodConstraints | None:
         """Drop one constraint, or return None (upstream `ScoringPreferences.Relax`).

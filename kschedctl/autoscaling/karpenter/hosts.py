@@ -107,10 +107,8 @@ class PlannedClaim(PlannedHost):
         """Return a resource that is too scarce for another pod, or ""."""
         type_options = self.options & self.template.types_fitting_daemons
         for name, amount in pod.requests.items():
-            if not (
-                type_options := type_options
-                & self.template.available(name).at_least(self.requested.get(name, 0) + amount)
-            ):
+            type_options &= self.template.available(name).at_least(self.requested.get(name, 0) + amount)
+            if not type_options:
                 return name
         return ""
 
@@ -155,14 +153,10 @@ class ExistingHost(PlannedHost):
         if not self._is_loaded:
             self._load_details()
         free_amounts, requests = self._available_amounts, pod.requests
-        return next(
-            (
-                name
-                for name in (*requests, *free_amounts)
-                if self.requested.get(name, 0) + requests.get(name, 0) > free_amounts.get(name, 0)
-            ),
-            "",
-        )
+        for name in (*requests, *free_amounts):
+            if self.requested.get(name, 0) + requests.get(name, 0) > free_amounts.get(name, 0):
+                return name
+        return ""
 
     @cached_property
     def _running_pods(self) -> list[Pod]:
@@ -171,10 +165,7 @@ class ExistingHost(PlannedHost):
     @cached_property
     def _available_amounts(self) -> Amounts:
         used_amounts = self.state.requested or sum_amounts(map(pod_request_amounts, self._running_pods))
-        return {
-            resource_name: amount - used_amounts.get(resource_name, 0)
-            for resource_name, amount in self.state.allocatable.items()
-        }
+        return {name: amount - used_amounts.get(name, 0) for name, amount in self.state.allocatable.items()}
 
     def _load_details(self) -> None:
         """Read labels, ports and volumes, and reserve resources for DaemonSet pods that have not arrived."""

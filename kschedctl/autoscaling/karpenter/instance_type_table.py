@@ -41,9 +41,8 @@ class AmountColumn:
         for type_index, amount in amounts:
             mask_by_amount[amount] |= 1 << type_index
         self._sorted_amounts = sorted(mask_by_amount)
-        self._at_least_masks = list(
-            accumulate((mask_by_amount[amount] for amount in self._sorted_amounts[::-1]), or_, initial=0)
-        )[::-1]
+        largest_first = (mask_by_amount[amount] for amount in reversed(self._sorted_amounts))
+        self._at_least_masks = list(accumulate(largest_first, or_, initial=0))[::-1]
 
     def at_least(self, amount: int) -> int:
         """Return the types that have at least this amount."""
@@ -51,9 +50,8 @@ class AmountColumn:
 
     def largest(self, type_mask: int) -> int:
         """Return the largest amount among some types."""
-        return int(
-            self._sorted_amounts[bisect_left(self._at_least_masks, True, key=lambda mask: not mask & type_mask) - 1]
-        )
+        index = bisect_left(self._at_least_masks, True, key=lambda mask: not mask & type_mask) - 1
+        return int(self._sorted_amounts[index])
 
 
 class InstanceTypeTable:
@@ -88,16 +86,10 @@ class InstanceTypeTable:
     def _index_type(self, type_index: int, instance_type: InstanceType) -> None:
         offering_keys = frozenset((o.zone, o.capacity_type) for o in instance_type.offerings)
         if offering_keys not in self._offering_terms:
-            labels = [self.offering_labels(*offering_key) for offering_key in offering_keys]
+            label_sets = [self.offering_labels(*offering_key) for offering_key in offering_keys]
             self._offering_terms[offering_keys] = {
-                label_key: ValueSet(
-                    frozenset(
-                        offering_label_set[label_key]
-                        for offering_label_set in labels
-                        if label_key in offering_label_set
-                    )
-                )
-                for label_key in {ZONE, CAPACITY_TYPE}.union(*labels)
+                key: ValueSet(frozenset(labels[key] for labels in label_sets if key in labels))
+                for key in {ZONE, CAPACITY_TYPE}.union(*label_sets)
             }
         terms = build_terms({INSTANCE_TYPE: instance_type.name} | instance_type.labels, instance_type.requirements)
         for label_key, values in intersect(self._offering_terms[offering_keys], terms).items():
@@ -139,11 +131,8 @@ class InstanceTypeTable:
 
     def _compatible_for_key(self, label_key: str, values: ValueSet) -> int:
         if (label_key, values) not in self._compatible_cache:
-            mask = sum(
-                type_mask
-                for type_values, type_mask in self.types_by_label_values(label_key).items()
-                if type_values.overlaps(values)
-            )
+            masks = self.types_by_label_values(label_key)
+            mask = sum(type_mask for type_values, type_mask in masks.items() if type_values.overlaps(values))
             if (
                 self._zone_labels is None
                 or values.allows_absence
@@ -157,9 +146,7 @@ class InstanceTypeTable:
     def launchable(self, requirements: Requirements) -> int:
         """Return the types that satisfy the requirements and have an available offering that does too."""
         offered_types = reduce(
-            or_,
-            (self._types_by_offering[offering_key] for offering_key in self._matching_offering_keys(requirements)),
-            0,
+            or_, (self._types_by_offering[key] for key in self._matching_offering_keys(requirements)), 0
         )
         return offered_types & self.compatible_types(requirements.items())
 
@@ -175,13 +162,9 @@ class InstanceTypeTable:
                 if (offering.zone, offering.capacity_type) in offering_keys:
                     cheapest_by_type.setdefault(type_index, offering)
             self._cheapest_offering_cache[offering_keys] = [
-                (1 << indexed_offering[0], indexed_offering) for indexed_offering in cheapest_by_type.items()
+                (1 << entry[0], entry) for entry in cheapest_by_type.items()
             ]
-        return [
-            indexed_offering
-            for bit, indexed_offering in self._cheapest_offering_cache[offering_keys]
-            if bit & type_mask
-        ]
+        return [entry for bit, entry in self._cheapest_offering_cache[offering_keys] if bit & type_mask]
 
     def allowed_offerings(self, type_index: int, requirements: Requirements) -> list[Offering]:
         """Return the available offerings of one type that satisfy the requirements."""
@@ -198,25 +181,20 @@ class InstanceTypeTable:
         return sorted(((i, o) for i, t in enumerate(self.types) for o in t.offerings if o.available), key=sort_key)
 
     def _matching_offering_keys(self, requirements: Requirements) -> Iterator[tuple[str, str]]:
-        offering_label_keys = OFFERING_KEYS[:2] if self._zone_labels is None else OFFERING_KEYS
-        offering_requirements = [
-            (label_key, requirements[label_key]) for label_key in offering_label_keys if label_key in requirements
-        ]
+        label_keys = OFFERING_KEYS[:2] if self._zone_labels is None else OFFERING_KEYS
+        offering_requirements = [(key, requirements[key]) for key in label_keys if key in requirements]
         for offering_key in self._types_by_offering:
             labels = self.offering_labels(*offering_key)
             if all(
-                values.overlaps(single_value(labels[label_key]) if label_key in labels else ABSENT)
-                for label_key, values in offering_requirements
+                values.overlaps(single_value(labels[key]) if key in labels else ABSENT)
+                for key, values in offering_requirements
             ):
                 yield offering_key
 
     def distinct_values(self, type_mask: int, label_key: str, allowed_values: ValueSet) -> set[str]:
         """Return the distinct allowed values that some types list for a label."""
-        listed_value_sets = (
-            type_values.values
-            for type_values, mask in self.types_by_label_values(label_key).items()
-            if mask & type_mask
-        )
+        masks = self.types_by_label_values(label_key)
+        listed_value_sets = (type_values.values for type_values, mask in masks.items() if mask & type_mask)
         return {value for values in listed_value_sets for value in values if value in allowed_values}
 
     def capacity(self, resource: str) -> AmountColumn:
@@ -228,7 +206,6 @@ class InstanceTypeTable:
     def volume_limit(self, driver: str) -> AmountColumn:
         """Return the number of volumes that each type can attach."""
         if driver not in self._volume_columns:
-            self._volume_columns[driver] = AmountColumn(
-                enumerate(t.volume_limits.get(driver, inf) for t in self.types)
-            )
+            limits = (instance_type.volume_limits.get(driver, inf) for instance_type in self.types)
+            self._volume_columns[driver] = AmountColumn(enumerate(limits))
         return self._volume_columns[driver]

@@ -113,37 +113,20 @@ def _choose_offering(claim: PlannedClaim) -> tuple[InstanceType, Offering]:
 
 
 def _metal_type_mask(instance_types: Sequence[InstanceType]) -> int:
-    return sum(
-        1 << type_index for type_index, instance_type in enumerate(instance_types) if ".metal" in instance_type.name
-    )
+    return sum(1 << index for index, instance_type in enumerate(instance_types) if ".metal" in instance_type.name)
 
 
 def _chosen_labels(requirements: Requirements, instance_type: InstanceType) -> Iterator[tuple[str, str]]:
     """Pick a value for each label that has several. For an open set, Karpenter picks a number."""
     for requirement in instance_type.requirements:
         if requirement.operator == "In":
-            yield (
-                requirement.key,
-                next(
-                    (
-                        label_value
-                        for label_value in requirement.values
-                        if label_value in requirements.get(requirement.key, ANY_VALUE)
-                    ),
-                    "",
-                ),
-            )
+            allowed_values = requirements.get(requirement.key, ANY_VALUE)
+            yield requirement.key, next((value for value in requirement.values if value in allowed_values), "")
     for label_key, allowed_values in requirements.items():
         if is_well_known(label_key):
             continue
         if allowed_values.is_complement:
-            yield (
-                label_key,
-                next(
-                    label_value
-                    for label_value in map(str, count(allowed_values.gte or 0))
-                    if label_value not in allowed_values.values
-                ),
-            )
+            numbers = map(str, count(allowed_values.gte or 0))
+            yield label_key, next(number for number in numbers if number not in allowed_values.values)
         elif allowed_values.values:
             yield label_key, min(allowed_values.values)

@@ -170,29 +170,19 @@ class NodePoolTemplate:
             for value in (type_values & declared_values).values
         }
         # For NotIn on a custom label, upstream takes the excluded values as domains.
-        return (
-            domains | declared_values.values
-            if not declared_values.is_complement or self.table.types_without_label(label_key)
-            else domains
-        )
+        if not declared_values.is_complement or self.table.types_without_label(label_key):
+            return domains | declared_values.values
+        return domains
 
 
 def _group_by_daemon_overhead(
     type_mask: int, daemons: Sequence[tuple[ExpectedDaemonPod, int]]
 ) -> list[tuple[int, Amounts]]:
     """Partition instance types by the DaemonSet pods that they run, and total those pods' requests."""
-    type_partitions = [type_mask]
-    for _, matched_types in daemons:
-        type_partitions = [
-            split_mask
-            for type_partition in type_partitions
-            for split_mask in (type_partition & matched_types, type_partition & ~matched_types)
-            if split_mask
-        ]
+    partitions = [type_mask]
+    for _, matched in daemons:
+        partitions = [part for partition in partitions for part in (partition & matched, partition & ~matched) if part]
     return [
-        (
-            type_partition,
-            sum_amounts(daemon.requests for daemon, matched_types in daemons if matched_types & type_partition),
-        )
-        for type_partition in type_partitions
+        (partition, sum_amounts(daemon.requests for daemon, matched in daemons if matched & partition))
+        for partition in partitions
     ]

@@ -96,32 +96,23 @@ class NodeClassTypes:
             self.advertised_resources.add("nvidia.com/gpu")
         self.unverified_offerings: set[tuple[str, str]] = set()
         class_types = [
-            self._with_derived_labels(known_type, api, node_class_ref)
-            for known_type in instance_types.for_node_class(node_class_ref.name)
+            self._with_derived_labels(known, api, node_class_ref)
+            for known in instance_types.for_node_class(node_class_ref.name)
         ]
         self.borrowed_types: set[str] = set()
         if aws_settings.ami_family.lower() not in ("", "custom"):
             class_types = [
-                known_type
-                for known_type in class_types
-                if (known_type.labels[OS] == "windows") == aws_settings.is_windows
+                known for known in class_types if (known.labels[OS] == "windows") == aws_settings.is_windows
             ]
         if type_file is None:
             self.borrowed_types.update(
-                known_type.name
-                for known_type in class_types
-                if is_edited or known_type.node_class != node_class_ref.name
+                known.name for known in class_types if is_edited or known.node_class != node_class_ref.name
             )
-            class_types = [self._with_all_offerings(known_type, aws_settings) for known_type in class_types]
+            class_types = [self._with_all_offerings(known, aws_settings) for known in class_types]
         elif zone_ids:
             class_types = [
-                replace(
-                    known_type,
-                    offerings=tuple(
-                        zone_offering for zone_offering in known_type.offerings if zone_offering.zone in zone_ids
-                    ),
-                )
-                for known_type in class_types
+                replace(known, offerings=tuple(offering for offering in known.offerings if offering.zone in zone_ids))
+                for known in class_types
             ]
         if self.earlier_zones:  # the first of equal offerings is launched
             class_types = [
@@ -129,13 +120,11 @@ class NodeClassTypes:
                 for each in class_types
             ]
         class_types.sort(key=self._size_sort_key)
-        zones = {offering.zone for known_type in class_types for offering in known_type.offerings}
+        zones = {offering.zone for known in class_types for offering in known.offerings}
         self.table = InstanceTypeTable(class_types, {zone: self._location_labels(zone, zone_ids) for zone in zones})
         self.lacks_daemon_sets = not api.all(DaemonSet) and any(map(is_daemon_set_pod, api.all(Pod)))
         self.sample_daemon_pods = [
-            pod
-            for pod in api.pods_on(known_type.like for known_type in class_types if known_type.like)
-            if is_daemon_set_pod(pod)
+            pod for pod in api.pods_on(known.like for known in class_types if known.like) if is_daemon_set_pod(pod)
         ]
 
     def _with_derived_labels(
@@ -200,9 +189,8 @@ def unmodeled_settings(spec: Ec2NodeClassSpec) -> Iterator[str]:
 
 def _aws_settings(spec: Ec2NodeClassSpec, zones: Sequence[str]) -> AwsNodeClass:
     kubelet = spec.kubelet
-    ami_family = spec.ami_family or next(
-        (ami_term.alias.partition("@")[0] for ami_term in spec.ami_selector_terms if ami_term.alias), ""
-    )
+    aliases = (term.alias for term in spec.ami_selector_terms if term.alias)
+    ami_family = spec.ami_family or next(aliases, "").partition("@")[0]
     return AwsNodeClass(
         zones=tuple(zones),
         ami_family=ami_family,
@@ -218,31 +206,15 @@ def _aws_settings(spec: Ec2NodeClassSpec, zones: Sequence[str]) -> AwsNodeClass:
 
 
 def _root_volume_size(spec: Ec2NodeClassSpec, ami_family: str) -> RawQuantity | None:
-    root_device_name = (
-        "/dev/sda1"
-        if ami_family.startswith("windows")
-        else "/dev/xvdb"
-        if ami_family == "bottlerocket"
-        else "/dev/xvda"
-    )
     mappings = spec.block_device_mappings
-    family_mappings = (
-        mappings[-1:]
-        if ami_family == "custom"
-        else [device_mapping for device_mapping in mappings if device_mapping.device_name == root_device_name]
-    )
-    candidate_mappings = [
-        *(device_mapping for device_mapping in mappings if device_mapping.root_volume),
-        *family_mappings,
-    ]
-    return next(
-        (
-            device_mapping.ebs.volume_size
-            for device_mapping in candidate_mappings
-            if device_mapping.ebs.volume_size is not None
-        ),
-        None,
-    )
+    if ami_family == "custom":
+        family_mappings = list(mappings[-1:])
+    else:
+        linux_device = "/dev/xvdb" if ami_family == "bottlerocket" else "/dev/xvda"
+        root_device = "/dev/sda1" if ami_family.startswith("windows") else linux_device
+        family_mappings = [mapping for mapping in mappings if mapping.device_name == root_device]
+    candidates = [mapping for mapping in mappings if mapping.root_volume] + family_mappings
+    return next((mapping.ebs.volume_size for mapping in candidates if mapping.ebs.volume_size is not None), None)
 
 
 def _quantities(reserved_amounts: Mapping[str, str]) -> ResourceList:

@@ -139,12 +139,11 @@ class PodAttempt:
             yield ClaimFailure(ClaimStep.REQUIREMENTS, labels, self._terms)
         else:
             type_options &= claim.options_fitting(self._pod_data)
-            for narrowed_labels in self._narrowed_requirements(labels, self._violated_host_rule(claim)):
-                yield (
-                    narrowed_labels
-                    if isinstance(narrowed_labels, ClaimFailure)
-                    else self._filter_instance_types(claim, narrowed_labels, type_options)
-                )
+            for narrowed in self._narrowed_requirements(labels, self._violated_host_rule(claim)):
+                if isinstance(narrowed, ClaimFailure):
+                    yield narrowed
+                else:
+                    yield self._filter_instance_types(claim, narrowed, type_options)
 
     def _filter_instance_types(
         self, claim: PlannedClaim, labels: PossibleLabels, type_options: int
@@ -179,26 +178,16 @@ class PodAttempt:
     def _add_topology_domains(self, labels: PossibleLabels) -> Iterator[PossibleLabels | ClaimFailure]:
         possible_domains, domain_choices = {}, []
         for rule in self._domain_rules:
-            topology_key = rule.group.key
-            possible_domains[topology_key] = labels.requirements.get(topology_key, ANY_VALUE)
-            domain_choices.append(
-                [
-                    (topology_key, domain_choice)
-                    for domain_choice in rule.next_domain_choices(possible_domains[topology_key])
-                ]
-            )
+            key = rule.group.key
+            possible_domains[key] = labels.requirements.get(key, ANY_VALUE)
+            domain_choices.append([(key, choice) for choice in rule.next_domain_choices(possible_domains[key])])
             if not domain_choices[-1]:
-                yield ClaimFailure(ClaimStep.TOPOLOGY, topology_key, kind=rule.group.kind)
+                yield ClaimFailure(ClaimStep.TOPOLOGY, key, kind=rule.group.kind)
                 return
-        for chosen_domains in islice(
-            product(*domain_choices), _MAX_TIE_COMBINATIONS if self._settings.try_all_ties else 1
-        ):
-            narrowed_labels = labels.narrow(tuple(intersect(possible_domains, chosen_domains).items()))
-            yield (
-                ClaimFailure(ClaimStep.TOPOLOGY, narrowed_labels)
-                if isinstance(narrowed_labels, str)
-                else narrowed_labels
-            )
+        max_combinations = _MAX_TIE_COMBINATIONS if self._settings.try_all_ties else 1
+        for chosen_domains in islice(product(*domain_choices), max_combinations):
+            narrowed = labels.narrow(tuple(intersect(possible_domains, chosen_domains).items()))
+            yield ClaimFailure(ClaimStep.TOPOLOGY, narrowed) if isinstance(narrowed, str) else narrowed
 
 
 def _hosts_in_allowed_domains(hosts: Iterable[PlannedHost], rule: TopologyRule) -> Iterator[PlannedHost]:

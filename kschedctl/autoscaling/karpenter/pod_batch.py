@@ -103,13 +103,8 @@ class PodBatch:
 
     def _default_spread(self, pod: Pod) -> tuple[TopologySpreadConstraint, ...]:
         requirements = default_selector_from_metadata(pod.metadata, self._owner_store).requirements
-        selector = LabelSelector(
-            {},
-            tuple(
-                LabelSelectorRequirement(requirement.key, requirement.operator, requirement.values)
-                for requirement in requirements
-            ),
-        )
+        expressions = tuple(LabelSelectorRequirement(term.key, term.operator, term.values) for term in requirements)
+        selector = LabelSelector({}, expressions)
         return tuple(replace(c, label_selector=selector) for c in self._settings.default_spread if requirements)
 
     def _is_reschedulable(self, pod: Pod) -> bool:

@@ -60,16 +60,10 @@ class Provisioner:
         settings: KarpenterSettings,
     ) -> None:
         self._settings = settings
-        self.batch = PodBatch(
-            api,
-            pending_pods,
-            [state_node.node.name for state_node in nodes if state_node.is_deleting and state_node.node],
-            settings,
-        )
-        active_nodes = sorted(
-            (state_node for state_node in nodes if not state_node.is_deleting),
-            key=lambda state_node: (not state_node.is_initialized, state_node.name),
-        )
+        deleting_names = [node.node.name for node in nodes if node.is_deleting and node.node]
+        self.batch = PodBatch(api, pending_pods, deleting_names, settings)
+        active_nodes = [node for node in nodes if not node.is_deleting]
+        active_nodes.sort(key=lambda node: (not node.is_initialized, node.name))
         daemons = [ExpectedDaemonPod(pod) for pod in daemon_pods]
         self.templates = [
             NodePoolTemplate(pool, type_table, active_nodes, daemons, relax_min_values=settings.relax_min_values)
@@ -122,9 +116,8 @@ class Provisioner:
             yield from attempt.try_new_claim(PlannedClaim(template, -1, template.instance_types))
 
     def _new_attempt(self, pod_data: PodData, constraints: PodConstraints) -> PodAttempt:
-        return PodAttempt(
-            pod_data, constraints, self._topology.rules(pod_data, constraints), self._settings, self._rejected_hosts
-        )
+        rules = self._topology.rules(pod_data, constraints)
+        return PodAttempt(pod_data, constraints, rules, self._settings, self._rejected_hosts)
 
     def _relaxations(self, pod_data: PodData) -> Iterator[PodAttempt]:
         """Yield a pod with ever fewer constraints. Stages are built on demand, as they can create topology groups."""

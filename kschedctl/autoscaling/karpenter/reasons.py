@@ -70,11 +70,9 @@ class PoolDiagnosis:
         types_within_limit = {
             name: type_options & self._template.within_limit(name) for name in self._template.remaining_limits
         }
-        binding_limits = [
-            resource_name for resource_name in types_within_limit if not types_within_limit[resource_name]
-        ] or [
-            resource_name for resource_name in types_within_limit if types_within_limit[resource_name] != type_options
-        ]
+        binding_limits = [name for name, types in types_within_limit.items() if not types]
+        if not binding_limits:
+            binding_limits = [name for name, types in types_within_limit.items() if types != type_options]
         if not binding_limits:
             return self._new_reason("the 600 cheapest instance types do not satisfy minValues")
         reason = self._limit_reason(binding_limits)
@@ -92,12 +90,10 @@ class PoolDiagnosis:
         ]
 
     def _limit_reason(self, resources: Sequence[str]) -> NoScaleUpReason:
-        pool_limits, used_amounts = self._template.pool.spec.limits, self._template.used
+        maxima, used = self._template.pool.spec.limits, self._template.used
         limits = tuple(
             PoolLimit(
-                name,
-                str(pool_limits[name]),
-                format_resource_amount(name, in_scheduler_units(name, used_amounts.get(name, 0))),
+                name, str(maxima[name]), format_resource_amount(name, in_scheduler_units(name, used.get(name, 0)))
             )
             for name in resources
         )
@@ -313,8 +309,6 @@ def _terms_text(requirements: Requirements, keys: Sequence[str]) -> str:
 def _values_text(values: ValueSet) -> str:
     is_numeric = all(value.isdecimal() for value in values.values)
     names = format_names(sorted(values.values, key=lambda value: (len(value) * is_numeric, value)), 8)
-    condition_texts = [f"{values.operator} [{names}]"] if values.values else []
-    condition_texts += [
-        f"{sign} {bound}" for sign, bound in ((">=", values.gte), ("<=", values.lte)) if bound is not None
-    ]
-    return " and ".join(condition_texts) or values.operator
+    conditions = [f"{values.operator} [{names}]"] if values.values else []
+    conditions += [f"{sign} {bound}" for sign, bound in ((">=", values.gte), ("<=", values.lte)) if bound is not None]
+    return " and ".join(conditions) or values.operator

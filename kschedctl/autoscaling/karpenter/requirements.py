@@ -52,24 +52,18 @@ class ValueSet(Struct, frozen=True, cache_hash=True):
         min_values = _tighter_bound(max, self.min_values, other.min_values)
         if not (self.is_complement and other.is_complement):
             finite_set, other_set = (other, self) if self.is_complement else (self, other)
-            return ValueSet(
-                frozenset(label_value for label_value in finite_set.values if label_value in other_set),
-                min_values=min_values,
-            )
+            common_values = frozenset(value for value in finite_set.values if value in other_set)
+            return ValueSet(common_values, min_values=min_values)
         gte, lte = _tighter_bound(max, self.gte, other.gte), _tighter_bound(min, self.lte, other.lte)
         if gte is not None and lte is not None and gte > lte:
             return ValueSet(min_values=min_values)
-        excluded_values = frozenset(
-            label_value for label_value in self.values | other.values if _within_bounds(label_value, gte, lte)
-        )
+        excluded_values = frozenset(value for value in self.values | other.values if _within_bounds(value, gte, lte))
         return ValueSet(excluded_values, True, gte, lte, min_values)
 
     def overlaps(self, other: ValueSet) -> bool:
         """Return whether one node can satisfy both."""
-        intersection = self & other
-        return (
-            intersection.is_complement or bool(intersection.values) or (self.allows_absence and other.allows_absence)
-        )
+        common = self & other
+        return common.is_complement or bool(common.values) or (self.allows_absence and other.allows_absence)
 
 
 ANY_VALUE: Final = ValueSet(is_complement=True)
@@ -100,13 +94,10 @@ def value_set(expression: Expression) -> ValueSet:
 
 def build_terms(labels: Mapping[str, str] | None, expressions: Iterable[Expression] = ()) -> RequirementTerms:
     """Combine labels and expressions, renaming deprecated keys."""
-    keyed_value_sets = [(label_key, single_value(value)) for label_key, value in (labels or {}).items()]
-    keyed_value_sets += [(expression.key, value_set(expression)) for expression in expressions]
-    return tuple(
-        intersect(
-            {}, ((NORMALIZED_LABELS.get(label_key, label_key), values) for label_key, values in keyed_value_sets)
-        ).items()
-    )
+    terms = [(key, single_value(value)) for key, value in (labels or {}).items()]
+    terms += [(expression.key, value_set(expression)) for expression in expressions]
+    normalized_terms = ((NORMALIZED_LABELS.get(key, key), values) for key, values in terms)
+    return tuple(intersect({}, normalized_terms).items())
 
 
 def intersect(requirements: Requirements, terms: Iterable[tuple[str, ValueSet]]) -> dict[str, ValueSet]:
@@ -162,19 +153,11 @@ class PossibleLabels:
 def _within_bounds(value: str, gte: int | None, lte: int | None) -> bool:
     if gte is None and lte is None:
         return True
-    integer_value = parse_int(value)
-    return (
-        integer_value is not None and (gte is None or integer_value >= gte) and (lte is None or integer_value <= lte)
-    )
+    number = parse_int(value)
+    return number is not None and (gte is None or number >= gte) and (lte is None or number <= lte)
 
 
-def _tighter_bound(
-    select_extreme: Callable[[int, int], int], first_bound: int | None, second_bound: int | None
-) -> int | None:
-    return (
-        second_bound
-        if first_bound is None
-        else first_bound
-        if second_bound is None
-        else select_extreme(first_bound, second_bound)
-    )
+def _tighter_bound(select_extreme: Callable[[int, int], int], first: int | None, second: int | None) -> int | None:
+    if first is None:
+        return second
+    return first if second is None else select_extreme(first, second)

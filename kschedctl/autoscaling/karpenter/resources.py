@@ -39,9 +39,7 @@ def in_scheduler_units(resource: str, amount: int) -> int:
 def pod_request_amounts(pod: Pod) -> Amounts:
     """Return a pod's non-zero requests, including one of the node's pod slots."""
     requests = pod_requests_with_status(pod.spec, pod.status, _RESIZE_RULES)
-    return {resource_name: amount.nano for resource_name, amount in requests.items() if amount.nano} | {
-        PODS: NANOS_PER_UNIT
-    }
+    return {name: amount.nano for name, amount in requests.items() if amount.nano} | {PODS: NANOS_PER_UNIT}
 
 
 def sum_amounts(amount_maps: Iterable[Mapping[str, int]]) -> Amounts:
@@ -66,8 +64,7 @@ def host_ports(spec: PodSpec) -> Ports:
 def ports_conflict(requested_ports: Ports, used_ports: Ports) -> bool:
     """Return whether any wanted host port is taken."""
     return any(
-        requested_port[:2] == used_port[:2]
-        and (requested_port[2] == used_port[2] or not requested_port[2] or not used_port[2])
-        for requested_port in requested_ports
-        for used_port in used_ports
+        requested[:2] == used[:2] and (requested[2] == used[2] or not requested[2] or not used[2])
+        for requested in requested_ports
+        for used in used_ports
     )

@@ -46,40 +46,32 @@ class TopologyTracker:
 
     def rules(self, pod: PodData, constraints: PodConstraints) -> list[TopologyRule]:
         """Return the rules for a pod. As upstream, a group created now knows nothing of earlier placements."""
-        topology_groups = [self._spread_group(pod, constraints, constraint) for constraint in constraints.spread]
+        groups = [self._spread_group(pod, constraints, constraint) for constraint in constraints.spread]
         for kind, terms in (
             (TopologyKind.AFFINITY, constraints.affinity + constraints.preferred_affinity),
             (TopologyKind.ANTI_AFFINITY, constraints.anti_affinity + constraints.preferred_anti_affinity),
         ):
             for term in terms:
-                topology_group = self._term_group(kind, term, pod.namespace)
-                topology_groups.append(self._register(topology_group, term.label_selector, constraints.tolerations))
-        topology_groups += [
-            topology_group for topology_group in self._inverse_group_by_key.values() if topology_group.selects(pod)
-        ]
-        required_node_terms = dict(constraints.node_term_alternatives()[0])
-        return [
-            TopologyRule(g, required_node_terms.get(g.key, ANY_VALUE), g.selects(pod))
-            for g in dict.fromkeys(topology_groups)
-        ]
+                group = self._term_group(kind, term, pod.namespace)
+                groups.append(self._register(group, term.label_selector, constraints.tolerations))
+        groups += [group for group in self._inverse_group_by_key.values() if group.selects(pod)]
+        required_terms = dict(constraints.node_term_alternatives()[0])
+        return [TopologyRule(g, required_terms.get(g.key, ANY_VALUE), g.selects(pod)) for g in dict.fromkeys(groups)]
 
     def record(self, pod: PodData, hostname: str, taints: Sequence[Taint], labels: Requirements) -> None:
         """Count a placed pod. If its domain is undecided, only anti-affinity counts it, in every possible one."""
         if pod not in self._groups_counting_pod:
-            self._groups_counting_pod[pod] = [
-                g for g in self._groups.values() if g.selects(pod)
-            ] + self._inverse_groups_by_pod[pod]
-        for topology_group in self._groups_counting_pod[pod]:
-            if not topology_group.counts_node(taints, labels):
+            selecting_groups = [group for group in self._groups.values() if group.selects(pod)]
+            self._groups_counting_pod[pod] = selecting_groups + self._inverse_groups_by_pod[pod]
+        for group in self._groups_counting_pod[pod]:
+            if not group.counts_node(taints, labels):
                 continue
-            domains = labels.get(topology_group.key, ANY_VALUE)
-            if topology_group.key == HOSTNAME:
-                topology_group.record(hostname)
-            elif topology_group.kind is TopologyKind.ANTI_AFFINITY or (
-                len(domains.values) == 1 and not domains.is_complement
-            ):
+            domains = labels.get(group.key, ANY_VALUE)
+            if group.key == HOSTNAME:
+                group.record(hostname)
+            elif group.kind is TopologyKind.ANTI_AFFINITY or (len(domains.values) == 1 and not domains.is_complement):
                 for domain in domains.values:
-                    topology_group.record(domain)
+                    group.record(domain)
 
     def _spread_group(
         self, pod: PodData, constraints: PodConstraints, spread_constraint: TopologySpreadConstraint
@@ -122,42 +114,34 @@ class TopologyTracker:
 
     def _register(
         self,
-        topology_group: TopologyGroup,
+        group: TopologyGroup,
         selector: LabelSelector | None,
         tolerations: Sequence[Toleration] | None,
         node_filter: Hashable = None,
     ) -> TopologyGroup:
         """Return the existing group that equals this one, or else fill this one from the cluster."""
-        existing_group = self._groups.setdefault(
-            (_group_hash_key(topology_group, selector), node_filter), topology_group
-        )
-        if existing_group is not topology_group:
+        existing_group = self._groups.setdefault((_group_hash_key(group, selector), node_filter), group)
+        if existing_group is not group:
             return existing_group
         self._groups_counting_pod.clear()
-        self._add_pool_domains(topology_group, tolerations)
-        for state_node in self._nodes if topology_group.key != HOSTNAME else ():
-            domain = state_node.labels.get(topology_group.key)
+        self._add_pool_domains(group, tolerations)
+        for state_node in self._nodes if group.key != HOSTNAME else ():
+            domain = state_node.labels.get(group.key)
             if (
                 domain is not None
-                and domain not in topology_group.counts
+                and domain not in group.counts
                 and state_node.node
-                and self._counts_node(topology_group, state_node.node)
+                and self._counts_node(group, state_node.node)
             ):
-                topology_group.counts[domain] = 0
-        for namespace in topology_group.namespaces:
+                group.counts[domain] = 0
+        for namespace in group.namespaces:
             # A missing selector counts every existing pod, although it selects no new one.
-            for pod in self._api.pods_matching(namespace, EVERYTHING if selector is None else topology_group.selector):
-                if (
-                    (node := self._bound_node(pod))
-                    and not pod.is_terminating
-                    and self._counts_node(topology_group, node)
-                ):
-                    domain = node.metadata.labels.get(
-                        topology_group.key, node.name if topology_group.key == HOSTNAME else None
-                    )
+            for pod in self._api.pods_matching(namespace, EVERYTHING if selector is None else group.selector):
+                if (node := self._bound_node(pod)) and not pod.is_terminating and self._counts_node(group, node):
+                    domain = node.metadata.labels.get(group.key, node.name if group.key == HOSTNAME else None)
                     if domain is not None:
-                        topology_group.record(domain)
-        return topology_group
+                        group.record(domain)
+        return group
 
     def _add_pool_domains(self, topology_group: TopologyGroup, tolerations: Sequence[Toleration] | None) -> None:
         for template in self._templates:
@@ -175,17 +159,14 @@ class TopologyTracker:
         return self._api.find(Node, node_name) if node_name and pod.uid not in self._excluded_pod_uids else None
 
     def _inverse_groups(self, namespace: str, constraints: PodConstraints) -> list[TopologyGroup]:
-        topology_groups = []
+        groups = []
         for term in constraints.anti_affinity:
-            topology_group = self._term_group(TopologyKind.ANTI_AFFINITY, term, namespace)
-            topology_groups.append(
-                self._inverse_group_by_key.setdefault(
-                    _group_hash_key(topology_group, term.label_selector), topology_group
-                )
-            )
-            if topology_groups[-1] is topology_group:
-                self._add_pool_domains(topology_group, constraints.tolerations)
-        return topology_groups
+            group = self._term_group(TopologyKind.ANTI_AFFINITY, term, namespace)
+            key = _group_hash_key(group, term.label_selector)
+            groups.append(self._inverse_group_by_key.setdefault(key, group))
+            if groups[-1] is group:
+                self._add_pool_domains(group, constraints.tolerations)
+        return groups
 
     def _count_bound_anti_affinity(self) -> None:
         groups_by_affinity: dict[tuple[str, int], list[TopologyGroup]] = {}

@@ -79,15 +79,13 @@ class TopologyRule(Struct, frozen=True):
 
     def allows_host(self, hostname: str) -> bool:
         """Evaluate a constraint on the hostname. A new node can always be added, so the minimum count is 0."""
-        topology_group = self.group
-        pod_count = topology_group.counts.get(hostname, 0)
-        if topology_group.kind is TopologyKind.AFFINITY:
+        group = self.group
+        pod_count = group.counts.get(hostname, 0)
+        if group.kind is TopologyKind.AFFINITY:
             return hostname in self.pod_domains and (pod_count > 0 or self._is_first_affinity_pod())
-        return (
-            pod_count + self.selects_self <= topology_group.max_skew
-            if topology_group.kind is TopologyKind.SPREAD
-            else not pod_count
-        )
+        if group.kind is TopologyKind.SPREAD:
+            return pod_count + self.selects_self <= group.max_skew
+        return not pod_count
 
     def next_domain_choices(self, node_domains: ValueSet) -> list[ValueSet]:
         """Return the requirements that Karpenter picks from at random for a node with these possible domains."""

@@ -42,16 +42,10 @@ def volume_alternatives(pod: Pod, api: ApiReader) -> list[RequirementTerms]:
     for _, claim, volume_source in _claims_with_sources(pod, api):
         if volume_source is None and (claim is None or claim.spec.volume_name or claim.spec.storage_class_name):
             return [()]  # upstream gives up on all of the pod's volumes
-        if topology_alternatives := _topology_alternatives(volume_source):
-            term_pairs = [
-                (dict(earlier_terms), terms) for earlier_terms in combined_terms for terms in topology_alternatives
-            ]
-            compatible_pairs = [
-                term_pair for term_pair in term_pairs if conflicting_key(*term_pair, lambda _: True) is None
-            ]
-            combined_terms = list(
-                dict.fromkeys(tuple(intersect(*term_pair).items()) for term_pair in compatible_pairs or term_pairs)
-            )
+        if alternatives := _topology_alternatives(volume_source):
+            pairs = [(dict(earlier), terms) for earlier in combined_terms for terms in alternatives]
+            compatible = [pair for pair in pairs if conflicting_key(*pair, lambda _: True) is None]
+            combined_terms = list(dict.fromkeys(tuple(intersect(*pair).items()) for pair in compatible or pairs))
     return combined_terms
 
 
@@ -78,33 +72,23 @@ def _claims_with_sources(
             yield claim_use.key, claim, api.find(StorageClass, claim.spec.storage_class_name or "")
 
 
-def _topology_alternatives(volume_source: _VolumeSource) -> list[RequirementTerms]:
-    if isinstance(volume_source, StorageClass):
-        return [
-            build_terms(
-                None,
-                (
-                    NodeSelectorRequirement(expression.key, "In", expression.values)
-                    for expression in term.match_label_expressions
-                ),
-            )
-            for term in volume_source.allowed_topologies
-            if term.match_label_expressions
-        ]
-    if (
-        volume_source is None
-        or volume_source.spec.node_affinity is None
-        or volume_source.spec.node_affinity.required is None
-    ):
+def _topology_alternatives(source: _VolumeSource) -> list[RequirementTerms]:
+    if isinstance(source, StorageClass):
+        alternatives = (
+            [NodeSelectorRequirement(label.key, "In", label.values) for label in term.match_label_expressions]
+            for term in source.allowed_topologies
+        )
+        return [build_terms(None, expressions) for expressions in alternatives if expressions]
+    if source is None or source.spec.node_affinity is None or source.spec.node_affinity.required is None:
         return []
     # Karpenter assumes that a local volume can be recreated on another node.
-    is_local = volume_source.spec.local is not None or volume_source.spec.host_path is not None
+    is_local = source.spec.local is not None or source.spec.host_path is not None
     return [
         build_terms(
             None,
             (expression for expression in term.match_expressions if not (is_local and expression.key == HOSTNAME)),
         )
-        for term in volume_source.spec.node_affinity.required.node_selector_terms
+        for term in source.spec.node_affinity.required.node_selector_terms
         if term.match_expressions
     ]
 
