@@ -57,10 +57,8 @@ class CaseResult(Struct, frozen=True):
     @property
     def other_values(self) -> dict[ExpectationKey, Any]:
         """The other compared values. Each counts as one pod in the totals."""
-        if karpenter_scenario := self.case.karpenter:
-            return group_by_decision(
-                karpenter_scenario.stable_fact_keys, extract_facts(karpenter_scenario.objects, self.extra_output)
-            )
+        if scenario := self.case.karpenter:
+            return group_by_decision(scenario.stable_fact_keys, extract_facts(scenario.objects, self.extra_output))
         if self.case.kueue:
             return dict(self.case.kueue.decisions(self.extra_output.get("workloads", {})))
         return other_expectations(self.extra_output)

@@ -52,13 +52,8 @@ def compare(expected_result: GoldenResult, actual_result: GoldenResult | None) -
         expected_value, actual_value = extract_field(expected_result), extract_field(actual_result)
         if expected_value != actual_value:
             preemption_only = field_name in _PREEMPTION_FIELDS and _same_filter_message(expected_result, actual_result)
-            return Difference(
-                field_name,
-                expected_value,
-                actual_value,
-                _responsible_plugin(field_name, expected_result, actual_result),
-                preemption_only=preemption_only,
-            )
+            plugin = _responsible_plugin(field_name, expected_result, actual_result)
+            return Difference(field_name, expected_value, actual_value, plugin, preemption_only=preemption_only)
         if field_name == "outcome" and expected_value in _OUTCOMES_WITHOUT_DETAILS:
             return None
     return None
@@ -100,9 +95,7 @@ def other_expectations(expected_output: Mapping[str, Any]) -> dict[ExpectationKe
 def _timeline_expectations(events: Sequence[Mapping[str, Any]]) -> dict[ExpectationKey, Any]:
     expectations: dict[ExpectationKey, Any] = {}
     for event in events:
-        event_fields = {
-            field_name: value for field_name, value in event.items() if field_name not in _OMITTED_EVENT_FIELDS
-        }
+        event_fields = {name: value for name, value in event.items() if name not in _OMITTED_EVENT_FIELDS}
         expectations.setdefault(("events", event["pod"]), []).append(_normalize_value(event_fields))
     expectations["order", "decisions"] = [
         (event["at"], event["event"], event["pod"], event.get("node", ""))
@@ -176,11 +169,9 @@ _COMPARED_FIELDS: Final[Mapping[str, FieldExtractor]] = {
 """The compared fields, in the order they are checked."""
 
 
-def _same_filter_message(expected_result: GoldenResult, actual_result: GoldenResult) -> bool:
+def _same_filter_message(expected: GoldenResult, actual: GoldenResult) -> bool:
     """Return whether two event messages match up to the end of the shorter one or the preemption text."""
-    filter_messages = [
-        (pod_result.get("event") or "").split(_PREEMPTION_PREFIX)[0] for pod_result in (expected_result, actual_result)
-    ]
+    filter_messages = [(result.get("event") or "").split(_PREEMPTION_PREFIX)[0] for result in (expected, actual)]
     shorter_message, longer_message = sorted(filter_messages, key=len)
     return longer_message.startswith(shorter_message)
 

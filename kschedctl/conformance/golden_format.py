@@ -43,16 +43,13 @@ def filter_statuses(decision: Decision) -> GoldenResult:
     if decision.filters is not None and decision.examined is not None and decision.feasible is not None:
         node_names = decision.cluster.nodes.names
         rejected_mask = decision.examined & (decision.filters.codes != 0)
-        failure_by_node = {
-            node_names[node_row]: _golden_status(decision.row_status(node_row))
-            for node_row in rejected_mask.nonzero()[0].tolist()
+        failures = {
+            node_names[row]: _golden_status(decision.row_status(row)) for row in rejected_mask.nonzero()[0].tolist()
         }
         extender_statuses = {} if decision.extender_result is None else decision.extender_result.statuses
-        failure_by_node |= {
-            node: _golden_status(replace(status, plugin="")) for node, status in extender_statuses.items()
-        }
-        if failure_by_node:
-            golden_fields["failed"] = failure_by_node
+        failures |= {node: _golden_status(replace(status, plugin="")) for node, status in extender_statuses.items()}
+        if failures:
+            golden_fields["failed"] = failures
         if decision.absent_nodes_status is not None:
             golden_fields["absent"] = _golden_status(decision.absent_nodes_status)
     return golden_fields
@@ -80,26 +77,24 @@ def _golden_status(status: Status | None) -> GoldenResult | None:
 
 
 def _golden_scores(scores: ScorePhase, decision: Decision) -> GoldenResult:
-    node_names = [decision.node_names[node_row] for node_row in scores.feasible.tolist()]
-    plugin_scores_per_node: list[dict[str, int]] = [{} for _ in node_names]
-    for score_column in scores.columns:
-        for i, weighted_score in enumerate(score_column.weighted.tolist()):
-            if score_column.scored is None or score_column.scored[i]:
-                plugin_scores_per_node[i][score_column.plugin] = (
-                    plugin_scores_per_node[i].get(score_column.plugin, 0) + weighted_score
-                )
+    node_names = [decision.node_names[row] for row in scores.feasible.tolist()]
+    node_scores: list[dict[str, int]] = [{} for _ in node_names]
+    for column in scores.columns:
+        for i, score in enumerate(column.weighted.tolist()):
+            if column.scored is None or column.scored[i]:
+                node_scores[i][column.plugin] = node_scores[i].get(column.plugin, 0) + score
     return {
-        "scores": dict(zip(node_names, plugin_scores_per_node, strict=True)),
+        "scores": dict(zip(node_names, node_scores, strict=True)),
         "totals": dict(zip(node_names, scores.totals.tolist(), strict=True)),
-        "ties": [decision.node_names[node_row] for node_row in decision.ties],
+        "ties": [decision.node_names[row] for row in decision.ties],
     }
 
 
 def _golden_preemption(preemption: PreemptionResult, decision: Decision) -> GoldenResult:
     node_names, pod_records = decision.cluster.nodes.names, decision.cluster.pods.records
-    golden_fields: GoldenResult = {"eligible": preemption.eligible}
+    fields: GoldenResult = {"eligible": preemption.eligible}
     if preemption.candidates:
-        golden_fields["candidates"] = {
+        fields["candidates"] = {
             node_names[row]: {
                 "pods": [pod_records[pod].full_name for pod in candidate.victims],
                 "pdbViolations": candidate.num_pdb_violations,
@@ -107,13 +102,11 @@ def _golden_preemption(preemption: PreemptionResult, decision: Decision) -> Gold
             for row, candidate in preemption.candidates.items()
         }
     if preemption.failed:
-        golden_fields["failed"] = {
-            node_names[row]: _golden_status(status) for row, status in preemption.failed.items()
-        }
+        fields["failed"] = {node_names[row]: _golden_status(status) for row, status in preemption.failed.items()}
     if preemption.best_rows:
-        golden_fields["chosen"] = [node_names[row] for row in preemption.best_rows]
+        fields["chosen"] = [node_names[row] for row in preemption.best_rows]
     if preemption.nominated is not None:
-        golden_fields["nominated"] = node_names[preemption.nominated]
+        fields["nominated"] = node_names[preemption.nominated]
     if preemption.nominated is None and decision.message:
-        golden_fields["message"] = decision.message
-    return golden_fields
+        fields["message"] = decision.message
+    return fields

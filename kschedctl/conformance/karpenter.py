@@ -111,12 +111,10 @@ def _golden_node_claim(claim: PlannedClaim) -> dict[str, Any]:
 
 
 def _golden_requirement(values: ValueSet) -> dict[str, Any]:
-    requirement_fields = {
+    fields = {
         "values": sorted(values.values) or None,
         "gte": values.gte,
         "lte": values.lte,
         "minValues": values.min_values,
     }
-    return {"operator": values.operator} | {
-        name: value for name, value in requirement_fields.items() if value is not None
-    }
+    return {"operator": values.operator} | {name: value for name, value in fields.items() if value is not None}

@@ -47,14 +47,12 @@ def extract_facts(objects: Sequence[TopLevel], pass_result: Mapping[str, Any]) -
 
 def stable_facts(objects: Sequence[TopLevel], golden_record: Mapping[str, Any]) -> PassFacts:
     """Return the expected facts that held in every recorded run."""
-    varying_fact_keys = {
-        (fact_kind, subject) for fact_kind, subjects in golden_record.get("varies", {}).items() for subject in subjects
-    }
+    varying = {(kind, subject) for kind, subjects in golden_record.get("varies", {}).items() for subject in subjects}
     variants = [extract_facts(objects, variant) for variant in golden_record.get("variants", ())]
     return {
         key: value
         for key, value in extract_facts(objects, golden_record["expected"]).items()
-        if key not in varying_fact_keys and all(variant.get(key) == value for variant in variants)
+        if key not in varying and all(variant.get(key) == value for variant in variants)
     }
 
 

@@ -33,9 +33,8 @@ def has_groups(scenario: GoldenScenario, configuration: SchedulerConfiguration) 
     if configuration.gates.group_cycle is GroupCycle.NONE:
         return False
     group_kinds = (PodGroup, CompositePodGroup, Workload)
-    return any(isinstance(o, group_kinds) for o in scenario.objects) or any(
-        pod.spec.scheduling_group is not None for pod in scenario.pods
-    )
+    has_group_objects = any(isinstance(obj, group_kinds) for obj in scenario.objects)
+    return has_group_objects or any(pod.spec.scheduling_group is not None for pod in scenario.pods)
 
 
 class _ReplayOutput(Struct):
@@ -141,7 +140,7 @@ class _CycleRecorder(Struct, frozen=True):
         self.output.results[pod.full_name] = golden_fields | earlier_victims
 
     def _group_result(self, decision: GroupDecision, verdict: GroupVerdict, *, is_root: bool) -> GoldenResult:
-        golden_fields: GoldenResult = {
+        fields: GoldenResult = {
             "group": verdict.group.full_name,
             "kind": "CompositePodGroup" if verdict.group.is_composite else "",
             "root": "" if is_root else decision.root.full_name,
@@ -149,27 +148,23 @@ class _CycleRecorder(Struct, frozen=True):
             "outcome": str(verdict.outcome),
             "message": verdict.message,
             "placement": verdict.placement if is_root else "",
-            "placements": [_golden_placement(placement_result) for placement_result in verdict.placements]
-            if is_root
-            else [],
-            "order": [member_decision.pod.full_name for member_decision in verdict.members],
+            "placements": [_golden_placement(result) for result in verdict.placements] if is_root else [],
+            "order": [member.pod.full_name for member in verdict.members],
             "preemption": decision.preemption_message or "",
             "victims": self._pod_names(self.effects.evicted) if is_root else [],
             "nominated": {m.pod.full_name: m.nomination for m in verdict.members if m.nomination},
         }
         if verdict.members:
-            golden_fields["pods"] = {
-                member_decision.pod.full_name: self._bound_node(member_decision) for member_decision in verdict.members
-            }
+            fields["pods"] = {member.pod.full_name: self._bound_node(member) for member in verdict.members}
         if verdict.condition is not None:
             condition = verdict.condition
-            golden_fields["condition"] = {
+            fields["condition"] = {
                 "type": self.session.scheduler.configuration.version.facts.group_condition,
                 "status": condition.status,
                 "reason": condition.reason,
                 "message": condition.message,
             }
-        return golden_fields
+        return fields
 
     def _bound_node(self, member_decision: MemberDecision) -> str | None:
         row = self.effects.bound.get(member_decision.pod.id)
@@ -183,15 +178,15 @@ class _CycleRecorder(Struct, frozen=True):
         return sorted(pod_records[pod].full_name for pod in pods)
 
 
-def _golden_placement(placement_result: PlacementResult) -> GoldenResult:
-    golden_fields: GoldenResult = {
-        "name": placement_result.placement.name,
-        "feasible": placement_result.feasible,
-        "message": placement_result.message,
+def _golden_placement(result: PlacementResult) -> GoldenResult:
+    fields: GoldenResult = {
+        "name": result.placement.name,
+        "feasible": result.feasible,
+        "message": result.message,
     }
-    if placement_result.scores is not None:
-        golden_fields |= {"scores": dict(placement_result.scores), "total": placement_result.total}
-    return golden_fields
+    if result.scores is not None:
+        fields |= {"scores": dict(result.scores), "total": result.total}
+    return fields
 
 
 def _record_gated(session: Session, replay_output: _ReplayOutput, queued_pods: Sequence[PodRecord]) -> None:

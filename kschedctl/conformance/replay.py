@@ -101,28 +101,23 @@ def _disable_controllers(cluster: ClusterState) -> None:
 
 
 def _replay_pods(scenario: GoldenScenario, session: Session, bind: Bind = _noop_bind) -> list[GoldenResult]:
-    is_sequential = scenario.is_sequential or scenario.uses_native_cycle
+    is_native = scenario.uses_native_cycle
+    is_sequential = scenario.is_sequential or is_native
     # In a sequence, all candidates are queued from the start, so their nominations are visible.
     add_pod = session.add_pending_candidate if is_sequential else session.add_candidate
     pod_records = [add_pod(pod) for pod in scenario.pods]
     pod_results: list[GoldenResult] = []
     for pod, pod_record in zip(scenario.pods, pod_records, strict=True):
         if isinstance(pod_record, AdmissionRejection):
-            field_errors = [str(field_error) for field_error in pod_record.errors]
-            pod_results.append(
-                {
-                    "pod": pod.full_name,
-                    "outcome": str(Outcome.INVALID),
-                    "fieldErrors": field_errors,
-                    "error": str(pod_record),
-                }
-            )
-            continue
-        pod_results.append(
-            _replay_pod(
-                session, pod_record, bind, is_sequential=is_sequential, uses_native_cycle=scenario.uses_native_cycle
-            )
-        )
+            result: GoldenResult = {
+                "pod": pod.full_name,
+                "outcome": str(Outcome.INVALID),
+                "fieldErrors": [str(error) for error in pod_record.errors],
+                "error": str(pod_record),
+            }
+        else:
+            result = _replay_pod(session, pod_record, bind, is_sequential=is_sequential, uses_native_cycle=is_native)
+        pod_results.append(result)
     return pod_results
 
 
@@ -150,9 +145,8 @@ def _settle_nomination(decision: Decision) -> None:
     """Match the recordings: clear the nomination whenever preemption tried nodes, even after an error."""
     preemption = decision.preemption
     tried_preemption = preemption is not None and preemption.eligible and decision.message != NOT_FOUND
-    update_nomination_after_failure(
-        decision.updated(keeps_nomination=decision.keeps_nomination and not tried_preemption)
-    )
+    keeps_nomination = decision.keeps_nomination and not tried_preemption
+    update_nomination_after_failure(decision.updated(keeps_nomination=keeps_nomination))
 
 
 def _preempt(session: Session, decision: Decision, bind: Bind) -> GoldenResult:

@@ -149,19 +149,15 @@ def _parse_karpenter_case(raw_case: Mapping[str, Any]) -> GoldenCase:
     """Read a recorded pass, or a bare scenario."""
     scenario = raw_case.get("scenario", raw_case)
     objects = tuple(map(_parse_object, scenario["objects"]))
-    stable_fact_values = stable_facts(objects, raw_case) if "expected" in raw_case else {}
-    karpenter_scenario = KarpenterScenario(
+    facts = stable_facts(objects, raw_case) if "expected" in raw_case else {}
+    karpenter = KarpenterScenario(
         objects,
         msgspec.convert(scenario["instanceTypes"], tuple[InstanceType, ...]),
         msgspec.convert(scenario.get("settings") or {}, RecordedSettings),
-        tuple(stable_fact_values),
+        tuple(facts),
     )
     return GoldenCase(
-        scenario["name"],
-        None,
-        () if stable_fact_values else None,
-        group_by_decision(stable_fact_values, stable_fact_values),
-        karpenter=karpenter_scenario,
+        scenario["name"], None, () if facts else None, group_by_decision(facts, facts), karpenter=karpenter
     )
 
 

@@ -145,13 +145,9 @@ class ScriptedExtender:
 
     def _prioritize(self, reply_rule: Json, nodes: Sequence[str]) -> list[Json]:
         # A node that is listed twice counts twice.
-        node_rules = [(node_name, self._node_rule(reply_rule, node_name)) for node_name in nodes]
-        scores = [
-            {"Host": node_name, "Score": node_rule.get("score") or 0}
-            for node_name, node_rule in node_rules
-            if not node_rule.get("drop")
-        ]
-        return scores + [{"Host": node_name, "Score": _EXTRA_SCORE} for node_name in reply_rule.get("extra") or ()]
+        node_rules = [(name, self._node_rule(reply_rule, name)) for name in nodes]
+        scores = [{"Host": name, "Score": rule.get("score") or 0} for name, rule in node_rules if not rule.get("drop")]
+        return scores + [{"Host": name, "Score": _EXTRA_SCORE} for name in reply_rule.get("extra") or ()]
 
     def _preempt(self, reply_rule: Json, victims: Mapping[str, Json]) -> Json:
         victims_by_node = {}

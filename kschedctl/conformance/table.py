@@ -56,10 +56,7 @@ def _verdict_line(report: ConformanceReport, display_options: DisplayOptions) ->
 
 
 def _category_lines(report: ConformanceReport) -> list[str]:
-    rows = [
-        (category_counts.category, *(cell(category_counts) for _, cell in _COLUMNS))
-        for category_counts in report.categories
-    ]
+    rows = [(counts.category, *(cell(counts) for _, cell in _COLUMNS)) for counts in report.categories]
     headers = ("category", *(header for header, _ in _COLUMNS))
     column_widths = [max(map(len, column)) for column in zip(headers, *rows, strict=True)]
     return [

@@ -92,17 +92,11 @@ def replay_timeline(
         failing_bindings=scenario.failed_bindings,
         on_cache_reset=on_rebuild,
     )
-    scheduler_run = SchedulerRun(session.cluster, session.scheduler, options)
-    scheduler_run.run(
-        [_timeline_entry(raw_entry, session.admission) for raw_entry in scenario.timeline], scenario.until
-    )
+    run = SchedulerRun(session.cluster, session.scheduler, options)
+    run.run([_timeline_entry(entry, session.admission) for entry in scenario.timeline], scenario.until)
     return {
-        "timeline": [_golden_event(event) for event in scheduler_run.event_log.events],
-        "pods": {
-            pod_key: _final_pod_state(scheduler_run, pod_key)
-            for pod_key, pod in scheduler_run.api.pods.items()
-            if not is_terminal(pod)
-        },
+        "timeline": [_golden_event(event) for event in run.event_log.events],
+        "pods": {key: _final_pod_state(run, key) for key, pod in run.api.pods.items() if not is_terminal(pod)},
     }
 
 
