@@ -166,12 +166,8 @@ class _MixSearch:
     def _node_size_ranks(self, node_capacity: Floats) -> Floats:
         """Rank nodes from 0 to 1 by size. New architectures rank last, because images may not run on them."""
         known_architectures = ClusterLabels(self._base_session.cluster.nodes.objects).architectures or ("amd64",)
-        is_new_architecture = np.array(
-            [
-                node.metadata.labels.get(ARCH, known_architectures[0]) not in known_architectures
-                for node in self._sample_cluster.nodes
-            ]
-        )
+        architectures = [node.metadata.labels.get(ARCH, known_architectures[0]) for node in self._sample_cluster.nodes]
+        is_new_architecture = np.array([architecture not in known_architectures for architecture in architectures])
         # One core weighs as much as 8Gi of memory, and any device as much as 16 cores.
         node_size = (
             node_capacity[:, CPU] / 1000
@@ -189,32 +185,23 @@ class _MixSearch:
             self._search(lower_bounds[0].nodes if lower_bounds else self._best_mix, cost_bound or 0.0)
         except _OutOfTrialsError:
             search_finished = False
-        mix_trial = self._cached_trial(self._best_mix)
+        trial = self._cached_trial(self._best_mix)
         simulation_result = self._best_simulation
         cost = float(self._full_problem.price @ self._best_mix)
-        has_unplaceable_pods = any(
-            self._key(tracked_pod) in self._unplaceable_keys for tracked_pod in mix_trial.unscheduled
-        )
+        has_unplaceable_pods = any(self._key(pod) in self._unplaceable_keys for pod in trial.unscheduled)
         if (
             not search_finished
             and (lower_bounds or self._autoscales)
             and not (has_unplaceable_pods or self._requirements.questions)
             and not self._is_solved
         ):
+            trials_text = plural(len(self._trials_by_mix), "trial")
             raise UsageError(
-                (
-                    f"the search stopped after {plural(len(self._trials_by_mix), 'trial')} "
-                    "without a plan, but one may exist"
-                ),
+                f"the search stopped after {trials_text} without a plan, but one may exist",
                 hint="Run plan with a higher --trials limit.",
             )
-        if (
-            mix_trial.unscheduled
-            and not mix_trial.failed
-            and self._decision_inspector is not None
-            and self._best_mix.any()
-        ):
-            mix_trial, simulation_result = self._mixes.simulate(self._best_mix, self._decision_inspector)
+        if trial.unscheduled and not trial.failed and self._decision_inspector is not None and self._best_mix.any():
+            trial, simulation_result = self._mixes.simulate(self._best_mix, self._decision_inspector)
         baseline_trial = self._cached_trial(np.zeros_like(self._best_mix))
         return NodePlanResult(
             columns=self._sample_cluster.columns,
@@ -225,17 +212,13 @@ class _MixSearch:
             if has_unplaceable_pods or cost_bound is None or cost_bound > cost + _TOLERANCE
             else min(cost_bound, cost),
             simulation=simulation_result,
-            unscheduled_pods=mix_trial.unscheduled,
-            unplaceable_pods=[
-                tracked_pod
-                for tracked_pod in mix_trial.unscheduled
-                if self._key(tracked_pod) in self._unplaceable_keys
-            ],
-            failed=mix_trial.failed,
-            blocker=mix_trial.blocker,
+            unscheduled_pods=trial.unscheduled,
+            unplaceable_pods=[pod for pod in trial.unscheduled if self._key(pod) in self._unplaceable_keys],
+            failed=trial.failed,
+            blocker=trial.blocker,
             trials=len(self._trials_by_mix),
             search_finished=search_finished,
-            unusable_nodes=self._sample_cluster.unusable_nodes(mix_trial.pods),
+            unusable_nodes=self._sample_cluster.unusable_nodes(trial.pods),
             unscheduled_without_new_nodes=baseline_trial.unscheduled,
             failed_domains_without_new_nodes=baseline_trial.failed,
         )
@@ -402,30 +385,23 @@ class _MixSearch:
 
     def _cheaper_mixes(self, saving_fraction: float) -> Iterator[Ints]:
         """Yield cheaper mixes, skipping those that offer no more in any zone than one that failed."""
-        packing_problem = self._packing_problem(self._cached_trial(self._best_mix).pods_for_new_nodes)
-        node_capacity = packing_problem.room.T[packing_problem.request.any(axis=0)]
-        capacity_matrix = np.vstack(
-            [node_capacity, node_capacity**2, packing_problem.most]
-        )  # the same capacity in larger nodes is a better offer
-        capacity_matrix = np.vstack(
-            [capacity_matrix * (self._zone_by_column == zone) for zone in range(len(self._zone_names))]
-        )
-        failed_capacities = np.array(self._failed_mixes) @ capacity_matrix.T
+        problem = self._packing_problem(self._cached_trial(self._best_mix).pods_for_new_nodes)
+        node_capacity = problem.room.T[problem.request.any(axis=0)]
+        # The same capacity in larger nodes is a better offer.
+        offers = np.vstack([node_capacity, node_capacity**2, problem.most])
+        offers = np.vstack([offers * (self._zone_by_column == zone) for zone in range(len(self._zone_names))])
+        failed_capacities = np.array(self._failed_mixes) @ offers.T
         max_cost = float(self._price_by_column @ self._best_mix) - saving_fraction * self._variable_cost
         near_misses = [
-            node_mix
-            for node_mix in self._failed_mixes
-            if sum(self._deficit(node_mix)) <= _NEAR_MISS_PODS and self._price_by_column @ node_mix < max_cost
+            mix
+            for mix in self._failed_mixes
+            if sum(self._deficit(mix)) <= _NEAR_MISS_PODS and self._price_by_column @ mix < max_cost
         ]
-        for node_mix in mix_proposals.cheaper_mixes(
-            packing_problem,
-            self._required_coverage,
-            [self._best_mix, *near_misses[-1:]],
-            self._zone_by_column,
-            max_cost,
+        for mix in mix_proposals.cheaper_mixes(
+            problem, self._required_coverage, [self._best_mix, *near_misses[-1:]], self._zone_by_column, max_cost
         ):
-            if not (capacity_matrix @ node_mix <= failed_capacities).all(axis=1).any():
-                yield node_mix
+            if not (offers @ mix <= failed_capacities).all(axis=1).any():
+                yield mix
 
     def _packing_problem(self, tracked_pods: Sequence[TrackedPod]) -> PackingProblem:
         packing_problem, _ = self._sample_cluster.packing_problem(tracked_pods, use_existing_nodes=False)

@@ -38,31 +38,21 @@ def pattern_lower_bound(packing_problem: PackingProblem) -> CostBound | None:
     Raises:
         UsageError: HiGHS is not installed.
     """
-    if (
-        packing_problem.evictable
-        or not len(packing_problem.count)
-        or not len(packing_problem.price)
-        or (packing_problem.price <= 0).any()
-    ):
+    problem = packing_problem
+    if problem.evictable or not len(problem.count) or not len(problem.price) or (problem.price <= 0).any():
         return None
-    class_requests, node_capacity, free_capacity = normalized_amounts(packing_problem)
-    columns = packing_problem.undominated_columns(np.arange(len(packing_problem.price))).tolist()
-    if len(columns) > _MAX_COLUMNS or len(packing_problem.count) > _MAX_CLASSES:
+    class_requests, node_capacity, free_capacity = normalized_amounts(problem)
+    columns = problem.undominated_columns(np.arange(len(problem.price))).tolist()
+    if len(columns) > _MAX_COLUMNS or len(problem.count) > _MAX_CLASSES:
         return None
-    master_problem = _MasterProblem(packing_problem, class_requests, free_capacity)
-    knapsacks = [
-        _Knapsack(
-            class_requests,
-            node_capacity[column_index],
-            np.minimum(packing_problem.most[:, column_index], packing_problem.count),
-        )
-        for column_index in columns
-    ]
-    for column_index, knapsack in zip(columns, knapsacks, strict=True):
+    master_problem = _MasterProblem(problem, class_requests, free_capacity)
+    knapsacks = {
+        column: _Knapsack(class_requests, node_capacity[column], np.minimum(problem.most[:, column], problem.count))
+        for column in columns
+    }
+    for column, knapsack in knapsacks.items():
         for pod_class in np.flatnonzero(knapsack.max_pods).tolist():
-            master_problem.add_pattern(
-                column_index, knapsack.max_pods * (np.arange(len(packing_problem.count)) == pod_class)
-            )
+            master_problem.add_pattern(column, knapsack.max_pods * (np.arange(len(problem.count)) == pod_class))
     best_bound = 0.0
     for _ in range(_MAX_ROUNDS):
         master_solution = master_problem.solve()
@@ -70,13 +60,13 @@ def pattern_lower_bound(packing_problem: PackingProblem) -> CostBound | None:
             return None
         relaxed_cost, dual_values, limit_prices = master_solution
         max_ratio, improving_patterns = 1.0, dict[int, Ints]()
-        for column_index, knapsack in zip(columns, knapsacks, strict=True):
-            price = float(packing_problem.price[column_index])
+        for column, knapsack in knapsacks.items():
+            price = float(problem.price[column])
             pattern_value, value_bound, pods_per_class = knapsack.best_pattern(dual_values)
-            limit_price = limit_prices.get(int(packing_problem.shape[column_index]), 0.0)
+            limit_price = limit_prices.get(int(problem.shape[column]), 0.0)
             max_ratio = max(max_ratio, (value_bound - limit_price) / price)
             if pattern_value - limit_price > price * (1 + _CONVERGENCE_GAP):
-                improving_patterns[column_index] = pods_per_class
+                improving_patterns[column] = pods_per_class
         best_bound = max(best_bound, relaxed_cost / max_ratio)
         if not improving_patterns or relaxed_cost / max_ratio > relaxed_cost * (1 - _CONVERGENCE_GAP):
             break
@@ -135,18 +125,15 @@ class _MasterProblem:
 
     def node_counts(self) -> Ints:
         """Return near-optimal integer node counts, int64 (S,)."""
-        first_pattern_index, pattern_count = len(self._classes_on_existing), len(self._column_by_pattern)
+        first_index = len(self._classes_on_existing)
+        pattern_count = len(self._column_by_pattern)
+        indexes = np.arange(first_index, first_index + pattern_count, dtype=np.int32)
         integrality_flags = np.array([import_highspy().HighsVarType.kInteger] * pattern_count)
-        self._solver.changeColsIntegrality(
-            pattern_count,
-            np.arange(first_pattern_index, first_pattern_index + pattern_count, dtype=np.int32),
-            integrality_flags,
-        )
+        self._solver.changeColsIntegrality(pattern_count, indexes, integrality_flags)
         self._solver.run()
-        pattern_use_counts = np.rint(self._solver.getSolution().col_value[first_pattern_index:])
-        return np.bincount(
-            np.array(self._column_by_pattern, np.int64), pattern_use_counts, len(self._problem.price)
-        ).astype(np.int64)
+        use_counts = np.rint(self._solver.getSolution().col_value[first_index:])
+        columns = np.array(self._column_by_pattern, np.int64)
+        return np.bincount(columns, use_counts, len(self._problem.price)).astype(np.int64)
 
 
 class _Knapsack:
@@ -163,15 +150,9 @@ class _Knapsack:
         for resource_capacity in node_capacity.tolist():
             add_row(solver, -solver.inf, resource_capacity)
         for pod_class in self._pod_classes.tolist():
-            resources_used = np.flatnonzero(class_requests[pod_class])
-            add_column(
-                solver,
-                0.0,
-                resources_used.tolist(),
-                class_requests[pod_class, resources_used].tolist(),
-                float(max_pods[pod_class]),
-                is_integer=True,
-            )
+            rows = np.flatnonzero(class_requests[pod_class])
+            requests = class_requests[pod_class, rows].tolist()
+            add_column(solver, 0.0, rows.tolist(), requests, float(max_pods[pod_class]), is_integer=True)
 
     def best_pattern(self, dual_values: Floats) -> tuple[float, float, Ints]:
         """Return the best value found, an upper bound on that value, and the pattern."""

@@ -82,11 +82,8 @@ class NodeTypeMatcher:
 def _priced_resources(node: Node) -> dict[str, Quantity]:
     """Return the allocatable resources except `pods`, which is a kubelet setting and does not affect the price."""
     offered_resources = node.status.allocatable or node.status.capacity
-    return {
-        resource_name: parse_quantity(raw_quantity)
-        for resource_name, raw_quantity in offered_resources.items()
-        if resource_name != PODS and parse_quantity(raw_quantity).nano
-    }
+    amounts = {name: parse_quantity(quantity) for name, quantity in offered_resources.items() if name != PODS}
+    return {name: amount for name, amount in amounts.items() if amount.nano}
 
 
 class ConsolidationRequirements(Struct, frozen=True):
@@ -209,65 +206,53 @@ def consolidate(
     api_state = build_api_state(base_session.objects, requirements.spec)
     session = settled_session(initial_simulation)
     nodes = {node.name: node for node in api_state.nodes}  # before headroom is subtracted
-    node_types = dict(
-        zip(nodes, map(NodeTypeMatcher(requirements.shapes, api_state).match, nodes.values()), strict=True)
-    )
+    matcher = NodeTypeMatcher(requirements.shapes, api_state)
+    node_types = {name: matcher.match(node) for name, node in nodes.items()}
     price_by_node = {
-        node_name: node_type.price if node_type else float(not requirements.shapes)
-        for node_name, node_type in node_types.items()
+        name: node_type.price if node_type else float(not requirements.shapes)
+        for name, node_type in node_types.items()
     }
-    unpriced_nodes = {
-        node_name for node_name, node_type in node_types.items() if requirements.shapes and node_type is None
-    }
+    unpriced_nodes = {name for name, node_type in node_types.items() if requirements.shapes and node_type is None}
     unscheduled_pods = initial_simulation.simulator.newly_unscheduled
     fatal_failure = next(requirements.survival.fatal_failures(initial_simulation.simulator), None)
-    keep_reasons, drains, node_removals = (dict[str, KeepReason](), list[DrainSimulation](), list[NodeRemoval]())
+    keep_reasons, drains, removals = (dict[str, KeepReason](), list[DrainSimulation](), list[NodeRemoval]())
     lower_bound, orders_tried, search_finished = None, 0, True
     while not (unscheduled_pods or fatal_failure):
         simulator = start_simulator(session, options, SimulationSpec(), pending=False)
-        nodes_to_keep = {
-            node.name for name_or_selector in requirements.keep for node in find_nodes(api_state, name_or_selector)
-        }
+        nodes_to_keep = {node.name for selector in requirements.keep for node in find_nodes(api_state, selector)}
         keep_reasons = find_unremovable_nodes(
             simulator.api_state, nodes_to_keep, unpriced_nodes, waived=requirements.waived
         )
         remaining_nodes = price_by_node.keys() & session.cluster.nodes.names
-        candidate_prices = {
-            node_name: price_by_node[node_name] for node_name in sorted(remaining_nodes - keep_reasons.keys())
-        }
-        removal_search = RemovalSearch(
+        candidate_prices = {name: price_by_node[name] for name in sorted(remaining_nodes - keep_reasons.keys())}
+        search = RemovalSearch(
             simulator, candidate_prices, requirements.survival, orders_tried, requirements.max_removal_orders, observer
         )
-        if not drains and removal_search.lower_bound is not None:
+        if not drains and search.lower_bound is not None:
             minimums_cost = ScaleDownRules(simulator.api_state).cost_of_minimums(candidate_prices)
-            lower_bound = max(removal_search.lower_bound.cost, minimums_cost) + sum(
-                price_by_node.get(node_name, 0) for node_name in keep_reasons
-            )
-        pods_by_removable_node = {
-            node_name: list[PodOnDrainedNode]() for node_name in removal_search.nodes(keep_inspector)
-        }
+            kept_cost = sum(price_by_node.get(name, 0) for name in keep_reasons)
+            lower_bound = max(search.lower_bound.cost, minimums_cost) + kept_cost
+        pods_by_node = {name: list[PodOnDrainedNode]() for name in search.nodes(keep_inspector)}
         undrainable_nodes = set[str]()
-        while pods_by_removable_node:
-            drain_result = drain(session, options, list(pods_by_removable_node), one_by_one=True)
-            if (node_name := _first_undrainable_node(drain_result, requirements.survival)) is None:
+        while pods_by_node:
+            drain_result = drain(session, options, list(pods_by_node), one_by_one=True)
+            if (name := _first_undrainable_node(drain_result, requirements.survival)) is None:
                 break
-            undrainable_nodes.add(node_name)
-            del pods_by_removable_node[node_name]
-        orders_tried = removal_search.orders_tried
-        search_finished = search_finished and removal_search.has_trials_left
-        if not pods_by_removable_node:
-            keep_reasons |= removal_search.keep_reasons(undrainable_nodes, keep_inspector)
+            undrainable_nodes.add(name)
+            del pods_by_node[name]
+        orders_tried = search.orders_tried
+        search_finished = search_finished and search.has_trials_left
+        if not pods_by_node:
+            keep_reasons |= search.keep_reasons(undrainable_nodes, keep_inspector)
             break
         drains.append(drain_result)
         for pod in drain_result.pods:
-            pods_by_removable_node[pod.node].append(pod)
-        for node_name, pods in pods_by_removable_node.items():
-            node_removals.append(
-                NodeRemoval(nodes[node_name], len(drains), node_types[node_name], price_by_node[node_name], pods)
-            )
+            pods_by_node[pod.node].append(pod)
+        for name, pods in pods_by_node.items():
+            removals.append(NodeRemoval(nodes[name], len(drains), node_types[name], price_by_node[name], pods))
         session = settled_session(drain_result)
     return ConsolidationResult(
-        removals=node_removals,
+        removals=removals,
         keep_reasons=keep_reasons,
         cost=sum(price_by_node.values()),
         lower_bound=lower_bound,

@@ -47,53 +47,42 @@ def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) 
         return None
     class_samples = [class_pods[0] for class_pods in pods_by_class]
     class_requests = request_matrix(cluster, class_samples)
-    running_pod_counts = np.zeros((len(pods_by_class), cluster.nodes.count), np.int64)
-    class_fits_node = np.zeros(running_pod_counts.shape, bool)
+    running = np.zeros((len(pods_by_class), cluster.nodes.count), np.int64)
+    class_fits_node = np.zeros(running.shape, bool)
     for class_index, class_pods in enumerate(pods_by_class):
-        np.add.at(running_pod_counts[class_index], cluster.pods.node[[pod_record.id for pod_record in class_pods]], 1)
+        np.add.at(running[class_index], cluster.pods.node[[pod_record.id for pod_record in class_pods]], 1)
         class_fits_node[class_index] = usable_nodes(session, as_unbound(class_pods[0]))[0]
     # A running pod may stay on its node even if it could not be scheduled there now.
-    class_fits_node |= running_pod_counts > 0
-    usable_node_capacity = np.maximum(capacity, running_pod_counts.T @ class_requests)
-    max_pods_per_node = (
-        np.maximum(pods_per_node(class_samples, class_requests, usable_node_capacity), running_pod_counts)
-        * class_fits_node
-    )
-    pods_per_class = running_pod_counts.sum(axis=1)
+    class_fits_node |= running > 0
+    usable = np.maximum(capacity, running.T @ class_requests)
+    max_pods = np.maximum(pods_per_node(class_samples, class_requests, usable), running) * class_fits_node
+    pods_per_class = running.sum(axis=1)
     rows_by_node_kind: dict[tuple[float, bytes, bytes], list[int]] = {}
     for row in candidate_rows.tolist():
-        rows_by_node_kind.setdefault(
-            (price_by_row[row], usable_node_capacity[row].tobytes(), max_pods_per_node[:, row].tobytes()), []
-        ).append(row)
-    equivalent_node_rows = list(rows_by_node_kind.values())
-    representative_rows = [node_kind_rows[0] for node_kind_rows in equivalent_node_rows]
+        node_kind = (price_by_row[row], usable[row].tobytes(), max_pods[:, row].tobytes())
+        rows_by_node_kind.setdefault(node_kind, []).append(row)
+    equivalent_rows = list(rows_by_node_kind.values())
+    representative_rows = [rows[0] for rows in equivalent_rows]
     unremovable_rows = np.setdiff1d(np.arange(cluster.nodes.count), candidate_rows)
     problem = PackingProblem(
         price=np.array([price_by_row[row] for row in representative_rows]),
         shape=np.arange(len(representative_rows)),
-        limit=[len(node_kind_rows) for node_kind_rows in equivalent_node_rows],
-        room=usable_node_capacity[representative_rows],
+        limit=[len(rows) for rows in equivalent_rows],
+        room=usable[representative_rows],
         count=pods_per_class,
         request=class_requests,
-        most=max_pods_per_node[:, representative_rows],
-        free=usable_capacity(
-            usable_node_capacity[unremovable_rows],
-            max_pods_per_node[:, unremovable_rows],
-            pods_per_class,
-            class_requests,
-        ),
-        at_home=max_pods_per_node[:, unremovable_rows].sum(axis=1),
+        most=max_pods[:, representative_rows],
+        free=usable_capacity(usable[unremovable_rows], max_pods[:, unremovable_rows], pods_per_class, class_requests),
+        at_home=max_pods[:, unremovable_rows].sum(axis=1),
         evictable=False,
     )
     if (cost_bound := cost_lower_bound(problem)) is None:
         return None
     coverage_by_row = {
-        row: node_coverage
-        for node_kind_rows, node_coverage in zip(equivalent_node_rows, problem.coverage().T, strict=True)
-        for row in node_kind_rows
+        row: coverage for rows, coverage in zip(equivalent_rows, problem.coverage().T, strict=True) for row in rows
     }
     return KeptNodesBound(
-        cost_bound.cost, list(zip(equivalent_node_rows, cost_bound.nodes.tolist(), strict=True)), coverage_by_row
+        cost_bound.cost, list(zip(equivalent_rows, cost_bound.nodes.tolist(), strict=True)), coverage_by_row
     )
 
 

@@ -124,20 +124,15 @@ class EvolutionarySearch:
         # All mixes are padded to the longest, so one with many tiny nodes would slow the rest.
         max_length = 2 * max(map(len, parent_mixes)) + 8
         child_mixes = [
-            mix_columns
-            for mix_columns in mutated_mixes
-            if mix_columns not in self._cost_and_pending_by_mix and 0 < len(mix_columns) <= max_length
+            mix for mix in mutated_mixes if mix not in self._cost_and_pending_by_mix and 0 < len(mix) <= max_length
         ]
         covering_mixes = (
-            mix_columns
-            for mix_columns in child_mixes
-            if meets_requirements(self._required_coverage.take(mix_columns, axis=1).sum(axis=1))
+            mix for mix in child_mixes if meets_requirements(self._required_coverage.take(mix, axis=1).sum(axis=1))
         )
         if child_mixes := list(islice(covering_mixes, population_size)):
-            for node_columns, pending_count in zip(
-                child_mixes, self._forecast.estimate_pending(_pad_mixes(child_mixes), self._tie_break_rng), strict=True
-            ):
-                self._cost_and_pending_by_mix[node_columns] = self._cost(node_columns), float(pending_count)
+            estimates = self._forecast.estimate_pending(_pad_mixes(child_mixes), self._tie_break_rng)
+            for child, pending_count in zip(child_mixes, estimates, strict=True):
+                self._cost_and_pending_by_mix[child] = self._cost(child), float(pending_count)
 
     def _mutate(self, parent_mix: _NodeColumns, target_cost: float) -> _NodeColumns:
         """Remove some nodes, and spend up to about `target_cost` on one or two types. Cubes favor small steps."""

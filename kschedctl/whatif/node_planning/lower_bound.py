@@ -202,14 +202,8 @@ def add_column(
 ) -> None:
     """Add a variable from 0 to `max_value`, with its coefficients in some rows."""
     upper_limit = solver.inf if max_value is None else max_value
-    solver.addCol(
-        cost,
-        0.0,
-        upper_limit,
-        len(constraint_rows),
-        np.array(constraint_rows, np.int32),
-        np.array(coefficients, np.float64),
-    )
+    rows = np.array(constraint_rows, np.int32)
+    solver.addCol(cost, 0.0, upper_limit, len(rows), rows, np.array(coefficients, np.float64))
     if is_integer:
         new_column_index = solver.getNumCol() - 1
         solver.changeColIntegrality(new_column_index, import_highspy().HighsVarType.kInteger)

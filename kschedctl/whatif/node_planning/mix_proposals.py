@@ -24,10 +24,8 @@ _CHANGE_RISK: Final = 0.3
 
 def remaining_node_allowance(problem: PackingProblem, node_mix: Ints) -> Ints:
     """Return how many more nodes of each column the limits allow."""
-    node_type_limits = np.array([_UNLIMITED if limit is None else limit for limit in problem.limit])
-    return np.asarray(
-        (node_type_limits - np.bincount(problem.shape, node_mix, len(node_type_limits)))[problem.shape], np.int64
-    )
+    limits = np.array([_UNLIMITED if limit is None else limit for limit in problem.limit])
+    return np.asarray((limits - np.bincount(problem.shape, node_mix, len(limits)))[problem.shape], np.int64)
 
 
 def with_fragmentation_waste(problem: PackingProblem) -> PackingProblem:

@@ -63,47 +63,41 @@ class MixSimulator:
     ) -> tuple[MixTrial, SimulationResult]:
         """Add the nodes of a mix, and return which pods still lack one."""
         requirements, columns = self._requirements, self._columns
-        node_additions = [
-            requirements.node_types[columns[column_index].node_type_index].add_nodes_change(
-                columns[column_index].zone, int(node_mix[column_index])
+        additions = [
+            requirements.node_types[columns[index].node_type_index].add_nodes_change(
+                columns[index].zone, int(node_mix[index])
             )
-            for column_index in np.flatnonzero(node_mix).tolist()
+            for index in np.flatnonzero(node_mix).tolist()
         ]
         if requirements.questions:
-            return self._ask_questions(node_additions)
-        spec = replace(
-            requirements.spec, changes=(*requirements.spec.changes, *node_additions, *self._headroom_changes)
-        )
-        simulation_result = simulate(
-            self._base_session,
-            self._options,
-            spec,
-            inspector=None if decision_inspector is None else lambda _: decision_inspector,
-        )
+            return self._ask_questions(additions)
+        spec = replace(requirements.spec, changes=(*requirements.spec.changes, *additions, *self._headroom_changes))
+        make_inspector = None if decision_inspector is None else lambda _: decision_inspector
+        result = simulate(self._base_session, self._options, spec, inspector=make_inspector)
         tracked_pods = [
-            tracked_pod
-            for tracked_pod in filter(requirements.must_schedule, simulation_result.tasks)
-            if not (spec.ignore_pending and tracked_pod.was_pending)
+            pod
+            for pod in filter(requirements.must_schedule, result.tasks)
+            if not (spec.ignore_pending and pod.was_pending)
         ]
-        pods = [tracked_pod for tracked_pod in tracked_pods if not is_daemon_set_pod(tracked_pod.pod)]
+        pods = [pod for pod in tracked_pods if not is_daemon_set_pod(pod.pod)]
         other_node_names = {
             *self._base_session.cluster.nodes.names,
-            *(autoscaled_node.node.name for autoscaled_node in simulation_result.api_state.scale_up.nodes),
+            *(autoscaled_node.node.name for autoscaled_node in result.api_state.scale_up.nodes),
         }
-        pods_for_new_nodes = [tracked_pod for tracked_pod in pods if tracked_pod.node not in other_node_names]
+        pods_for_new_nodes = [pod for pod in pods if pod.node not in other_node_names]
         trial_with = partial(MixTrial, pods, pods_for_new_nodes)
-        if unscheduled := [tracked_pod for tracked_pod in tracked_pods if not tracked_pod.placed]:
-            return trial_with(unscheduled, unscheduled), simulation_result
-        if simulation_result.stuck_rollouts and requirements.must_schedule is None:
-            rollout = simulation_result.stuck_rollouts[0]
+        if unscheduled := [pod for pod in tracked_pods if not pod.placed]:
+            return trial_with(unscheduled, unscheduled), result
+        if result.stuck_rollouts and requirements.must_schedule is None:
+            rollout = result.stuck_rollouts[0]
             blocker = f"the rollout of {rollout.workload} is stuck: {rollout.stuck}"
-            return trial_with(blocker=blocker), simulation_result
+            return trial_with(blocker=blocker), result
         tolerance = FailureTolerance(requirements.survive_nodes, requirements.survive_zones, requirements.fail_mode)
-        if fatal_failures := list(tolerance.fatal_failures(simulation_result.simulator)):
+        if fatal_failures := list(tolerance.fatal_failures(result.simulator)):
             first, worst = fatal_failures[0], max(fatal_failures, key=lambda failure: len(failure.pending))
-            stranded_pods = [tracked_pod for failure in fatal_failures for tracked_pod in failure.pending]
-            return trial_with(stranded_pods, worst.pending, first.failed, first.skip_reason), simulation_result
-        return trial_with(), simulation_result
+            stranded_pods = [pod for failure in fatal_failures for pod in failure.pending]
+            return trial_with(stranded_pods, worst.pending, first.failed, first.skip_reason), result
+        return trial_with(), result
 
     def _ask_questions(self, node_additions: Sequence[Change]) -> tuple[MixTrial, SimulationResult]:
         requirements = self._requirements

@@ -66,23 +66,13 @@ def load_catalog(path: str, stdin: BinaryIO | None = None) -> NodeTypeCatalog:
         InputErrors: The input has several problems.
     """
     instance_type_file = load_instance_types(path, stdin)
-    if not (catalog_entries := instance_type_file.entries):
+    if not (entries := instance_type_file.entries):
         return catalog_for_cluster(instance_type_file, [])
-    return NodeTypeCatalog(
-        tuple(
-            NodeType(
-                catalog_entry.name,
-                catalog_entry.like_node,
-                catalog_entry.template,
-                1.0 if catalog_entry.price is None else catalog_entry.price,
-                catalog_entry.limit,
-                catalog_entry.zones,
-            )
-            for catalog_entry in catalog_entries
-        ),
-        tuple(catalog_entry.location for catalog_entry in catalog_entries),
-        catalog_entries[0].price is not None,
-    )
+    node_types = []
+    for entry in entries:
+        price = 1.0 if entry.price is None else entry.price
+        node_types.append(NodeType(entry.name, entry.like_node, entry.template, price, entry.limit, entry.zones))
+    return NodeTypeCatalog(tuple(node_types), tuple(entry.location for entry in entries), entries[0].price is not None)
 
 
 def catalog_for_cluster(file: InstanceTypeFile, nodes: Sequence[Node]) -> NodeTypeCatalog:
@@ -93,7 +83,7 @@ def catalog_for_cluster(file: InstanceTypeFile, nodes: Sequence[Node]) -> NodeTy
         InputErrors: Several were not found.
     """
     resolved_types, cluster_labels = file.resolve(nodes), ClusterLabels(nodes)
-    stated_zones = {catalog_entry.name: catalog_entry.zones for catalog_entry in file.entries}
+    stated_zones = {entry.name: entry.zones for entry in file.entries}
     node_types = tuple(
         NodeType(
             name=instance_type.name,
@@ -110,7 +100,5 @@ def catalog_for_cluster(file: InstanceTypeFile, nodes: Sequence[Node]) -> NodeTy
         for instance_type in resolved_types.types
         if instance_type.offerings
     )
-    source_locations = tuple(catalog_entry.location for catalog_entry in file.entries) or (
-        Place(file=file.path),
-    ) * len(node_types)
-    return NodeTypeCatalog(node_types, source_locations, resolved_types.has_prices)
+    locations = tuple(entry.location for entry in file.entries) or (Place(file=file.path),) * len(node_types)
+    return NodeTypeCatalog(node_types, locations, resolved_types.has_prices)

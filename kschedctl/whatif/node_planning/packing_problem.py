@@ -87,50 +87,37 @@ class SampleCluster:
         self._node_types = node_types
         self.must_reschedule_victims = True
         manifests = [obj for obj in spec.manifests if not (is_hook(obj) and isinstance(obj, (Pod, *WORKLOAD_TYPES)))]
-        api_state = build_api_state(
-            base_session.objects,
-            SimulationSpec(manifests, spec.rollout, spec.changes, pruned=spec.pruned),
-            runs_in_phases=False,
-        )
-        rolling_workloads = (
-            api_state.ownership.workload(key)
-            for key, applied_workload in api_state.deployed.items()
-            if applied_workload.rolls
-        )
-        self._terminating_pods = {
-            pod_key(pod) for owner in rolling_workloads if owner for pod in api_state.pods_of(owner)
-        }
+        base_spec = SimulationSpec(manifests, spec.rollout, spec.changes, pruned=spec.pruned)
+        api_state = build_api_state(base_session.objects, base_spec, runs_in_phases=False)
+        rolling = (api_state.ownership.workload(key) for key, applied in api_state.deployed.items() if applied.rolls)
+        self._terminating_pods = {pod_key(pod) for owner in rolling if owner for pod in api_state.pods_of(owner)}
         # Nodes from templates bypass the controllers, which would create thousands of DaemonSet pods.
-        cluster_labels, template_nodes_state, sample_node_names = (ClusterLabels(api_state.nodes), ApiState(()), [])
+        cluster_labels, template_state, sample_names = (ClusterLabels(api_state.nodes), ApiState(()), [])
         for index, column in enumerate(self.columns):
-            add_node_change = dataclasses.replace(
-                node_types[column.node_type_index].add_nodes_change(column.zone, 1), name=f"plan-sample-{index}"
-            )
-            sample_node_names.append(f"{add_node_change.name}-new-1")
-            if add_node_change.like:
-                add_node_change.apply(api_state)
+            change = node_types[column.node_type_index].add_nodes_change(column.zone, 1)
+            change = dataclasses.replace(change, name=f"plan-sample-{index}")
+            sample_names.append(f"{change.name}-new-1")
+            if change.like:
+                change.apply(api_state)
             else:
-                node = add_node_change.node(None, cluster_labels)
-                node_labels = {**node.metadata.labels, HOSTNAME: sample_node_names[-1]}
-                template_nodes_state.put(
-                    replace(node, metadata=replace(node.metadata, name=sample_node_names[-1], labels=node_labels))
-                )
+                node = change.node(None, cluster_labels)
+                node_labels = {**node.metadata.labels, HOSTNAME: sample_names[-1]}
+                metadata = replace(node.metadata, name=sample_names[-1], labels=node_labels)
+                template_state.put(replace(node, metadata=metadata))
         for final_change in final_changes:
             final_change.apply(api_state)
-            final_change.apply(template_nodes_state)
+            final_change.apply(template_state)
         self._session = Simulator.start(api_state, base_session, options, pending=False).session
         self._terminating_pods.update(api_state.watch.terminating)
         self._cluster = cluster = self._session.cluster
-        cluster.set_nodes([*cluster.nodes_by_addition(), *template_nodes_state.nodes])
-        self._new_node_rows = np.array([cluster.nodes.row_of[node_name] for node_name in sample_node_names], np.int64)
+        cluster.set_nodes([*cluster.nodes_by_addition(), *template_state.nodes])
+        self._new_node_rows = np.array([cluster.nodes.row_of[node_name] for node_name in sample_names], np.int64)
         self._existing_node_rows = np.setdiff1d(np.arange(cluster.nodes.count), self._new_node_rows)
         self.nodes = [cluster.nodes.objects[row] for row in self._new_node_rows]
         self._new_pods = NewPods(self._session)
         self._record_by_pod_name: dict[str, PodRecord | None] = {}
         self._usable_nodes_cache: dict[int, tuple[Mask, Mask]] = {}
-        self._daemon_set_pods = list(
-            self._find_daemon_set_pods(api_state, set(sample_node_names), template_nodes_state.nodes)
-        )
+        self._daemon_set_pods = list(self._find_daemon_set_pods(api_state, set(sample_names), template_state.nodes))
 
     def _find_daemon_set_pods(
         self, api_state: ApiState, new_node_names: set[str], template_nodes: Sequence[Node]
@@ -138,20 +125,17 @@ class SampleCluster:
         """Yield the DaemonSet pods of the new nodes, each with the rows that run one like it."""
         row_of = self._cluster.nodes.row_of
         for tracked_pod in api_state.tracked_pods:
-            if (node_name := pinned_node(tracked_pod.pod)) in new_node_names and (
-                pod_record := self._admit_and_add(
-                    tracked_pod.pod, is_existing_pod=api_state.uncreated_pods.get(tracked_pod.key, False)
-                )
-            ):
-                yield pod_record, [row_of[node_name]]
+            if (node_name := pinned_node(tracked_pod.pod)) in new_node_names:
+                is_existing_pod = api_state.uncreated_pods.get(tracked_pod.key, False)
+                if pod_record := self._admit_and_add(tracked_pod.pod, is_existing_pod=is_existing_pod):
+                    yield pod_record, [row_of[node_name]]
         for daemon_set in api_state.all(DaemonSet):
             spec = daemon_pod_spec(daemon_set)
             nodes = [node for node in template_nodes if should_run_on(spec, node)]
-            if nodes and (
-                pod_record := self._admit_and_add(
-                    expand_daemon_set(daemon_set, nodes[:1]).pods[0], is_existing_pod=False
-                )
-            ):
+            if not nodes:
+                continue
+            pod = expand_daemon_set(daemon_set, nodes[:1]).pods[0]
+            if pod_record := self._admit_and_add(pod, is_existing_pod=False):
                 yield pod_record, [row_of[node.name] for node in nodes]
 
     def packing_problem(
@@ -194,12 +178,10 @@ class SampleCluster:
 
     def unusable_nodes(self, tracked_pods: Sequence[TrackedPod]) -> list[str]:
         """Return the existing nodes that none of some pods could use, however empty."""
-        usable_node_masks = [
-            self._usable_node_masks(pod_record)[0] for pod_record, _ in self._group_by_template(tracked_pods)
-        ]
-        if not usable_node_masks:
+        masks = [self._usable_node_masks(record)[0] for record, _ in self._group_by_template(tracked_pods)]
+        if not masks:
             return []
-        is_usable = np.any(usable_node_masks, axis=0)
+        is_usable = np.any(masks, axis=0)
         return sorted(self._cluster.nodes.names[row] for row in self._existing_node_rows if not is_usable[row])
 
     def build_forecast(self, tracked_pods: Sequence[TrackedPod]) -> PendingPodForecast:
@@ -243,25 +225,23 @@ class SampleCluster:
         """Return each node's free and preemptible capacity, and one possible victim of each template."""
         cluster = self._cluster
         preemptors = (
-            pod_record
-            for pod_record in (*class_samples, *self._session.pending())
-            if pod_record.pod.spec.preemption_policy != "Never"
+            record
+            for record in (*class_samples, *self._session.pending())
+            if record.pod.spec.preemption_policy != "Never"
         )
-        highest_priority = max((pod_record.priority for pod_record in preemptors), default=-(2**31))
+        highest_priority = max((record.priority for record in preemptors), default=-(2**31))
         free_capacity = free_capacity_per_node(cluster)
         preemptible_capacity, victims = np.zeros_like(free_capacity), dict[int, PodRecord]()
         for row in self._existing_node_rows:
-            for pod_record in (cluster.pods.records[pod] for pod in cluster.usage.pods[row]):
-                is_leaving = (
-                    pod_record.pod.is_terminating or (pod_record.namespace, pod_record.name) in self._terminating_pods
-                )
-                if not is_leaving and (pod_record.priority >= highest_priority or is_static_pod(pod_record.pod)):
+            for record in (cluster.pods.records[pod] for pod in cluster.usage.pods[row]):
+                is_leaving = record.pod.is_terminating or (record.namespace, record.name) in self._terminating_pods
+                if not is_leaving and (record.priority >= highest_priority or is_static_pod(record.pod)):
                     continue
-                if is_leaving or not self.must_reschedule_victims or pod_record.pod.metadata.controller is None:
-                    free_capacity[row] += request_matrix(cluster, [pod_record])[0]
-                elif is_recreated(pod_record.pod):
-                    preemptible_capacity[row] += request_matrix(cluster, [pod_record])[0]
-                    victims[pod_record.pod_class.template] = pod_record
+                if is_leaving or not self.must_reschedule_victims or record.pod.metadata.controller is None:
+                    free_capacity[row] += request_matrix(cluster, [record])[0]
+                elif is_recreated(record.pod):
+                    preemptible_capacity[row] += request_matrix(cluster, [record])[0]
+                    victims[record.pod_class.template] = record
         return free_capacity, preemptible_capacity, list(victims.values())
 
     def _with_existing_nodes(
@@ -300,10 +280,8 @@ class SampleCluster:
         admitted_pod = self._session.admit(pod, existing=is_existing_pod)
         if isinstance(admitted_pod, AdmissionRejection):
             return None
-        (admission_result,) = self._new_pods.admit([self._cluster.add_pod(admitted_pod)])
-        return (
-            admission_result if isinstance(admission_result, PodRecord) else admission_result.pod
-        )  # it may be released in the simulation
+        (result,) = self._new_pods.admit([self._cluster.add_pod(admitted_pod)])
+        return result if isinstance(result, PodRecord) else result.pod  # it may be released in the simulation
 
     def _usable_node_masks(self, pod_record: PodRecord) -> tuple[Mask, Mask]:
         if pod_record.pod_class.template not in self._usable_nodes_cache:

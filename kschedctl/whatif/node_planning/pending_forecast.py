@@ -58,24 +58,16 @@ class ScoringPreferences(Struct, frozen=True):
         )
         if fit_weight and framework.plugin(_FIT_PLUGIN).context.args.scoring_strategy.type != "LeastAllocated":
             fit_weight = -fit_weight
-        max_skews_by_mode: dict[str, dict[str, int]] = {DO_NOT_SCHEDULE: {}, SCHEDULE_ANYWAY: {}}
-        for when_unsatisfiable in max_skews_by_mode if framework.has_plugin(_SPREAD_PLUGIN) else ():
-            constraint_builder = ConstraintBuilder(framework.plugin(_SPREAD_PLUGIN).context)
+        max_skews: dict[str, dict[str, int]] = {DO_NOT_SCHEDULE: {}, SCHEDULE_ANYWAY: {}}
+        for mode in max_skews if framework.has_plugin(_SPREAD_PLUGIN) else ():
+            builder = ConstraintBuilder(framework.plugin(_SPREAD_PLUGIN).context)
             try:
-                constraints, _ = constraint_builder.applicable_constraints(
-                    pod_record, session.cluster, when_unsatisfiable
-                )
+                constraints, _ = builder.applicable_constraints(pod_record, session.cluster, mode)
             except SelectorError:
                 continue
-            max_skews_by_mode[when_unsatisfiable] = {
-                spread_constraint.topology_key: spread_constraint.max_skew for spread_constraint in constraints
-            }
+            max_skews[mode] = {constraint.topology_key: constraint.max_skew for constraint in constraints}
         return cls(
-            fit_weight,
-            balance_weight,
-            framework.version.facts.balance_is_relative,
-            spread_weight,
-            *max_skews_by_mode.values(),
+            fit_weight, balance_weight, framework.version.facts.balance_is_relative, spread_weight, *max_skews.values()
         )
 
 
@@ -140,46 +132,39 @@ class PendingPodForecast(Struct, frozen=True):
             )
         return pending_counts
 
-    def _place_batch(
-        self, pod_batch: QueuedPods, nodes: Ints, free_capacity: Floats, tie_break_noise: Floats
-    ) -> Floats:
+    def _place_batch(self, batch: QueuedPods, nodes: Ints, free_capacity: Floats, tie_break_noise: Floats) -> Floats:
         """Return how many pods of a batch each node gets, float64 (nodes, M)."""
-        preferences, mix_indexes = pod_batch.preferences, np.arange(nodes.shape[1])
-        allowed_nodes, zone = pod_batch.allowed_nodes[nodes] & (nodes >= 0), self.zone[nodes]
+        preferences, mix_indexes = batch.preferences, np.arange(nodes.shape[1])
+        allowed_nodes, zone = batch.allowed_nodes[nodes] & (nodes >= 0), self.zone[nodes]
+        preemption_capacity = free_capacity + self.preemptible.T[:, nodes] if batch.can_preempt else free_capacity
         free_pod_slots, slots_with_preemption = (
-            np.minimum(_pod_slots(amount, pod_batch.request), pod_batch.max_per_node * allowed_nodes).astype(
-                np.float32
-            )
-            for amount in (
-                free_capacity,
-                free_capacity + self.preemptible.T[:, nodes] if pod_batch.can_preempt else free_capacity,
-            )
+            np.minimum(_pod_slots(amount, batch.request), batch.max_per_node * allowed_nodes).astype(np.float32)
+            for amount in (free_capacity, preemption_capacity)
         )
         node_allocatable = np.maximum(self.allocatable.T[[CPU, MEMORY]], 1).take(nodes, axis=1)
         used_fraction = 1 - free_capacity[[CPU, MEMORY]] / node_allocatable
-        pod_fraction = pod_batch.request[[CPU, MEMORY], None, None] / node_allocatable
+        pod_fraction = batch.request[[CPU, MEMORY], None, None] / node_allocatable
         node_scores = (_resource_score(preferences, used_fraction, pod_fraction) + tie_break_noise).astype(np.float32)
         pods_on_node, pods_in_zone = np.zeros((2, *nodes.shape), np.float32)
         pod_counts_by_key = {HOSTNAME: pods_on_node, ZONE: pods_in_zone}
         exclusion_penalty = ~allowed_nodes * np.float32(_EXCLUSION_PENALTY)
         usable_zone_counts = sum(
-            ((zone == zone_index) & (free_pod_slots > 0)).any(axis=0) for zone_index in np.unique(self.zone)
+            ((zone == index) & (free_pod_slots > 0)).any(axis=0) for index in np.unique(self.zone)
         )
         has_topology_label = {HOSTNAME: allowed_nodes, ZONE: zone > 0}
         soft_spread_offsets = {
-            topology_key: has_topology_label[topology_key] * np.float32(skew - 1)
-            for topology_key, skew in preferences.preferred_max_skew.items()
-            if topology_key in pod_counts_by_key
+            key: has_topology_label[key] * np.float32(skew - 1)
+            for key, skew in preferences.preferred_max_skew.items()
+            if key in pod_counts_by_key
         }
-        for _ in range(pod_batch.count):
+        for _ in range(batch.count):
             feasible_nodes = pods_on_node < slots_with_preemption
-            for topology_key in preferences.required_max_skew.keys() & pod_counts_by_key:
+            for key in preferences.required_max_skew.keys() & pod_counts_by_key:
+                counts = pod_counts_by_key[key]
                 feasible_nodes &= (
-                    pod_counts_by_key[topology_key]
-                    < (pod_counts_by_key[topology_key] + exclusion_penalty).min(axis=0)
-                    + preferences.required_max_skew[topology_key]
+                    counts < (counts + exclusion_penalty).min(axis=0) + preferences.required_max_skew[key]
                 )
-            if pod_batch.can_preempt:
+            if batch.can_preempt:
                 fits_without_preemption = feasible_nodes & (pods_on_node < free_pod_slots)
                 feasible_nodes &= fits_without_preemption | ~fits_without_preemption.any(axis=0)
             rejection_penalty = ~feasible_nodes * np.float32(_EXCLUSION_PENALTY)
@@ -188,28 +173,20 @@ class PendingPodForecast(Struct, frozen=True):
                 domain_counts = {HOSTNAME: feasible_nodes.sum(axis=0), ZONE: usable_zone_counts}
                 spread_penalty = np.rint(
                     sum(
-                        pod_counts_by_key[topology_key] * np.log(domain_counts[topology_key] + 2).astype(np.float32)
-                        + soft_spread_offsets[topology_key]
-                        for topology_key in soft_spread_offsets
+                        pod_counts_by_key[key] * np.log(domain_counts[key] + 2).astype(np.float32)
+                        + soft_spread_offsets[key]
+                        for key in soft_spread_offsets
                     )
                 )
                 adjusted_scores -= spread_penalty * (
                     100 * preferences.spread_weight / (spread_penalty - rejection_penalty).max(axis=0, initial=1)
                 )
-            chosen_nodes = adjusted_scores.argmax(axis=0), mix_indexes
-            pods_on_node[chosen_nodes] += feasible_nodes[chosen_nodes]
-            pods_in_zone += (zone == zone[chosen_nodes]) & (
-                feasible_nodes[chosen_nodes] & has_topology_label[ZONE][chosen_nodes]
-            )
-            chosen_fraction = pod_fraction[:, *chosen_nodes]
-            node_scores[chosen_nodes] = (
-                _resource_score(
-                    preferences,
-                    used_fraction[:, *chosen_nodes] + chosen_fraction * pods_on_node[chosen_nodes],
-                    chosen_fraction,
-                )
-                + tie_break_noise[chosen_nodes]
-            )
+            chosen = adjusted_scores.argmax(axis=0), mix_indexes
+            pods_on_node[chosen] += feasible_nodes[chosen]
+            pods_in_zone += (zone == zone[chosen]) & (feasible_nodes[chosen] & has_topology_label[ZONE][chosen])
+            chosen_fraction = pod_fraction[:, *chosen]
+            chosen_used = used_fraction[:, *chosen] + chosen_fraction * pods_on_node[chosen]
+            node_scores[chosen] = _resource_score(preferences, chosen_used, chosen_fraction) + tie_break_noise[chosen]
         return np.asarray(pods_on_node, np.float64)
 
 

@@ -117,28 +117,21 @@ class RemovalSearch:
             if self._keep_reasons[node_name].code is KeepReasonCode.SEARCH_LIMIT
         }
 
-    def _keep_reason(self, forked_simulator: Simulator, node_name: str) -> KeepReason:
-        tracked_pods = _evict_all_pods(
-            forked_simulator, node_name, until_pending=not self._has_capacity_without([node_name])
-        )
-        pending_pods = [tracked_pod for tracked_pod in tracked_pods if not tracked_pod.placed]
-        forked_simulator.explain(pending_pods[:1])
-        returning_pods = [tracked_pod for tracked_pod in tracked_pods if tracked_pod.node == node_name]
+    def _keep_reason(self, fork: Simulator, node_name: str) -> KeepReason:
+        tracked_pods = _evict_all_pods(fork, node_name, until_pending=not self._has_capacity_without([node_name]))
+        pending_pods = [pod for pod in tracked_pods if not pod.placed]
+        fork.explain(pending_pods[:1])
+        returning_pods = [pod for pod in tracked_pods if pod.node == node_name]
         if pending_pods:
-            pending_pod_names = tuple(tracked_pod.name for tracked_pod in pending_pods)
+            names = tuple(pod.name for pod in pending_pods)
             return KeepReason(
-                KeepReasonCode.NO_CAPACITY,
-                "Its pods cannot be rescheduled",
-                pending_pod_names,
-                pending_pods[0].inspected,
+                KeepReasonCode.NO_CAPACITY, "Its pods cannot be rescheduled", names, pending_pods[0].inspected
             )
         if returning_pods:
             return KeepReason(
-                KeepReasonCode.PODS_RETURN,
-                "Its pods tolerate the cordon",
-                tuple(tracked_pod.name for tracked_pod in returning_pods),
+                KeepReasonCode.PODS_RETURN, "Its pods tolerate the cordon", tuple(pod.name for pod in returning_pods)
             )
-        if fatal_failure := self._find_fatal_failure(forked_simulator, [node_name]):
+        if fatal_failure := self._find_fatal_failure(fork, [node_name]):
             message = f"Needed to survive the loss of {' and '.join(fatal_failure.failed)}"
             return KeepReason(KeepReasonCode.FAILURE, fatal_failure.skip_reason or message)
         return KeepReason(KeepReasonCode.SEARCH_LIMIT, "Search limit reached (raise --trials)")
@@ -146,15 +139,11 @@ class RemovalSearch:
     def _initial_orders(self) -> list[tuple[Collection[str], list[str]]]:
         """Return the walks to try, each as the nodes to cordon first and the removal order."""
         by_saving = sorted(self._price_by_node, key=self._removal_order)
-        by_utilization = sorted(
-            self._price_by_node, key=lambda node_name: (self._peak_utilization(node_name), node_name)
-        )
-        removal_orders: list[tuple[Collection[str], list[str]]] = [((), by_saving), ((), by_utilization)]
+        by_utilization = sorted(self._price_by_node, key=lambda name: (self._peak_utilization(name), name))
+        orders: list[tuple[Collection[str], list[str]]] = [((), by_saving), ((), by_utilization)]
         if relaxed_removals := self._nodes_removed_by_relaxation():
-            removal_orders.insert(
-                0, (relaxed_removals, sorted(by_saving, key=lambda node_name: node_name not in relaxed_removals))
-            )
-        return removal_orders
+            orders.insert(0, (relaxed_removals, sorted(by_saving, key=lambda name: name not in relaxed_removals)))
+        return orders
 
     def _nodes_removed_by_relaxation(self) -> set[str]:
         """Return the nodes that the relaxation removes.
@@ -166,28 +155,23 @@ class RemovalSearch:
         zone_by_node = {node.name: zone_from_labels(node.metadata.labels) for node in nodes.objects}
         cpu_by_node = dict(zip(nodes.names, nodes.allocatable[:, CPU].tolist(), strict=True))
         cpu_by_zone, relaxed_removals = Counter[str](), set[str]()
-        for node_name in nodes.names:
-            cpu_by_zone[zone_by_node[node_name]] += cpu_by_node[node_name]
+        for name in nodes.names:
+            cpu_by_zone[zone_by_node[name]] += cpu_by_node[name]
         keep_counts = self.lower_bound.keep_counts if self.lower_bound else []
-        price_and_cpu_by_node = {
-            node_name: (price, cpu_by_node[node_name]) for node_name, price in self._price_by_node.items()
-        }
+        size_by_node = {name: (price, cpu_by_node[name]) for name, price in self._price_by_node.items()}
         surplus_by_size = Counter(
-            price_and_cpu_by_node[nodes.names[row]] for rows, keep_count in keep_counts for row in rows[keep_count:]
+            size_by_node[nodes.names[row]] for rows, keep_count in keep_counts for row in rows[keep_count:]
         )
         candidates = sorted(self._price_by_node, key=self._removal_order)
-        while candidates := [
-            node_name for node_name in candidates if surplus_by_size[price_and_cpu_by_node[node_name]]
-        ]:
-            node_name = min(
-                candidates,
-                key=lambda node_name: (self._movable_pod_counts[node_name] > 0, -cpu_by_zone[zone_by_node[node_name]]),
+        while candidates := [name for name in candidates if surplus_by_size[size_by_node[name]]]:
+            name = min(
+                candidates, key=lambda name: (self._movable_pod_counts[name] > 0, -cpu_by_zone[zone_by_node[name]])
             )
-            candidates.remove(node_name)
-            if self._may_remove(node_name, sorted(relaxed_removals)):
-                relaxed_removals.add(node_name)
-                surplus_by_size[price_and_cpu_by_node[node_name]] -= 1
-                cpu_by_zone[zone_by_node[node_name]] -= cpu_by_node[node_name]
+            candidates.remove(name)
+            if self._may_remove(name, sorted(relaxed_removals)):
+                relaxed_removals.add(name)
+                surplus_by_size[size_by_node[name]] -= 1
+                cpu_by_zone[zone_by_node[name]] -= cpu_by_node[name]
         return relaxed_removals
 
     def _remove_in_order(self, removal_order: Sequence[str], cordoned_nodes: Collection[str]) -> list[str]:
@@ -237,9 +221,8 @@ class RemovalSearch:
 
     def _may_remove(self, node_name: str, removed_nodes: Sequence[str]) -> bool:
         """Run the checks that need no simulation."""
-        return self._scale_down_rules.keeps_minimum_sizes(node_name, removed_nodes) and self._has_capacity_without(
-            [*removed_nodes, node_name]
-        )
+        keeps_minimum_sizes = self._scale_down_rules.keeps_minimum_sizes(node_name, removed_nodes)
+        return keeps_minimum_sizes and self._has_capacity_without([*removed_nodes, node_name])
 
     def _has_capacity_without(self, nodes: Sequence[str]) -> bool:
         """Return whether the relaxation allows removing some nodes. If not, no simulation is needed."""
@@ -258,13 +241,9 @@ class RemovalSearch:
         """Repeat a walk with its removable nodes cordoned from the start, until the set is stable."""
         removed_nodes = sorted(nodes, key=self._removal_order)
         for _ in range(_MAX_STABILIZE_ROUNDS):
-            remaining_nodes = sorted(
-                (node_name for node_name in self._price_by_node if node_name not in removed_nodes),
-                key=self._removal_order,
-            )
-            emptied_nodes = sorted(
-                self._remove_in_order([*removed_nodes, *remaining_nodes], removed_nodes), key=self._removal_order
-            )
+            remaining_nodes = [name for name in self._price_by_node if name not in removed_nodes]
+            order = [*removed_nodes, *sorted(remaining_nodes, key=self._removal_order)]
+            emptied_nodes = sorted(self._remove_in_order(order, removed_nodes), key=self._removal_order)
             if emptied_nodes == removed_nodes or not self.has_trials_left:
                 break
             removed_nodes = emptied_nodes
@@ -303,10 +282,8 @@ class RemovalSearch:
         return nodes
 
     def _better_removal_set(self, nodes: list[str], other_removal_set: list[str]) -> list[str]:
-        def removal_score(node_names: Sequence[str]) -> tuple[float, int]:
-            return round(self._total_price(node_names), 9), -sum(
-                self._movable_pod_counts[node_name] for node_name in node_names
-            )
+        def removal_score(names: Sequence[str]) -> tuple[float, int]:
+            return round(self._total_price(names), 9), -sum(self._movable_pod_counts[name] for name in names)
 
         return other_removal_set if removal_score(other_removal_set) > removal_score(nodes) else nodes
 
@@ -356,27 +333,15 @@ class RemovalSearch:
 
     def _node_kind(self, node_name: str) -> Hashable:
         nodes = self._session.cluster.nodes
-        node = nodes.objects[row := nodes.row_of[node_name]]
-        return (
-            nodes.allocatable[row].tobytes(),
-            pool_or_instance_type(node),
-            zone_from_labels(node.metadata.labels),
-        )
+        row = nodes.row_of[node_name]
+        node = nodes.objects[row]
+        return nodes.allocatable[row].tobytes(), pool_or_instance_type(node), zone_from_labels(node.metadata.labels)
 
     def _peak_utilization(self, node_name: str) -> float:
         cluster = self._session.cluster
         row = cluster.nodes.row_of[node_name]
-        requested_vs_allocatable = zip(
-            cluster.usage.requested[row].tolist(), cluster.nodes.allocatable[row].tolist(), strict=True
-        )
-        return max(
-            (
-                requested_amount / allocatable
-                for requested_amount, allocatable in requested_vs_allocatable
-                if allocatable
-            ),
-            default=0.0,
-        )
+        amounts = zip(cluster.usage.requested[row].tolist(), cluster.nodes.allocatable[row].tolist(), strict=True)
+        return max((requested / allocatable for requested, allocatable in amounts if allocatable), default=0.0)
 
     def _total_price(self, node_names: Collection[str]) -> float:
         return sum(self._price_by_node[node_name] for node_name in node_names)
