@@ -22,7 +22,7 @@ from kschedctl.whatif.scenarios.baseline import unscheduled_amounts
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, Violation
 from kschedctl.whatif.scenarios.values import ALL, MANIFEST_PODS, Expectations
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
+from kschedctl.workloads import WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.ownership import would_adopt
 from kschedctl.workloads.pod_template import template_path
 
@@ -71,26 +71,18 @@ class CheckContext:
         """Return a test for the pods that `schedulable` covers, or None if it covers all."""
         if not expectation or expectation == ALL:
             return None
-        workload_keys = (
-            self.manifests
-            if expectation == MANIFEST_PODS
-            else [self.workload_key(reference) for reference in expectation]
-        )
-        return lambda tracked_pod: self.belongs_to_any(tracked_pod, workload_keys)
+        keys = self.manifests if expectation == MANIFEST_PODS else [self.workload_key(name) for name in expectation]
+        return lambda pod: self.belongs_to_any(pod, keys)
 
     def workload_key(self, reference: str) -> WorkloadKey:
         """Resolve `[NAMESPACE/]KIND/NAME`. A pod resolves to its workload."""
-        known_key = next(
-            (tracked_pod.workload for tracked_pod in self.result.tasks if str(tracked_pod.workload) == reference), None
-        )
+        known_key = next((pod.workload for pod in self.result.tasks if str(pod.workload) == reference), None)
         if known_key is not None:
             return known_key
         api_object = find_object(self.result.api_state, reference)
-        if isinstance(api_object, WORKLOAD_TYPES):
-            return workload_key(api_object)
-        return (
-            self.result.api_state.workload_of(api_object) if isinstance(api_object, Pod) else workload_key(api_object)
-        )
+        if isinstance(api_object, Pod):
+            return self.result.api_state.workload_of(api_object)
+        return workload_key(api_object)
 
     def workload_of_pod(self, pod: str) -> WorkloadKey | None:
         """Return the workload of a simulated pod, given as `namespace/name`."""
@@ -113,25 +105,18 @@ class CheckContext:
         workload = self.result.api_state.ownership.workload(key)
         if workload is not None and replica_count(workload) == 0:
             return []
-        if self.nodes_by_pod(key) or any(
-            self.belongs_to_any(tracked_pod, (key,)) for tracked_pod in self.result.tasks
-        ):
+        if self.nodes_by_pod(key) or any(self.belongs_to_any(pod, (key,)) for pod in self.result.tasks):
             return []
         return [Violation(f"{key} has no pods", key)]
 
     def require_scheduled_pods(self, key: WorkloadKey) -> list[Violation]:
         """Report a workload without scheduled pods, which would otherwise pass placement checks."""
         violations = self.require_pods(key)
-        first_pod = next(
-            (tracked_pod for tracked_pod in self.result.tasks if self.belongs_to_any(tracked_pod, (key,))), None
-        )
+        first_pod = next((pod for pod in self.result.tasks if self.belongs_to_any(pod, (key,))), None)
         if violations or first_pod is None or self.nodes_by_pod(key):
             return violations
-        return [
-            Violation.of_pods(
-                f"no pod of {key} is scheduled", [first_pod], workload=key, amounts=unscheduled_amounts([first_pod])
-            )
-        ]
+        amounts = unscheduled_amounts([first_pod])
+        return [Violation.of_pods(f"no pod of {key} is scheduled", [first_pod], workload=key, amounts=amounts)]
 
     def nodes_by_pod(self, key: WorkloadKey) -> dict[str, str]:
         """Map a workload's pods to their final nodes, omitting terminating pods and those on unreachable nodes."""
@@ -144,11 +129,8 @@ class CheckContext:
 
     def domains(self, label_key: str) -> dict[str, str]:
         """Map the nodes that have a label to its value."""
-        return {
-            node.name: node.metadata.labels[label_key]
-            for node in self.result.session.cluster.nodes.objects
-            if label_key in node.metadata.labels
-        }
+        nodes = self.result.session.cluster.nodes.objects
+        return {node.name: node.metadata.labels[label_key] for node in nodes if label_key in node.metadata.labels}
 
 
 def pod_field(key: WorkloadKey, field_name: str) -> FieldPath:

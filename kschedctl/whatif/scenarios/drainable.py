@@ -90,28 +90,23 @@ def check_drainable(
         observer.progress("drains", done_count, len(node_batches))
         if spare_nodes.covers_drain(node_batch):
             continue
-        with simulation_result.simulator.fork() as forked_simulator:
+        with simulation_result.simulator.fork() as fork:
             if simulation_result.spec.measures_slack:
-                forked_simulator.measure_slack()
-            drain_result = DrainSimulation(
-                forked_simulator, simulation_result.spec, simulation_result.session, node_batch
-            )
+                fork.measure_slack()
+            drain_result = DrainSimulation(fork, simulation_result.spec, simulation_result.session, node_batch)
         # A node that an autoscaler has added may have another name in another order.
         if all(simulation_result.api_state.loaded.find(Node, name) for name in node_batch):
             title = f"the drain of {format_names(node_batch, _MAX_NAMES)}"
-            trials.append((slack_of(forked_simulator), Question(partial(_drain, node_batch), title=title)))
+            trials.append((slack_of(fork), Question(partial(_drain, node_batch), title=title)))
         for blocker in _blockers(drain_result, pdbs):
             existing_blocker = blockers_by_reason.setdefault(blocker.message, blocker)
             existing_blocker.drains.append(node_batch)
     violations = limited(
         [blocker.to_finding() for blocker in blockers_by_reason.values()], max_findings, "drain blocker"
     )
+    title = _title(expectation, nodes)
     return ExpectationResult(
-        ExpectationRule.DRAINABLE,
-        _title(expectation, nodes),
-        ("drainable",),
-        violations,
-        tight_trials=tightest(trials),
+        ExpectationRule.DRAINABLE, title, ("drainable",), violations, tight_trials=tightest(trials)
     )
 
 
@@ -137,33 +132,29 @@ def _title(expectation: DrainableExpectation, nodes: Sequence[str]) -> str:
 
 
 def _blockers(drain_result: DrainSimulation, pdbs: Mapping[str, PodDisruptionBudget]) -> Iterator[_DrainBlocker]:
-    workload_by_pod = {drained_pod.pod.full_name: drained_pod.workload for drained_pod in drain_result.pods}
+    workload_by_pod = {pod.pod.full_name: pod.workload for pod in drain_result.pods}
     if unmanaged_pods := drain_result.unmanaged_pods:
-        names_text = format_names([drained_pod.pod.full_name for drained_pod in unmanaged_pods], _MAX_NAMES)
-        message = f"no controller manages {names_text}, so kubectl drain requires --force"
+        names = format_names([pod.pod.full_name for pod in unmanaged_pods], _MAX_NAMES)
+        message = f"no controller manages {names}, so kubectl drain requires --force"
         yield _DrainBlocker(
             message,
             unmanaged_pods[0].workload if len(unmanaged_pods) == 1 else None,
-            amounts={drained_pod.pod.full_name: 1 for drained_pod in unmanaged_pods},
+            amounts={pod.pod.full_name: 1 for pod in unmanaged_pods},
         )
     overlapping_pdbs: dict[tuple[str, ...], list[BlockingPdb]] = {}
-    for blocking_pdb in drain_result.blocking_pdbs:
-        owning_workloads = {workload_by_pod[name] for name in blocking_pdb.pods}
+    for pdb in drain_result.blocking_pdbs:
+        owning_workloads = {workload_by_pod[name] for name in pdb.pods}
         workload = min(owning_workloads) if len(owning_workloads) == 1 else None
-        if blocking_pdb.overlaps_other_pdbs:
-            overlapping_pdbs.setdefault(blocking_pdb.pods, []).append(blocking_pdb)
+        if pdb.overlaps_other_pdbs:
+            overlapping_pdbs.setdefault(pdb.pods, []).append(pdb)
             continue
-        message = f"PodDisruptionBudget {blocking_pdb.pdb_name} allows no disruption: {blocking_pdb.status_text}"
-        yield _DrainBlocker(
-            message, workload, pdbs.get(blocking_pdb.pdb_name), amounts={f"PDB {blocking_pdb.pdb_name}": 1}
-        )
+        message = f"PodDisruptionBudget {pdb.pdb_name} allows no disruption: {pdb.status_text}"
+        yield _DrainBlocker(message, workload, pdbs.get(pdb.pdb_name), amounts={f"PDB {pdb.pdb_name}": 1})
     for pods, covering_pdbs in overlapping_pdbs.items():
-        names_text = format_names([blocking_pdb.pdb_name for blocking_pdb in covering_pdbs], _MAX_NAMES)
-        message = (
-            f"the Eviction API rejects {format_names(pods, _MAX_NAMES)}, selected by more than one PDB ({names_text})"
-        )
+        names = format_names([pdb.pdb_name for pdb in covering_pdbs], _MAX_NAMES)
+        message = f"the Eviction API rejects {format_names(pods, _MAX_NAMES)}, selected by more than one PDB ({names})"
         yield _DrainBlocker(
-            message, workload_by_pod[pods[0]], pdbs.get(covering_pdbs[0].pdb_name), amounts={f"PDBs {names_text}": 1}
+            message, workload_by_pod[pods[0]], pdbs.get(covering_pdbs[0].pdb_name), amounts={f"PDBs {names}": 1}
         )
     pending_by_reason: dict[tuple[WorkloadKey, str], list[TrackedPod]] = {}
     for tracked_pod in drain_result.unscheduled:
@@ -181,11 +172,9 @@ def _blockers(drain_result: DrainSimulation, pdbs: Mapping[str, PodDisruptionBud
 
 
 def _parse(raw_expectation: str | Mapping[str, Any], _: ChangeContext) -> DrainableExpectation:
-    return (
-        DrainableExpectation(raw_expectation)
-        if isinstance(raw_expectation, str)
-        else DrainableExpectation(raw_expectation["nodes"], raw_expectation.get("together", False))
-    )
+    if isinstance(raw_expectation, str):
+        return DrainableExpectation(raw_expectation)
+    return DrainableExpectation(raw_expectation["nodes"], raw_expectation.get("together", False))
 
 
 DRAINABLE: Final = ExpectationType[DrainableExpectation](

@@ -61,15 +61,11 @@ def check_headroom(expectation: PoolHeadroom, simulation_result: SimulationResul
 
 
 def _parse(raw_expectation: Mapping[str, str] | list[Mapping[str, str]]) -> Iterator[PoolHeadroom]:
-    for index, headroom_entry in enumerate(
-        raw_expectation if isinstance(raw_expectation, list) else [raw_expectation]
-    ):
-        for resource, free_percentage in headroom_entry.items():
+    for index, entry in enumerate(raw_expectation if isinstance(raw_expectation, list) else [raw_expectation]):
+        for resource, percentage in entry.items():
             if resource != "nodes":
                 field_path = (index, resource) if isinstance(raw_expectation, list) else (resource,)
-                yield PoolHeadroom(
-                    headroom_entry.get("nodes", ""), resource, float(free_percentage.removesuffix("%")), field_path
-                )
+                yield PoolHeadroom(entry.get("nodes", ""), resource, float(percentage.removesuffix("%")), field_path)
 
 
 def _check(expectation: _Headroom, context: CheckContext) -> list[ExpectationResult]:

@@ -182,22 +182,16 @@ def _template_differs(old_objects: Sequence[Pod | Workload], new_objects: Sequen
 
 def _constraints(obj: Pod | Workload) -> object:
     """Return what decides on which nodes a pod can run, other than its requests."""
-    spec = obj.spec if isinstance(obj, Pod) else pod_template(obj).spec
+    template = obj if isinstance(obj, Pod) else pod_template(obj)
+    spec = template.spec
+    claim_sources = [(volume.persistent_volume_claim, volume.ephemeral) for volume in spec.volumes]
     return (
         (spec.node_selector, spec.affinity, spec.tolerations, spec.topology_spread_constraints, spec.node_name),
         (spec.priority_class_name, spec.scheduler_name, spec.runtime_class_name, spec.resource_claims),
-        [
-            (volume.persistent_volume_claim, volume.ephemeral)
-            for volume in spec.volumes
-            if volume.persistent_volume_claim or volume.ephemeral
-        ],
+        [sources for sources in claim_sources if any(sources)],
         host_ports(spec),
         # Other pods may select these labels. Those that name a version change with every release.
-        {
-            name: value
-            for name, value in (obj if isinstance(obj, Pod) else pod_template(obj)).metadata.labels.items()
-            if not name.endswith(("version", "chart"))
-        },
+        {name: value for name, value in template.metadata.labels.items() if not name.endswith(("version", "chart"))},
     )
 
 

@@ -19,12 +19,8 @@ from kschedctl.workloads import WORKLOAD_TYPES, workload_key
 def check_unknown_fields(manifest_set: ManifestSet) -> ExpectationResult:
     """Check that the manifests have no unknown fields or unsupported API versions."""
     title = "the manifests have no unknown fields that affect scheduling, and no unsupported API versions"
-    return ExpectationResult(
-        ExpectationRule.NO_UNREAD,
-        title,
-        ("noUnread",),
-        (*_api_version_findings(manifest_set), *_unknown_field_findings(manifest_set)),
-    )
+    findings = (*_api_version_findings(manifest_set), *_unknown_field_findings(manifest_set))
+    return ExpectationResult(ExpectationRule.NO_UNREAD, title, ("noUnread",), findings)
 
 
 def check_api_versions_served(manifest_set: ManifestSet) -> ExpectationResult:

@@ -28,59 +28,43 @@ def check_new_nodes(
     Raises:
         UsageError: Pods are pending, and the input shows no autoscaler.
     """
-    add_assumptions = simulation_result.api_state.scale_up.add_assumptions
-    if simulation_result.pending and not simulation_result.api_state.autoscaling.enabled:
-        autoscaling_session = inputs.base_session.with_autoscaling(
-            replace(inputs.base_session.autoscaling, enabled=True)
-        )
-        simulation_result = simulate(autoscaling_session, inputs.options, inputs.spec)
-        add_assumptions(simulation_result.api_state.scale_up.unmodeled)
-    new_nodes, violations = simulation_result.api_state.scale_up.nodes, []
-    if simulation_result.api_state.autoscaling.instance_types is None and any(
-        new_node.autoscaler is AutoscalerName.KARPENTER for new_node in new_nodes
-    ):
+    result = simulation_result
+    add_assumptions = result.api_state.scale_up.add_assumptions
+    if result.pending and not result.api_state.autoscaling.enabled:
+        autoscaling = replace(inputs.base_session.autoscaling, enabled=True)
+        result = simulate(inputs.base_session.with_autoscaling(autoscaling), inputs.options, inputs.spec)
+        add_assumptions(result.api_state.scale_up.unmodeled)
+    new_nodes = result.api_state.scale_up.nodes
+    violations = []
+    uses_karpenter = any(new_node.autoscaler is AutoscalerName.KARPENTER for new_node in new_nodes)
+    if uses_karpenter and result.api_state.autoscaling.instance_types is None:
         add_assumptions(
             ["maxNewNodes assumes the instance types of existing nodes; set instanceTypes or --instance-types"]
         )
     if len(new_nodes) > max_new_nodes:
         node_count_by_pool = Counter(pool_title(new_node.autoscaler, new_node.pool) for new_node in new_nodes)
         pools_text = format_names([f"{node_count} in {pool}" for pool, node_count in node_count_by_pool.items()])
-        violations.append(
-            Violation(
-                f"autoscaling adds {plural(len(new_nodes), 'node')}, expected at most {max_new_nodes} ({pools_text})",
-                amounts={"nodes": len(new_nodes)},
-            )
-        )
-    unscheduled_pods = [
-        *filter(
-            inputs.must_schedule,
-            (*simulation_result.pending, *simulation_result.not_created, *simulation_result.kubelet_rejected),
-        )
-    ]
-    if len(unscheduled_pods) > max_pending:
-        if unscheduled_pods[0].pending and not simulation_result.session.has_autoscaler:
+        message = f"autoscaling adds {plural(len(new_nodes), 'node')}, expected at most {max_new_nodes} ({pools_text})"
+        violations.append(Violation(message, amounts={"nodes": len(new_nodes)}))
+    unscheduled = list(filter(inputs.must_schedule, (*result.pending, *result.not_created, *result.kubelet_rejected)))
+    if len(unscheduled) > max_pending:
+        if unscheduled[0].pending and not result.session.has_autoscaler:
             raise UsageError(
                 "maxNewNodes requires a node autoscaler, but the input shows none",
                 hint="Include the NodePools or the cluster-autoscaler-status ConfigMap, or set nodeGroups.",
             )
-        example_pod = min(unscheduled_pods, key=lambda tracked_pod: tracked_pod.was_pending)
-        summary_text = (
-            f"with {plural(len(new_nodes), 'new node')}, {plural(len(unscheduled_pods), 'pod')} cannot be scheduled"
-        )
+        example_pod = min(unscheduled, key=lambda pod: pod.was_pending)
+        summary = f"with {plural(len(new_nodes), 'new node')}, {plural(len(unscheduled), 'pod')} cannot be scheduled"
         violations.append(
             Violation(
-                f"{summary_text}. {example_pod.name}: {example_pod.cause}",
+                f"{summary}. {example_pod.name}: {example_pod.cause}",
                 example_pod.workload,
                 already_pending=example_pod.was_pending,
-                amounts=unscheduled_amounts(unscheduled_pods),
+                amounts=unscheduled_amounts(unscheduled),
             )
         )
-    return ExpectationResult(
-        ExpectationRule.MAX_NEW_NODES,
-        f"fits with at most {plural(max_new_nodes, 'new node')}",
-        ("maxNewNodes",),
-        tuple(violations),
-    )
+    title = f"fits with at most {plural(max_new_nodes, 'new node')}"
+    return ExpectationResult(ExpectationRule.MAX_NEW_NODES, title, ("maxNewNodes",), tuple(violations))
 
 
 MAX_NEW_NODES: Final = ExpectationType[int](

@@ -58,50 +58,38 @@ def check_nodes_needed(
     def pods_gained_with(count: int) -> int:
         nonlocal trial_simulation, trial_count
         observer.progress("clusters filled", trial_count, None)
-        spec = replace(
-            scenario_inputs.spec, changes=(*scenario_inputs.spec.changes, dataclasses.replace(node_type, count=count))
-        )
+        changes = (*scenario_inputs.spec.changes, dataclasses.replace(node_type, count=count))
+        spec = replace(scenario_inputs.spec, changes=changes)
         trial_simulation = simulate(scenario_inputs.base_session, scenario_inputs.options, spec)
-        trial_count = trial_count + 1
+        trial_count += 1
         return unscheduled_count - _unscheduled(trial_simulation, scenario_inputs)[1]
 
     count = f"at most {plural(expectation.max_nodes, 'more node')}" if expectation.max_nodes else "no more nodes"
     title = f"needs {count} like {expectation.node_type.removeprefix('like=')}"
     violation = None
     if unscheduled_pods:
-        search_result = fewest_nodes(pods_gained_with, unscheduled_count)
-        if search_result.nodes is None:
-            nodes_text, (still_unscheduled, _) = (
-                plural(search_result.max_tried, "more node"),
-                _unscheduled(trial_simulation, scenario_inputs),
-            )
+        search = fewest_nodes(pods_gained_with, unscheduled_count)
+        if search.nodes is None:
+            nodes_text = plural(search.max_tried, "more node")
+            still_unscheduled, _ = _unscheduled(trial_simulation, scenario_inputs)
+            pods_text = _describe_unscheduled(still_unscheduled)
             violation = Violation(
-                (
-                    f"adding nodes of this type is not enough: with {nodes_text}, "
-                    f"{_describe_unscheduled(still_unscheduled)}"
-                ),
+                f"adding nodes of this type is not enough: with {nodes_text}, {pods_text}",
                 _single_workload(still_unscheduled),
                 amounts=unscheduled_amounts(still_unscheduled),
             )
-        elif search_result.nodes > expectation.max_nodes:
-            violation_text = (
-                f"needs {plural(search_result.nodes, 'more node')}, expected at most {expectation.max_nodes}"
-            )
+        elif search.nodes > expectation.max_nodes:
+            summary = f"needs {plural(search.nodes, 'more node')}, expected at most {expectation.max_nodes}"
             violation = Violation(
-                f"{violation_text}. Without new nodes, {_describe_unscheduled(unscheduled_pods)}",
+                f"{summary}. Without new nodes, {_describe_unscheduled(unscheduled_pods)}",
                 _single_workload(unscheduled_pods),
-                amounts={"nodes": search_result.nodes},
+                amounts={"nodes": search.nodes},
             )
     if violation is not None:
-        violation = replace(
-            violation, already_pending=all(tracked_pod.was_pending for tracked_pod in unscheduled_pods)
-        )
+        violation = replace(violation, already_pending=all(pod.was_pending for pod in unscheduled_pods))
+    violations = (violation,) if violation else ()
     return ExpectationResult(
-        ExpectationRule.NODES_NEEDED,
-        title,
-        ("nodesNeeded",),
-        (violation,) if violation else (),
-        with_new_nodes=trial_simulation,
+        ExpectationRule.NODES_NEEDED, title, ("nodesNeeded",), violations, with_new_nodes=trial_simulation
     )
 
 
@@ -123,39 +111,28 @@ def check_cost(
     requirements = PlanRequirements(
         replace(scenario_inputs.spec, manifests=manifests), catalog.shapes, must_schedule=scenario_inputs.must_schedule
     )
-    node_plan = find_cheapest_mix(
-        scenario_inputs.base_session, scenario_inputs.options, requirements, observer=observer
-    )
+    plan = find_cheapest_mix(scenario_inputs.base_session, scenario_inputs.options, requirements, observer=observer)
     title = f"new nodes cost at most {expectation.max_cost:.2f} per hour"
     violation = None
-    if not node_plan.meets_requirements:
-        violation_text = (
-            "no combination of node types in the catalog is enough: "
-            f"{node_plan.blocker or _describe_unscheduled(node_plan.unscheduled_pods)}"
-        )
+    if not plan.meets_requirements:
+        cause = plan.blocker or _describe_unscheduled(plan.unscheduled_pods)
         violation = Violation(
-            violation_text,
-            _single_workload(node_plan.unscheduled_pods),
-            amounts=unscheduled_amounts(node_plan.unscheduled_pods),
+            f"no combination of node types in the catalog is enough: {cause}",
+            _single_workload(plan.unscheduled_pods),
+            amounts=unscheduled_amounts(plan.unscheduled_pods),
         )
-    elif node_plan.cost > expectation.max_cost:
-        bound_text = "" if node_plan.lower_bound is None else f"; the lower bound is {node_plan.lower_bound:.2f}"
-        cost_text = f"new nodes cost {node_plan.cost:.2f} per hour ({_describe_added_nodes(node_plan, requirements)})"
+    elif plan.cost > expectation.max_cost:
+        bound_text = "" if plan.lower_bound is None else f"; the lower bound is {plan.lower_bound:.2f}"
+        cost_text = f"new nodes cost {plan.cost:.2f} per hour ({_describe_added_nodes(plan, requirements)})"
         violation = Violation(
-            f"{cost_text}, expected at most {expectation.max_cost:.2f}{bound_text}", amounts={"cost": node_plan.cost}
+            f"{cost_text}, expected at most {expectation.max_cost:.2f}{bound_text}", amounts={"cost": plan.cost}
         )
     if violation is not None and scenario_inputs.base_session.pending():
-        unscheduled_pods = list(
-            filter(
-                scenario_inputs.must_schedule,
-                simulate(scenario_inputs.base_session, scenario_inputs.options, scenario_inputs.spec).unscheduled,
-            )
-        )
-        violation = replace(
-            violation, already_pending={tracked_pod.was_pending for tracked_pod in unscheduled_pods} == {True}
-        )
+        result = simulate(scenario_inputs.base_session, scenario_inputs.options, scenario_inputs.spec)
+        unscheduled_pods = filter(scenario_inputs.must_schedule, result.unscheduled)
+        violation = replace(violation, already_pending={pod.was_pending for pod in unscheduled_pods} == {True})
     return ExpectationResult(
-        ExpectationRule.COST, title, ("cost",), (violation,) if violation else (), with_new_nodes=node_plan.simulation
+        ExpectationRule.COST, title, ("cost",), (violation,) if violation else (), with_new_nodes=plan.simulation
     )
 
 
@@ -179,10 +156,9 @@ def _single_workload(tracked_pods: Sequence[TrackedPod]) -> WorkloadKey | None:
 def _unscheduled(simulation_result: SimulationResult, scenario_inputs: ScenarioInputs) -> tuple[list[TrackedPod], int]:
     """Return the unscheduled pods, and their number plus the old pods that their rollouts have yet to replace."""
     tracked_pods = list(filter(scenario_inputs.must_schedule, simulation_result.unscheduled))
-    workloads = {tracked_pod.workload for tracked_pod in tracked_pods}
-    return tracked_pods, len(tracked_pods) + sum(
-        rollout.old for rollout in simulation_result.stuck_rollouts if rollout.workload in workloads
-    )
+    workloads = {pod.workload for pod in tracked_pods}
+    old_pod_count = sum(rollout.old for rollout in simulation_result.stuck_rollouts if rollout.workload in workloads)
+    return tracked_pods, len(tracked_pods) + old_pod_count
 
 
 def _describe_unscheduled(tracked_pods: Sequence[TrackedPod]) -> str:
@@ -191,14 +167,12 @@ def _describe_unscheduled(tracked_pods: Sequence[TrackedPod]) -> str:
 
 
 def _describe_added_nodes(node_plan: NodePlanResult, requirements: PlanRequirements) -> str:
-    node_count_phrases = []
+    phrases = []
     for column, node_count in zip(node_plan.columns, node_plan.mix, strict=True):
         if node_count:
             zone_text = f" in {column.zone}" if column.zone else ""
-            node_count_phrases.append(
-                f"{node_count} {requirements.node_types[column.node_type_index].name}{zone_text}"
-            )
-    return ", ".join(node_count_phrases)
+            phrases.append(f"{node_count} {requirements.node_types[column.node_type_index].name}{zone_text}")
+    return ", ".join(phrases)
 
 
 NODES_NEEDED: Final = ExpectationType[NodesNeededExpectation](

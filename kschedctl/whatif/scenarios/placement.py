@@ -14,33 +14,26 @@ from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import OnNodesExpectation, SpreadExpectation
 
 
-def _check_on_nodes(
-    expectation_index: int, expectation: OnNodesExpectation, context: CheckContext
-) -> ExpectationResult:
-    workload_key = context.workload_key(expectation.workload)
+def _check_on_nodes(index: int, expectation: OnNodesExpectation, context: CheckContext) -> ExpectationResult:
+    key = context.workload_key(expectation.workload)
     allowed_nodes = {node.name for node in find_nodes(context.result.api_state, expectation.nodes)}
-    misplaced_pods = {
-        pod_name: node for pod_name, node in context.nodes_by_pod(workload_key).items() if node not in allowed_nodes
-    }
-    violations = context.require_scheduled_pods(workload_key)
-    if misplaced_pods:
-        placement_text = format_names([f"{pod_name} on {node}" for pod_name, node in misplaced_pods.items()])
-        verb = "is" if len(misplaced_pods) == 1 else "are"
-        violation_text = (
-            f"{plural(len(misplaced_pods), 'pod')} of {workload_key} {verb} "
-            f"not on {expectation.nodes}: {placement_text}"
-        )
+    misplaced = {pod: node for pod, node in context.nodes_by_pod(key).items() if node not in allowed_nodes}
+    violations = context.require_scheduled_pods(key)
+    if misplaced:
+        placements = format_names([f"{pod} on {node}" for pod, node in misplaced.items()])
+        verb = "is" if len(misplaced) == 1 else "are"
+        message = f"{plural(len(misplaced), 'pod')} of {key} {verb} not on {expectation.nodes}: {placements}"
         violations.append(
             Violation(
-                violation_text,
-                workload_key,
-                field=pod_field(workload_key, "nodeSelector"),
-                amounts={"misplaced": len(misplaced_pods)},
+                message,
+                key,
+                field=pod_field(key, "nodeSelector"),
+                amounts={"misplaced": len(misplaced)},
                 depends_on_placement=True,
             )
         )
-    title = f"{workload_key} runs only on {expectation.nodes}"
-    return ExpectationResult(ExpectationRule.ON_NODES, title, ("onNodes", expectation_index), tuple(violations))
+    title = f"{key} runs only on {expectation.nodes}"
+    return ExpectationResult(ExpectationRule.ON_NODES, title, ("onNodes", index), tuple(violations))
 
 
 def _check_spread(expectation_index: int, expectation: SpreadExpectation, context: CheckContext) -> ExpectationResult:

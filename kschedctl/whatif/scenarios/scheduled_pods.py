@@ -32,27 +32,20 @@ def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext
     violations: list[Violation] = []
     if isinstance(expectation, str):
         title = "all pods are scheduled" if expectation == ALL else "all pods from the manifests are scheduled"
-        selected_workloads = set(context.manifests) if expectation == MANIFEST_PODS else None
+        selected = set(context.manifests) if expectation == MANIFEST_PODS else None
         if expectation == MANIFEST_PODS and context.release.raw_input is None and not context.result.spec.pruned:
             violations.append(Violation("the scenario has no manifests; pass them with -f"))
     else:
-        selected_workloads = {context.workload_key(reference) for reference in expectation}
+        selected = {context.workload_key(reference) for reference in expectation}
         title = f"all pods of {', '.join(expectation)} are scheduled"
-        violations += [
-            violation
-            for workload_key in sorted(selected_workloads)
-            for violation in context.require_pods(workload_key)
-        ]
+        violations += [violation for key in sorted(selected) for violation in context.require_pods(key)]
     stuck_rollouts = {
         rollout.workload: rollout.stuck
         for rollout in context.result.stuck_rollouts
-        if selected_workloads is None or rollout.workload in selected_workloads
+        if selected is None or rollout.workload in selected
     }
-    own_pending = [
-        pod
-        for pod in context.result.tasks
-        if context.expectations.counts_own_pending and pod.was_pending and pod.pending
-    ]
+    counts_own_pending = context.expectations.counts_own_pending
+    own_pending = [pod for pod in context.result.tasks if counts_own_pending and pod.was_pending and pod.pending]
     unscheduled = by_workload([*context.result.unscheduled, *own_pending])
     amounts = {key: unscheduled_amounts(pods) for key, pods in unscheduled.items()}
     for tracked_pods, build_violation in (
@@ -60,32 +53,17 @@ def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext
         (context.result.not_created, _not_created_finding),
         (context.result.kubelet_rejected, _kubelet_rejection_finding),
     ):
-        pods_in_scope = [
-            tracked_pod
-            for tracked_pod in tracked_pods
-            if selected_workloads is None or context.belongs_to_any(tracked_pod, selected_workloads)
-        ]
-        for pod_group_by_cause in _by_workload_and_reason(pods_in_scope):
-            violation = replace(
-                build_violation(pod_group_by_cause),
-                cause=cause_key(pod_group_by_cause[0]),
-                amounts=amounts[pod_group_by_cause[0].workload],
-            )
+        pods_in_scope = [pod for pod in tracked_pods if selected is None or context.belongs_to_any(pod, selected)]
+        for group in _by_workload_and_reason(pods_in_scope):
+            violation = replace(build_violation(group), cause=cause_key(group[0]), amounts=amounts[group[0].workload])
             # Sweeps and CI annotations show a finding alone, so a stuck rollout shares one with its cause.
-            if pod_group_by_cause[0].origin is PodOrigin.NEW and stuck_rollouts.pop(
-                pod_group_by_cause[0].workload, ""
-            ):
+            if group[0].origin is PodOrigin.NEW and stuck_rollouts.pop(group[0].workload, ""):
                 violations.insert(0, violation.prefixed("the rollout is stuck: "))
             else:
                 violations.append(violation)
     violations += [
-        Violation(
-            f"the rollout of {workload_key} is stuck: {cause}",
-            workload_key,
-            cause="rollout",
-            amounts={f"{workload_key}: rollout": 1},
-        )
-        for workload_key, cause in stuck_rollouts.items()
+        Violation(f"the rollout of {key} is stuck: {cause}", key, cause="rollout", amounts={f"{key}: rollout": 1})
+        for key, cause in stuck_rollouts.items()
     ]
     return ExpectationResult(ExpectationRule.SCHEDULABLE, title, ("schedulable",), tuple(violations))
 
@@ -168,23 +146,15 @@ def _request(pod: Pod, resource: str) -> int:
 
 
 def _preemption_finding(eviction: PreemptedPod, context: CheckContext) -> Violation:
-    workload_key = context.workload_of_pod(eviction.preemptor)
-    violation_text = (
-        f"{eviction.preemptor} preempts {eviction.victim} (priority {eviction.priority}) on {eviction.node}"
-    )
-    return Violation(
-        violation_text,
-        workload_key,
-        field=() if workload_key is None else pod_field(workload_key, "priorityClassName"),
-    )
+    key = context.workload_of_pod(eviction.preemptor)
+    message = f"{eviction.preemptor} preempts {eviction.victim} (priority {eviction.priority}) on {eviction.node}"
+    return Violation(message, key, field=() if key is None else pod_field(key, "priorityClassName"))
 
 
 def _by_workload_and_reason(tracked_pods: Sequence[TrackedPod]) -> list[list[TrackedPod]]:
     pods_by_cause: dict[tuple[WorkloadKey, str, bool], list[TrackedPod]] = {}
-    for tracked_pod in tracked_pods:
-        pods_by_cause.setdefault((tracked_pod.workload, tracked_pod.cause, tracked_pod.was_pending), []).append(
-            tracked_pod
-        )
+    for pod in tracked_pods:
+        pods_by_cause.setdefault((pod.workload, pod.cause, pod.was_pending), []).append(pod)
     return list(pods_by_cause.values())
 
 
@@ -220,9 +190,7 @@ def _kubelet_rejection_finding(tracked_pods: Sequence[TrackedPod]) -> Violation:
 
 
 def _pod_names_text(tracked_pods: Sequence[TrackedPod]) -> str:
-    return join_with_remainder(
-        [tracked_pod.name for tracked_pod in tracked_pods[:_MAX_NAMES]], pod_count(tracked_pods)
-    )
+    return join_with_remainder([pod.name for pod in tracked_pods[:_MAX_NAMES]], pod_count(tracked_pods))
 
 
 SCHEDULABLE: Final = ExpectationType[str | tuple[str, ...]](

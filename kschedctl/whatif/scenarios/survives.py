@@ -32,37 +32,27 @@ def _check(expectation: tuple[int, int, FailMode], context: CheckContext) -> Ite
         yield _check_survival(FailureTolerance(zones=failed_zone_count, mode=fail_mode), context)
 
 
-def _check_survival(failure_tolerance: FailureTolerance, context: CheckContext) -> ExpectationResult:
-    failure_unit = FailureUnit.ZONES if failure_tolerance.zones else FailureUnit.NODES
-    simultaneous_failures = failure_tolerance.zones or failure_tolerance.nodes
-    loss_text = (
-        f"any single {failure_unit.singular}"
-        if simultaneous_failures == 1
-        else f"any {simultaneous_failures} {failure_unit}"
-    )
-    title = f"survives the loss of {loss_text} ({failure_tolerance.mode.assumption})"
+def _check_survival(tolerance: FailureTolerance, context: CheckContext) -> ExpectationResult:
+    unit = FailureUnit.ZONES if tolerance.zones else FailureUnit.NODES
+    failure_count = tolerance.zones or tolerance.nodes
+    loss_text = f"any single {unit.singular}" if failure_count == 1 else f"any {failure_count} {unit}"
+    title = f"survives the loss of {loss_text} ({tolerance.mode.assumption})"
     survived: list[FatalFailure] = []
-    fatal_failures = failure_tolerance.fatal_failures(
-        context.result.simulator,
-        context.observer,
-        context.workers,
-        survived.append if context.result.spec.measures_slack else None,
-    )
+    on_survived = survived.append if context.result.spec.measures_slack else None
+    fatal_failures = tolerance.fatal_failures(context.result.simulator, context.observer, context.workers, on_survived)
     max_failures = context.max_findings
     failures = list(islice(fatal_failures, max_failures and max_failures + 1))
-    explained_failures = (
-        failure_tolerance.explain_failure(context.result.simulator, failure) for failure in failures[:max_failures]
-    )
+    explained = (tolerance.explain_failure(context.result.simulator, failure) for failure in failures[:max_failures])
     violations = [
-        _failure_finding(failure, tracked_pods, failure_unit.singular, len(failures))
-        for failure in explained_failures
+        _failure_finding(failure, tracked_pods, unit.singular, len(failures))
+        for failure in explained
         for tracked_pods in group_by_reason(failure.pending, cause_key) or [[]]
     ]
     if max_failures and len(failures) > max_failures:
         violations.append(Violation(f"more than {max_failures} failures leave pods unscheduled", cause=OMITTED))
-    tight_trials = failure_tolerance.tight_trials(survived)
+    tight_trials = tolerance.tight_trials(survived)
     return ExpectationResult(
-        ExpectationRule.SURVIVES, title, ("survives", failure_unit.value), tuple(violations), tight_trials=tight_trials
+        ExpectationRule.SURVIVES, title, ("survives", unit.value), tuple(violations), tight_trials=tight_trials
     )
 
 
@@ -72,11 +62,8 @@ def _failure_finding(
     if failure.skip_reason:
         return Violation(failure.skip_reason)
     example_pod = pods[0]
-    failure_text = (
-        f"{failure_unit} {failure.failed[0]} fails"
-        if len(failure.failed) == 1
-        else f"{' and '.join(failure.failed)} fail"
-    )
+    names = " and ".join(failure.failed)
+    failure_text = f"{failure_unit} {names} fails" if len(failure.failed) == 1 else f"{names} fail"
     pods_by_workload = by_workload(pods)
     workloads = sorted(pods_by_workload)
 

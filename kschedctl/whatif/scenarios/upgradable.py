@@ -40,37 +40,31 @@ def check_upgradable(
     Raises:
         UsageError: No node matches, or the settings are invalid.
     """
-    upgrade_settings = UpgradeSettings(expectation.max_surge, expectation.max_unavailable)
+    settings = UpgradeSettings(expectation.max_surge, expectation.max_unavailable)
     simulation_result.api_state.commit_claims()  # once, not in every fork
-    upgrade_trials = UpgradeTrials(
+    trials = UpgradeTrials(
         simulation_result.simulator.fork,
         simulation_result.spec,
         simulation_result.session,
         [expectation.nodes],
         observer=observer,
     )
-    upgrade_result, violations, smallest_surge = upgrade_trials.run(upgrade_settings), [], None
+    upgrade_result, violations, smallest_surge = trials.run(settings), [], None
     if not upgrade_result.succeeds:
         blockers = drain_findings(upgrade_result, [node.name for node in upgrade_result.steps[-1].nodes])
         blockers += map(Violation, upgrade_result.karpenter_blockers)
-        smallest_surge = upgrade_trials.smallest_surge(upgrade_settings, upgrade_result)
+        smallest_surge = trials.smallest_surge(settings, upgrade_result)
         surge_hint = "" if smallest_surge is None else f"the smallest maxSurge that works is {smallest_surge}"
         step_text = f"at step {len(upgrade_result.steps)} of {upgrade_result.step_count}"
         violations = [replace(blocker.prefixed(f"{step_text}, "), remark=surge_hint) for blocker in blockers]
         violations = [
-            replace(each, message="; ".join(filter(None, (each.message, each.remark)))) for each in violations
+            replace(item, message="; ".join(filter(None, (item.message, item.remark)))) for item in violations
         ]
     title = f"{'every node pool' if expectation.nodes == ALL_NODES else expectation.nodes} can be upgraded"
 
     def upgrade(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
         return simulate_upgrade(
-            session,
-            options,
-            spec,
-            [expectation.nodes],
-            upgrade_settings,
-            find_surge=False,
-            drain_options=DrainOptions(),
+            session, options, spec, [expectation.nodes], settings, find_surge=False, drain_options=DrainOptions()
         )[0]
 
     return ExpectationResult(
