@@ -183,15 +183,13 @@ def attempts(
 ) -> Iterator[Attempt]:
     """Ask a question in each order, without what only a report needs."""
     options = replace(options, every_failure=False, score_single=False, reuse=True, timings=None)
+    spec = replace(spec, record_events=False, measures_slack=False)
     varies_ties = _varies_ties(session, options)
     for order in orders:
-        order_options = (
-            replace(options, tie_break=TieBreak.RANDOM, seed=order.seed) if order.seed and varies_ties else options
-        )
+        is_random = order.seed and varies_ties
+        order_options = replace(options, tie_break=TieBreak.RANDOM, seed=order.seed) if is_random else options
         try:
-            result = question.run(
-                session, order_options, replace(spec, order=order, record_events=False, measures_slack=False)
-            )
+            result = question.run(session, order_options, replace(spec, order=order))
         except EndlessError as error:
             yield Attempt(order, None, error.message)
         else:

@@ -95,10 +95,8 @@ def spreads_after_rollout(
 def with_spread_per_revision(objects: Sequence[TopLevel], workloads: Sequence[WorkloadKey]) -> list[TopLevel]:
     """Add `pod-template-hash` to `matchLabelKeys` in the spread constraints of some Deployments."""
     return [
-        _with_hash_match_label_key(api_object)
-        if isinstance(api_object, Deployment) and workload_key(api_object) in workloads
-        else api_object
-        for api_object in objects
+        _with_hash_match_label_key(obj) if isinstance(obj, Deployment) and workload_key(obj) in workloads else obj
+        for obj in objects
     ]
 
 

@@ -283,18 +283,10 @@ def build_api_state(
     check_claims_unused(api_state)
     if session is not None and (spec.retries_refused or not spec.ignore_pending):
         _retry_refused_workloads(api_state, session)
-    if (
-        configuration
-        and spec.count_excess_pods
-        and spec.replay is None
-        and (api_state.deployed or api_state.scaled_workloads)
-    ):
-        pod_creation_limit = (
-            None if has_hooked_workload(api_state) else max_pods_to_create(api_state.nodes, configuration)
-        )
-        api_state.max_equivalent_pods = (
-            None if pod_creation_limit is None else max(pod_creation_limit, spec.min_pods_per_workload)
-        )
+    has_new_pods = api_state.deployed or api_state.scaled_workloads
+    if configuration and spec.count_excess_pods and spec.replay is None and has_new_pods:
+        limit = None if has_hooked_workload(api_state) else max_pods_to_create(api_state.nodes, configuration)
+        api_state.max_equivalent_pods = None if limit is None else max(limit, spec.min_pods_per_workload)
     return api_state
 
 
@@ -340,9 +332,8 @@ def _settings(obj: TopLevel | None) -> object:
 
 def settled_session(simulation_result: SimulationResult) -> Session:
     """Return the cluster at the end of a simulation, as if it were loaded from a snapshot."""
-    return simulation_result.session.with_objects(
-        simulation_result.simulator.objects(), simulation_result.session.scheduler.options
-    )
+    session = simulation_result.session
+    return session.with_objects(simulation_result.simulator.objects(), session.scheduler.options)
 
 
 def _batching_notes(batched_pod_count: int) -> list[str]:

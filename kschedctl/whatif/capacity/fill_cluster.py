@@ -177,74 +177,62 @@ class CapacityCounter:
         )
 
     def _fill(
-        self, fill_request: FillRequest, batch_size: int, on_settled: Callable[[SimulationResult], None] | None
+        self, request: FillRequest, batch_size: int, on_settled: Callable[[SimulationResult], None] | None
     ) -> CapacityResult:
         api_state = ApiState(self._base_session.objects)
-        for api_object in fill_request.other_objects:
+        for api_object in request.other_objects:
             if isinstance(api_object, DaemonSet):
                 apply_object(api_state, api_object, RolloutMode.RECREATE)
             else:
                 apply_without_pods(api_state, api_object)
-        for source in (replica_source.source for replica_source in fill_request.wanted):
+        for source in (replicas.source for replicas in request.wanted):
             # Kueue reads the queue from the owner of a pod.
             if not isinstance(source, Pod) and (is_queued(source) or api_state.has_any(LocalQueue)):
                 api_state.put(source)
-        for change in fill_request.changes:
+        for change in request.changes:
             change.apply(api_state)
-        reserve_headroom(api_state, fill_request.headroom)
-        simulator = Simulator.start(api_state, self._base_session, self._options, pending=fill_request.place_pending)
+        reserve_headroom(api_state, request.headroom)
+        simulator = Simulator.start(api_state, self._base_session, self._options, pending=request.place_pending)
         session = simulator.session
-        ignored_pending_count = (
-            0
-            if fill_request.place_pending
-            else sum(not pod_record.pod.is_terminating for pod_record in session.pending())
+        ignored_pending = (
+            0 if request.place_pending else sum(not record.pod.is_terminating for record in session.pending())
         )
         simulator.settle()
         if on_settled is not None:
-            on_settled(SimulationResult(simulator, SimulationSpec(changes=fill_request.changes), self._base_session))
+            on_settled(SimulationResult(simulator, SimulationSpec(changes=request.changes), self._base_session))
         # Pods that a change displaces preempt as in any simulation, but only free capacity is counted.
         session.disable_preemption()
-        for new_node in api_state.scale_up.nodes if fill_request.headroom else ():
-            api_state.put(without_headroom(new_node.node, fill_request.headroom))
-        source_pods = [create_extra_replicas(api_state, replica_source, 1) for replica_source in fill_request.wanted]
-        own_claims_flags = list(map(needs_own_claims, (pods[0] for pods in source_pods), fill_request.wanted))
-        for i, replica_source in enumerate(fill_request.wanted):
-            if own_claims_flags[i]:
-                source_pods[i] = create_extra_replicas(
-                    api_state, replica_source, batch_size * replica_source.pods_per_set
-                )
+        for new_node in api_state.scale_up.nodes if request.headroom else ():
+            api_state.put(without_headroom(new_node.node, request.headroom))
+        source_pods = [create_extra_replicas(api_state, replicas, 1) for replicas in request.wanted]
+        own_claims = list(map(needs_own_claims, (pods[0] for pods in source_pods), request.wanted))
+        for i, replicas in enumerate(request.wanted):
+            if own_claims[i]:
+                source_pods[i] = create_extra_replicas(api_state, replicas, batch_size * replicas.pods_per_set)
         simulator.sync()
         utilization_before = Utilization.from_cluster(session.cluster)
-        pod_supplies = [
-            _build_pod_supply(session, replica_source, pods, has_own_claims)
-            for replica_source, pods, has_own_claims in zip(
-                fill_request.wanted, source_pods, own_claims_flags, strict=True
-            )
+        supplies = [
+            _build_pod_supply(session, replicas, pods, has_own_claims)
+            for replicas, pods, has_own_claims in zip(request.wanted, source_pods, own_claims, strict=True)
         ]
-        decision_inspector = self._make_inspector(session) if self._make_inspector else None
+        inspector = self._make_inspector(session) if self._make_inspector else None
         can_autoscale = session.autoscaling.enabled and session.has_autoscaler
-        cluster_growth = ClusterGrowth(
-            api_state, session, pod_supplies, fill_request.headroom, fill_request.target_sets
-        )
-        set_limit = (
-            fill_request.max_sets if fill_request.past_room or can_autoscale else _max_sets(session, fill_request)
-        )
-        required_sets = fill_request.target_sets or 1
+        growth = ClusterGrowth(api_state, session, supplies, request.headroom, request.target_sets)
+        set_limit = request.max_sets if request.past_room or can_autoscale else _max_sets(session, request)
+        required_sets = request.target_sets or 1
         exceeded_quotas = session.quotas.exceeded_limits(
             [
-                (pod_supply.template_pod or pod_supply.records[0].pod, pod_supply.pods_per_set * required_sets)
-                for pod_supply in pod_supplies
+                (supply.template_pod or supply.records[0].pod, supply.pods_per_set * required_sets)
+                for supply in supplies
             ],
             counts_objects=False,  # one pod stands for all its copies, but has only its own PVCs
         )
-        fill_result = fill_cluster(
-            session, pod_supplies, set_limit, decision_inspector, cluster_growth.grow if can_autoscale else None
-        )
+        fill_result = fill_cluster(session, supplies, set_limit, inspector, growth.grow if can_autoscale else None)
         if can_autoscale and fill_result.blocking_supply is None:
             set_limit = fill_result.sets
-        daemon_set_keys = [workload_key(obj) for obj in fill_request.other_objects if isinstance(obj, DaemonSet)]
-        pod_counts = Counter(tracked_pod.workload for tracked_pod in simulator.tasks)
-        scheduled_counts = Counter(tracked_pod.workload for tracked_pod in simulator.tasks if tracked_pod.placed)
+        daemon_set_keys = [workload_key(obj) for obj in request.other_objects if isinstance(obj, DaemonSet)]
+        pod_counts = Counter(pod.workload for pod in simulator.tasks)
+        scheduled_counts = Counter(pod.workload for pod in simulator.tasks if pod.placed)
         daemon_set_pod_counts = {key: (scheduled_counts[key], pod_counts[key]) for key in daemon_set_keys}
         utilization_after = Utilization.from_cluster(session.cluster)
         return CapacityResult(
@@ -253,10 +241,10 @@ class CapacityCounter:
             session,
             utilization_before,
             utilization_after,
-            ignored_pending_count,
+            ignored_pending,
             daemon_set_pod_counts,
             api_state,
-            cluster_growth.pods_without_new_node,
+            growth.pods_without_new_node,
             exceeded_quotas,
         )
 
@@ -269,33 +257,26 @@ def _max_sets(session: Session, fill_request: FillRequest) -> int:
 
 
 def _build_pod_supply(
-    session: Session, replica_source: ReplicaSource, pods: Sequence[Pod], needs_own_claims: bool
+    session: Session, replicas: ReplicaSource, pods: Sequence[Pod], needs_own_claims: bool
 ) -> PodSupply:
     admitted_pods = []
     for pod in pods:
-        admitted_pod = session.admit(without_foreign_gates(pod), existing=replica_source.is_admitted)
-        if isinstance(admitted_pod, AdmissionRejection):
-            raise UsageError(
-                f"the API server would reject {replica_source.key}: {admitted_pod}", hint=admitted_pod.hint
-            )
-        admitted_pods.append(admitted_pod)
+        admitted = session.admit(without_foreign_gates(pod), existing=replicas.is_admitted)
+        if isinstance(admitted, AdmissionRejection):
+            raise UsageError(f"the API server would reject {replicas.key}: {admitted}", hint=admitted.hint)
+        admitted_pods.append(admitted)
     if session.runs_on_fargate(admitted_pods[0]):
-        raise UsageError(f"cannot count replicas of {replica_source.key}: Fargate starts a node for each pod")
+        raise UsageError(f"cannot count replicas of {replicas.key}: Fargate starts a node for each pod")
     is_gang = is_scheduled_as_group(session, pods[0])
     if not needs_own_claims:
-        return PodSupply(replica_source.pods_per_set, is_gang, template_pod=admitted_pods[0])
+        return PodSupply(replicas.pods_per_set, is_gang, template_pod=admitted_pods[0])
     if is_gang:
         from kschedctl.simulation.bulk.pod_group_sets import with_own_pod_group
 
         admitted_pods = [
-            with_own_pod_group(session, admitted_pod, i // replica_source.pods_per_set)
-            for i, admitted_pod in enumerate(admitted_pods)
+            with_own_pod_group(session, pod, i // replicas.pods_per_set) for i, pod in enumerate(admitted_pods)
         ]
-    return PodSupply(
-        replica_source.pods_per_set,
-        is_gang,
-        records=[session.cluster.add_pod(admitted_pod) for admitted_pod in admitted_pods],
-    )
+    return PodSupply(replicas.pods_per_set, is_gang, records=[session.cluster.add_pod(pod) for pod in admitted_pods])
 
 
 def in_rotation(node_types: Sequence[AddNode], count: int) -> list[AddNode]:

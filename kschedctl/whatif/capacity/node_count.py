@@ -38,38 +38,28 @@ def fewest_nodes(
         current_sets: The number that fit without added nodes.
         node_type_count: The number of node types. Beyond 8 nodes per type, a trial that gains nothing ends the search.
     """
-    failing_node_count, sets_at_low, upper_node_count = 0, current_sets, 1
-    while (fitting_sets := count_sets_with(upper_node_count)) < target_sets:
-        if upper_node_count >= SUPPORTED_NODES or (
-            fitting_sets <= sets_at_low and upper_node_count > 8 * node_type_count
-        ):
-            return NodeCountResult(None, upper_node_count)
-        failing_node_count, sets_at_low = upper_node_count, fitting_sets
-        next_estimate = (
-            _extrapolate_node_count(failing_node_count, sets_at_low, target_sets, current_sets)
-            if sets_at_low > current_sets
-            else 2 * failing_node_count
-        )
-        upper_node_count = min(next_estimate, _MAX_GROWTH_FACTOR * failing_node_count, SUPPORTED_NODES)
-    max_tried, should_bisect = upper_node_count, False
-    while upper_node_count - failing_node_count > 1:
-        estimated_node_count = (
-            _extrapolate_node_count(failing_node_count, sets_at_low, target_sets, current_sets)
-            if sets_at_low > current_sets
-            else upper_node_count
-        )
-        trial_node_count = (
-            (failing_node_count + upper_node_count) // 2
-            if should_bisect
-            else min(estimated_node_count, upper_node_count - 1)
-        )
+    low, sets_at_low, high = 0, current_sets, 1  # `low` added nodes are known to be too few
+
+    def estimate(fallback: int) -> int:
+        if sets_at_low <= current_sets:
+            return fallback
+        return _extrapolate_node_count(low, sets_at_low, target_sets, current_sets)
+
+    while (fitting_sets := count_sets_with(high)) < target_sets:
+        if high >= SUPPORTED_NODES or (fitting_sets <= sets_at_low and high > 8 * node_type_count):
+            return NodeCountResult(None, high)
+        low, sets_at_low = high, fitting_sets
+        high = min(estimate(fallback=2 * low), _MAX_GROWTH_FACTOR * low, SUPPORTED_NODES)
+    max_tried, should_bisect = high, False
+    while high - low > 1:
+        node_count = (low + high) // 2 if should_bisect else min(estimate(fallback=high), high - 1)
         should_bisect = not should_bisect
-        fitting_sets = count_sets_with(trial_node_count)
+        fitting_sets = count_sets_with(node_count)
         if fitting_sets >= target_sets:
-            upper_node_count = trial_node_count
+            high = node_count
         else:
-            failing_node_count, sets_at_low = trial_node_count, fitting_sets
-    return NodeCountResult(upper_node_count, max_tried)
+            low, sets_at_low = node_count, fitting_sets
+    return NodeCountResult(high, max_tried)
 
 
 def _extrapolate_node_count(node_count: int, fitting_sets: int, target_sets: int, current_sets: int) -> int:

@@ -34,11 +34,9 @@ class ChangeContext(Struct, frozen=True):
 
     def qualify_reference(self, object_reference: str) -> str:
         """Prefix `KIND/NAME` with the namespace, if one is set."""
-        return (
-            f"{self.namespace}/{object_reference}"
-            if self.namespace and object_reference.count("/") == 1
-            else object_reference
-        )
+        if self.namespace and object_reference.count("/") == 1:
+            return f"{self.namespace}/{object_reference}"
+        return object_reference
 
     def patch(self, patch_document: Mapping[str, Any]) -> Patch:
         """Build a patch change from a document.

@@ -71,11 +71,9 @@ def parse_add_node(argument_text: str, change_context: ChangeContext) -> list[Ch
 def _split_name_and_count(argument_text: str) -> tuple[str, int]:
     """`NAME=3` -> NAME, 3; `NAME` -> NAME, 1."""
     name, equals_sign, count_text = argument_text.rpartition("=")
-    return (
-        (name, _parse_bounded_int(count_text, MAX_ADDED_NODES))
-        if equals_sign and count_text.isdecimal()
-        else (argument_text, 1)
-    )
+    if equals_sign and count_text.isdecimal():
+        return name, _parse_bounded_int(count_text, MAX_ADDED_NODES)
+    return argument_text, 1
 
 
 def _parse_bounded_int(digits_text: str, max_value: int) -> int:

@@ -97,12 +97,8 @@ class DrainNodes(Change):
         nodes = find_nodes_to_drain(world, self.nodes)
         for node in nodes:
             world.put(with_cordon(node, True))
-        pods = [
-            pod
-            for pod in world.pods_on([node.name for node in nodes])
-            if not is_daemon_set_pod(pod) and not is_static_pod(pod)
-        ]
-        _evict(world, pods)
+        pods = world.pods_on([node.name for node in nodes])
+        _evict(world, [pod for pod in pods if not is_daemon_set_pod(pod) and not is_static_pod(pod)])
 
 
 @dataclass(frozen=True, slots=True)
@@ -340,45 +336,31 @@ class Patch(Change):
         """See `Change.apply`."""
         metadata = self.patch.get("metadata") or {}
         namespace = metadata.get("namespace") or self.namespace
-        object_reference = ResolvedReference(namespace, str(self.patch.get("kind")), str(metadata.get("name")))
-        original_object = find_exact_object(world, object_reference)
-        unknown_field_error = unknown_field_text(self.patch, type(original_object))
+        reference = ResolvedReference(namespace, str(self.patch.get("kind")), str(metadata.get("name")))
+        original = find_exact_object(world, reference)
+        unknown_field_error = unknown_field_text(self.patch, type(original))
         if unknown_field_error is not None:
-            raise UsageError(f"cannot patch {object_reference}: {unknown_field_error}")
-        original_fields = msgspec.to_builtins(original_object)
-        type_meta = {
-            field_name: original_fields[field_name]
-            for field_name in ("apiVersion", "kind")
-            if field_name in original_fields
-        }
+            raise UsageError(f"cannot patch {reference}: {unknown_field_error}")
+        original_fields = msgspec.to_builtins(original)
+        type_meta = {key: original_fields[key] for key in ("apiVersion", "kind") if key in original_fields}
         try:
-            patched_object = msgspec.convert(
-                merge_patch(original_fields, {**self.patch, **type_meta}), type(original_object)
-            )
+            patched = msgspec.convert(merge_patch(original_fields, {**self.patch, **type_meta}), type(original))
         except msgspec.ValidationError as error:
-            raise UsageError(f"cannot patch {object_reference}: {error}") from error
-        for field_path, raw_quantity in QuantityCheck().find_invalid(patched_object):
-            raise UsageError(f"cannot patch {object_reference}: {quantity_message(field_path, raw_quantity)}")
-        for validation_problem in auxiliary_problems(patched_object):
-            raise UsageError(
-                f"cannot patch {object_reference}: {path_text(validation_problem.path)}: {validation_problem.message}"
-            )
-        patched_object = with_dry_run_of(original_object, patched_object)
-        if isinstance(patched_object, ROLLOUT_KINDS) and ignored_fields(
-            (self.patch.get("spec") or {}).get("template") or {}
+            raise UsageError(f"cannot patch {reference}: {error}") from error
+        for field_path, raw_quantity in QuantityCheck().find_invalid(patched):
+            raise UsageError(f"cannot patch {reference}: {quantity_message(field_path, raw_quantity)}")
+        for problem in auxiliary_problems(patched):
+            raise UsageError(f"cannot patch {reference}: {path_text(problem.path)}: {problem.message}")
+        patched = with_dry_run_of(original, patched)
+        if isinstance(patched, ROLLOUT_KINDS) and ignored_fields((self.patch.get("spec") or {}).get("template") or {}):
+            patched = with_changed_template(patched)
+        if isinstance(patched, Deployment) and "containers" in mapping_at(self.patch, "spec", "template", "spec"):
+            patched = with_autoscaler_command(msgspec.structs.replace(patched, kschedctl_autoscaler=None), self.patch)
+        if isinstance(patched, PodDisruptionBudget | ResourceQuota) or (
+            isinstance(patched, Pod) and patched.spec.node_name
         ):
-            patched_object = with_changed_template(patched_object)
-        if isinstance(patched_object, Deployment) and "containers" in mapping_at(
-            self.patch, "spec", "template", "spec"
-        ):
-            patched_object = with_autoscaler_command(
-                msgspec.structs.replace(patched_object, kschedctl_autoscaler=None), self.patch
-            )
-        if isinstance(patched_object, PodDisruptionBudget | ResourceQuota) or (
-            isinstance(patched_object, Pod) and patched_object.spec.node_name
-        ):
-            world.put(patched_object)
-        elif isinstance(patched_object, PersistentVolumeClaim) and not patched_object.spec.volume_name:
-            world.sync_claim(patched_object)  # unlike an apply, a patch can remove what controllers wrote
+            world.put(patched)
+        elif isinstance(patched, PersistentVolumeClaim) and not patched.spec.volume_name:
+            world.sync_claim(patched)  # unlike an apply, a patch can remove what controllers wrote
         else:
-            apply_object(world, patched_object, self.rollout)
+            apply_object(world, patched, self.rollout)

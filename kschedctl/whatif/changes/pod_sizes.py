@@ -29,14 +29,8 @@ def common_bound_pod_sizes(cluster: ClusterState, max_sizes: int) -> list[PodSiz
     """Return the most common sizes of bound pods, ignoring DaemonSet pods and static pods."""
     pod_records = cluster.pods.records
     bound_pods = (pod_records[pod] for pod in np.flatnonzero(cluster.pods.node >= 0).tolist())
-    return most_common_sizes(
-        (
-            pod_record
-            for pod_record in bound_pods
-            if not is_daemon_set_pod(pod_record.pod) and not is_static_pod(pod_record.pod)
-        ),
-        max_sizes,
-    )
+    records = (record for record in bound_pods if not is_daemon_set_pod(record.pod) and not is_static_pod(record.pod))
+    return most_common_sizes(records, max_sizes)
 
 
 def most_common_sizes(pods: Iterable[PodRecord], max_sizes: int) -> list[PodSize]:

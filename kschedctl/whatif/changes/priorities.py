@@ -62,10 +62,7 @@ def _with_spec_priority(spec: PodSpec, priority: int | str) -> PodSpec:
     if not isinstance(new_spec, ManifestPodSpec):
         return new_spec
     priority_fields = ("priority", "priorityClassName", "preemptionPolicy")
-    other_fields = {
-        field_name: field_value
-        for field_name, field_value in (new_spec.written.get("spec") or {}).items()
-        if field_name not in priority_fields
-    }
+    written_spec = new_spec.written.get("spec") or {}
+    other_fields = {name: value for name, value in written_spec.items() if name not in priority_fields}
     raw_pod_spec = {**other_fields, "priorityClassName" if is_class_name else "priority": priority}
     return replace(new_spec, written={**new_spec.written, "spec": raw_pod_spec})

@@ -62,9 +62,7 @@ def needs_own_claims(pod: Pod, replica_source: ReplicaSource) -> bool:
     """Return whether each copy needs its own PVC or ResourceClaim."""
     if isinstance(replica_source.source, StatefulSet) and replica_source.source.spec.volume_claim_templates:
         return True
-    has_claim_templates = any(
-        resource_claim.resource_claim_template_name for resource_claim in pod.spec.resource_claims
-    )
+    has_claim_templates = any(claim.resource_claim_template_name for claim in pod.spec.resource_claims)
     return has_claim_templates or any(volume.ephemeral is not None for volume in pod.spec.volumes)
 
 

@@ -160,19 +160,14 @@ class Utilization(Struct, frozen=True):
         requested = self.requested[:, resource_index].tolist()
         allocatable = self.allocatable[:, resource_index].tolist()
         return {
-            node.name: requested[node_row] / allocatable[node_row]
-            for node_row, node in enumerate(self.nodes)
-            if allocatable[node_row] > 0
+            node.name: requested[row] / allocatable[row] for row, node in enumerate(self.nodes) if allocatable[row] > 0
         }
 
     def _sum_usage(self, node_mask: npt.NDArray[np.bool_]) -> Mapping[str, ResourceUsage]:
         node_mask = node_mask & self.is_schedulable
         requested = _saturating_sum(self.requested[node_mask])
         allocatable = _saturating_sum(self.allocatable[node_mask])
-        return {
-            name: ResourceUsage(requested[resource_index], allocatable[resource_index])
-            for resource_index, name in enumerate(self.resources)
-        }
+        return {name: ResourceUsage(requested[i], allocatable[i]) for i, name in enumerate(self.resources)}
 
 
 def _requests_per_node(cluster: ClusterState) -> npt.NDArray[np.int64]:
@@ -195,9 +190,6 @@ def _saturating_sum(amount_matrix: npt.NDArray[np.int64]) -> list[int]:
     return [min(max(sum(column), INT64_MIN), INT64_MAX) for column in amount_matrix.T.tolist()]
 
 
-def _may_overflow(resource_amounts: npt.NDArray[np.int64], term_count: int) -> bool:
+def _may_overflow(amounts: npt.NDArray[np.int64], term_count: int) -> bool:
     """Return whether a sum of `term_count` of these values could overflow 64 bits."""
-    return (
-        bool(resource_amounts.size)
-        and float(np.abs(resource_amounts.astype(np.float64)).max()) * term_count >= INT64_MAX
-    )
+    return bool(amounts.size) and float(np.abs(amounts.astype(np.float64)).max()) * term_count >= INT64_MAX

@@ -85,9 +85,7 @@ class DrainSimulation(SimulationResult):
         self.simulator, self.api_state, self.drain_options = simulator, simulator.api_state, options
         self.tasks, self.evictions = simulator.tasks, simulator.api_state.evictions
         self.pods, self.waves, self.unscheduled_per_batch = (list[PodOnDrainedNode](), 0, list[list[TrackedPod]]())
-        self._already_pending_pods = {
-            tracked_pod for tracked_pod in self.tasks if tracked_pod.was_pending and not tracked_pod.placed
-        }
+        self._already_pending_pods = {pod for pod in self.tasks if pod.was_pending and not pod.placed}
 
     def _evict(self, nodes: Sequence[str]) -> list[PodOnDrainedNode]:
         drainer = NodeDrainer(self.api_state, nodes, self.drain_options, self.waves)
@@ -109,11 +107,7 @@ class DrainSimulation(SimulationResult):
     @property
     def unscheduled(self) -> list[TrackedPod]:
         """The pods without a node, other than those that were pending anyway."""
-        return [
-            tracked_pod
-            for tracked_pod in self.tasks
-            if not tracked_pod.placed and tracked_pod not in self._already_pending_pods
-        ]
+        return [pod for pod in self.tasks if not pod.placed and pod not in self._already_pending_pods]
 
     @property
     def unmanaged_pods(self) -> list[PodOnDrainedNode]:
@@ -131,9 +125,7 @@ class DrainSimulation(SimulationResult):
         nodes = set(self.nodes)
         evicted_pods = [*(pod.task for pod in self.pods), *(eviction.successor for eviction in self.evictions)]
         return [
-            tracked_pod
-            for tracked_pod in dict.fromkeys(evicted_pods)
-            if tracked_pod and tracked_pod.node in nodes and not is_daemon_set_pod(tracked_pod.pod)
+            pod for pod in dict.fromkeys(evicted_pods) if pod and pod.node in nodes and not is_daemon_set_pod(pod.pod)
         ]
 
     @property
@@ -209,17 +201,10 @@ def drain(
     spec = spec or SimulationSpec(manifests, changes=changes, effects=effects, record_events=record_events)
     simulator = start_simulator(base_session, options, spec)
     nodes = [node.name for node in find_nodes_to_drain(simulator.api_state, *names_or_selectors)]
-    simulator.reporting = ReportingOptions(
-        make_inspector(simulator.session) if make_inspector else None, False, spec.record_events, observer
-    )
-    return DrainSimulation(
-        simulator,
-        spec,
-        base_session,
-        nodes,
-        replace(drain_options, force=force or drain_options.force),
-        one_by_one=one_by_one,
-    )
+    inspector = make_inspector(simulator.session) if make_inspector else None
+    simulator.reporting = ReportingOptions(inspector, False, spec.record_events, observer)
+    drain_options = replace(drain_options, force=force or drain_options.force)
+    return DrainSimulation(simulator, spec, base_session, nodes, drain_options, one_by_one=one_by_one)
 
 
 def return_setting(tracked_pod: TrackedPod) -> str:

@@ -116,16 +116,11 @@ class FailureTolerance(Struct, frozen=True):
 
     def tight_trials(self, survived: Iterable[FatalFailure]) -> tuple[Question, ...]:
         """Return the failures that were survived most narrowly, to repeat in other orders."""
-        return tightest(
-            (
-                failure.slack,
-                Question(
-                    partial(simulate_node_loss, failure, self.mode),
-                    title=f"the loss of {' and '.join(failure.failed)}",
-                ),
-            )
-            for failure in survived
-        )
+        trials = []
+        for failure in survived:
+            title = f"the loss of {' and '.join(failure.failed)}"
+            trials.append((failure.slack, Question(partial(simulate_node_loss, failure, self.mode), title=title)))
+        return tightest(trials)
 
     def fatal_only_if_unreachable(self, simulator: Simulator) -> FatalFailure | None:
         """Return a failure that the cluster survives if the Node objects are deleted, but not if they stay.

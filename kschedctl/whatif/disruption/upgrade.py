@@ -100,10 +100,9 @@ class UpgradeSimulation(DrainSimulation):
     def unscheduled(self) -> list[TrackedPod]:
         """The pods without a node. A DaemonSet that already had pending pods may have them on new nodes too."""
         return [
-            tracked_pod
-            for tracked_pod in super().unscheduled
-            if tracked_pod.origin is not PodOrigin.DAEMON
-            or tracked_pod.workload not in self._already_pending_workloads
+            pod
+            for pod in super().unscheduled
+            if pod.origin is not PodOrigin.DAEMON or pod.workload not in self._already_pending_workloads
         ]
 
     @property
@@ -113,13 +112,11 @@ class UpgradeSimulation(DrainSimulation):
         pods = self.steps[-1].pods
         evicted_pods = [*(pod.task for pod in pods), *(eviction.successor for eviction in self.evictions)]
         blocked_pod_names = {pod.pod.full_name for pod in pods if not pod.wave}
-        returned_pods_by_key = {
-            tracked_pod.key: tracked_pod for tracked_pod in evicted_pods if tracked_pod and tracked_pod.node in nodes
-        }
+        pods_by_key = {pod.key: pod for pod in evicted_pods if pod and pod.node in nodes}
         return [
-            returned_pod
-            for returned_pod in returned_pods_by_key.values()
-            if not is_daemon_set_pod(returned_pod.pod) and "/".join(returned_pod.key) not in blocked_pod_names
+            pod
+            for pod in pods_by_key.values()
+            if not is_daemon_set_pod(pod.pod) and "/".join(pod.key) not in blocked_pod_names
         ]
 
     def _upgrade(self, pool: UpgradePool, first_zone: int) -> bool:
@@ -219,19 +216,15 @@ class UpgradeSimulation(DrainSimulation):
 
     def _schedules_all(self, apply_node_change: Callable[[ApiState], None]) -> bool:
         """Return whether a change would leave no pod without a node."""
-        unscheduled_pod_keys = [tracked_pod.key for tracked_pod in self.unscheduled]
-        is_at_limit = any(
-            reason.limits for tracked_pod in self.unscheduled for reason in tracked_pod.no_scale_up_reasons
-        )
-        with self.simulator.fork() as forked_simulator:
+        unscheduled_pod_keys = [pod.key for pod in self.unscheduled]
+        is_at_limit = any(reason.limits for pod in self.unscheduled for reason in pod.no_scale_up_reasons)
+        with self.simulator.fork() as fork:
             if is_at_limit:  # a node that can launch only after the old one is gone comes too late
-                forked_simulator.api_state.autoscaling = replace(forked_simulator.api_state.autoscaling, enabled=False)
-            apply_node_change(forked_simulator.api_state)
-            forked_simulator.settle()
-            tracked_pods = map(forked_simulator.api_state.tracked_by_key.get, unscheduled_pod_keys)
-            return not forked_simulator.newly_unscheduled and all(
-                tracked_pod is not None and tracked_pod.placed for tracked_pod in tracked_pods
-            )
+                fork.api_state.autoscaling = replace(fork.api_state.autoscaling, enabled=False)
+            apply_node_change(fork.api_state)
+            fork.settle()
+            tracked_pods = map(fork.api_state.tracked_by_key.get, unscheduled_pod_keys)
+            return not fork.newly_unscheduled and all(pod is not None and pod.placed for pod in tracked_pods)
 
 
 def _node_name(node: Node) -> str:

@@ -39,20 +39,15 @@ def _surge_bounds(api_state: ApiState, pool: UpgradePool, node_pool: NodePool) -
     if not node_pool.is_ready:
         yield (0, f"NodePool {pool_name} is not Ready, so it adds no surge node and may not replace drained nodes")
         return
-    used_pool_capacity = sum_amounts(
+    used = sum_amounts(
         _capacity(node) for node in api_state.all(Node) if node.metadata.labels.get(NODE_POOL) == pool_name
     )
     node_capacities = [_capacity(node) for node in pool.nodes]
     for resource, limit in parse_amounts(node_pool.spec.limits).items():
         if largest_node_amount := max(node_capacity.get(resource, 0) for node_capacity in node_capacities):
-            surge_node_count = max((limit - used_pool_capacity.get(resource, 0)) // largest_node_amount, 0)
-            yield (
-                surge_node_count,
-                (
-                    f"limits.{resource} of NodePool {pool_name} allows "
-                    f"{plural(surge_node_count, 'surge node')} of the same size"
-                ),
-            )
+            surge = max((limit - used.get(resource, 0)) // largest_node_amount, 0)
+            nodes_text = plural(surge, "surge node")
+            yield surge, f"limits.{resource} of NodePool {pool_name} allows {nodes_text} of the same size"
 
 
 def _capacity(node: Node) -> Amounts:

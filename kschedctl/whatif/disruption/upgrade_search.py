@@ -68,15 +68,12 @@ class UpgradeTrials(Struct, frozen=True):
         is_uniform = all(pool.max_surge == min(current_surge, len(pool.nodes)) for pool in pools)
 
         def run(surge_count: int) -> UpgradeSimulation:
-            return (
-                upgrade_result
-                if is_uniform and surge_count == current_surge
-                else self.run(replace(upgrade_settings, max_surge=surge_count))
-            )
+            if is_uniform and surge_count == current_surge:
+                return upgrade_result
+            return self.run(replace(upgrade_settings, max_surge=surge_count))
 
-        surge_limit = (
-            current_surge if upgrade_result.succeeds and is_uniform else max(len(pool.nodes) for pool in pools)
-        )
+        largest_pool_size = max(len(pool.nodes) for pool in pools)
+        surge_limit = current_surge if upgrade_result.succeeds and is_uniform else largest_pool_size
         surge_count = 0 if all(pool.max_unavailable for pool in pools) else 1
         failed_surge = surge_count - 1
         while not (trial_upgrade := run(surge_count)).succeeds:
@@ -86,9 +83,10 @@ class UpgradeTrials(Struct, frozen=True):
             surge_count = min(surge_count + 1 if surge_count < _MAX_CONSECUTIVE else surge_count * 2, surge_limit)
         while surge_count - failed_surge > 1:
             midpoint_surge = (failed_surge + surge_count) // 2
-            failed_surge, surge_count = (
-                (failed_surge, midpoint_surge) if run(midpoint_surge).succeeds else (midpoint_surge, surge_count)
-            )
+            if run(midpoint_surge).succeeds:
+                surge_count = midpoint_surge
+            else:
+                failed_surge = midpoint_surge
         return surge_count
 
     def _run(self, upgrade_settings: UpgradeSettings, first_zone: int) -> UpgradeSimulation:

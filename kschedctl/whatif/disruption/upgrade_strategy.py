@@ -36,14 +36,10 @@ class UpgradeSettings(Struct, frozen=True):
 
     def __post_init__(self) -> None:
         """Validate the values."""
-        for setting_name, count_or_percent in (
-            ("max surge", self.max_surge),
-            ("max unavailable", self.max_unavailable),
-        ):
-            if count_or_percent is not None and not _COUNT_OR_PERCENT.fullmatch(str(count_or_percent)):
+        for setting, value in (("max surge", self.max_surge), ("max unavailable", self.max_unavailable)):
+            if value is not None and not _COUNT_OR_PERCENT.fullmatch(str(value)):
                 raise UsageError(
-                    f"invalid {setting_name} {count_or_percent!r}",
-                    hint="Use a node count or a percentage, such as 2 or 33%.",
+                    f"invalid {setting} {value!r}", hint="Use a node count or a percentage, such as 2 or 33%."
                 )
         if _resolve_count(self.max_surge, 1) == _resolve_count(self.max_unavailable, 1) == 0:
             raise UsageError("max surge and max unavailable cannot both be 0", hint="Set one of them to at least 1.")

@@ -55,11 +55,7 @@ def other_gang_members(pod: Pod, workload: Workload, objects: Sequence[TopLevel]
 
 
 def _used_pod_names(workload: Workload, objects: Sequence[TopLevel]) -> set[str]:
-    return {
-        api_object.name
-        for api_object in objects
-        if isinstance(api_object, Pod) and api_object.namespace == workload.namespace
-    }
+    return {obj.name for obj in objects if isinstance(obj, Pod) and obj.namespace == workload.namespace}
 
 
 def template_pod(
@@ -177,40 +173,23 @@ def candidates_from_manifests(
     raise_all(api_version_errors(manifest_set))
     ignored_hook_ids = ignored_hooks(manifest_set.objects, objects)
     located_objects = [
-        (api_object, source_location)
-        for api_object, source_location in zip(manifest_set.objects, manifest_set.source_locations, strict=True)
-        if id(api_object) not in ignored_hook_ids
+        (obj, location)
+        for obj, location in zip(manifest_set.objects, manifest_set.source_locations, strict=True)
+        if id(obj) not in ignored_hook_ids
     ]
-    other_entries = [
-        (api_object, source_location.file or "")
-        for api_object, source_location in located_objects
-        if not isinstance(api_object, Pod)
-    ]
-    other_objects = tuple(api_object for api_object, _ in other_entries)
-    built_candidates = build_candidates(
-        [
-            (api_object, object_location)
-            for api_object, object_location in located_objects
-            if isinstance(api_object, (Pod, *WORKLOAD_TYPES))
-        ],
-        [*objects, *other_objects],
-    )
-    if not built_candidates.candidates:
-        kinds = sorted(
-            {api_object.kind for api_object in manifest_set.objects}
-            | {kind for _, kind in manifest_set.skipped_counts}
-        )
+    other_entries = [(obj, location.file or "") for obj, location in located_objects if not isinstance(obj, Pod)]
+    other_objects = tuple(obj for obj, _ in other_entries)
+    sources = [(obj, location) for obj, location in located_objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))]
+    built = build_candidates(sources, [*objects, *other_objects])
+    if not built.candidates:
+        kinds = sorted({obj.kind for obj in manifest_set.objects} | {kind for _, kind in manifest_set.skipped_counts})
         kinds_suffix = f", only {', '.join(kinds)}" if kinds else ""
         raise InputError(f"contains no pods{kinds_suffix}", place=Place(file=", ".join(paths)))
     candidates = (
-        _with_unknown_fields(built_candidates.candidates, manifest_set)
-        if manifest_set.unknown_fields
-        else built_candidates.candidates
+        _with_unknown_fields(built.candidates, manifest_set) if manifest_set.unknown_fields else built.candidates
     )
-    other_object_files = tuple(file for _, file in other_entries)
-    return replace(
-        built_candidates, candidates=candidates, other_objects=other_objects, other_object_files=other_object_files
-    )
+    files = tuple(file for _, file in other_entries)
+    return replace(built, candidates=candidates, other_objects=other_objects, other_object_files=files)
 
 
 def _with_unknown_fields(candidates: Sequence[PodCandidate], manifest_set: ManifestSet) -> tuple[PodCandidate, ...]:
@@ -235,20 +214,18 @@ def build_candidates(
     is_additional: bool = False,
 ) -> PodCandidates:
     """Return the candidates for pods and workloads, with the objects that controllers would create for them."""
-    claim_templates = ObjectStore(
-        api_object for api_object in objects if isinstance(api_object, ResourceClaimTemplate)
-    )
+    claim_templates = ObjectStore(obj for obj in objects if isinstance(obj, ResourceClaimTemplate))
     candidates: list[PodCandidate] = []
     generated_objects: list[TopLevel] = []
-    for api_object, source_location in located_sources:
+    for obj, location in located_sources:
         expansion = (
-            Expansion((api_object,))
-            if isinstance(api_object, Pod)
-            else template_pod(api_object, objects, source_location, is_additional=is_additional)
+            Expansion((obj,))
+            if isinstance(obj, Pod)
+            else template_pod(obj, objects, location, is_additional=is_additional)
         )
         generated_objects += expansion.others
         for pod in expansion.pods:
-            workload = None if isinstance(api_object, Pod) else api_object
+            workload = None if isinstance(obj, Pod) else obj
             gang_members = () if workload is None else other_gang_members(pod, workload, objects)
             pods_with_claims = []
             for gang_member in (pod, *gang_members):
@@ -256,7 +233,7 @@ def build_candidates(
                 pods_with_claims.append(pod_with_claims)
                 generated_objects += generated_claims
             candidates.append(
-                PodCandidate(pods_with_claims[0], source_location, workload, gang_members=tuple(pods_with_claims[1:]))
+                PodCandidate(pods_with_claims[0], location, workload, gang_members=tuple(pods_with_claims[1:]))
             )
     return PodCandidates(tuple(candidates), generated_objects=tuple(generated_objects))
 

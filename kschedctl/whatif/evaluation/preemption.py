@@ -111,10 +111,8 @@ def pdb_charges_on_node(decision: Decision, node_row: int) -> dict[int, tuple[Pd
     cluster, framework = decision.cluster, decision.framework
     assert framework is not None
     version_facts = framework.version.facts
-    victims = sort_by_importance(
-        cluster, lower_priority_pods(cluster, decision.pod, np.array([node_row])), version_facts
-    )
-    return _pdb_charges(cluster, victims, version_facts)
+    victims = lower_priority_pods(cluster, decision.pod, np.array([node_row]))
+    return _pdb_charges(cluster, sort_by_importance(cluster, victims, version_facts), version_facts)
 
 
 def _pdb_charges_for_group(decision: Decision, group: GroupSummary) -> dict[int, tuple[PdbCharge, ...]]:
@@ -132,15 +130,11 @@ def _pdb_charges(
     cluster: ClusterState, victims: PotentialVictims, version_facts: VersionBehavior
 ) -> dict[int, tuple[PdbCharge, ...]]:
     charges_by_pod: dict[int, list[PdbCharge]] = defaultdict(list)
-    pdb_charges = count_pdb_disruptions(cluster, victims, version_facts)
-    pods = victims.pods[pdb_charges.victim_index].tolist()
-    charge_columns = (
-        pdb_charges.pdb_index.tolist(),
-        pdb_charges.disruptions_used.tolist(),
-        pdb_charges.is_violation.tolist(),
-    )
+    charges = count_pdb_disruptions(cluster, victims, version_facts)
+    pods = victims.pods[charges.victim_index].tolist()
+    charge_columns = (charges.pdb_index.tolist(), charges.disruptions_used.tolist(), charges.is_violation.tolist())
     for pod, pdb_index, eviction_number, violates_pdb in zip(pods, *charge_columns, strict=True):
-        charges_by_pod[pod].append(PdbCharge(pdb_charges.pdbs[pdb_index], eviction_number, violates_pdb))
+        charges_by_pod[pod].append(PdbCharge(charges.pdbs[pdb_index], eviction_number, violates_pdb))
     return {pod: tuple(pod_charges) for pod, pod_charges in charges_by_pod.items()}
 
 
@@ -148,25 +142,19 @@ def non_candidate_nodes(decision: Decision) -> tuple[NonCandidateNode, ...]:
     """Explain each node that is not a preemption candidate."""
     preemption, nodes = decision.preemption, decision.cluster.nodes
     assert preemption is not None
-    unfit_by_row = {
-        non_candidate.row: non_candidate for non_candidate in _unfit_without_victims(decision, preemption.failed)
-    }
+    unfit_by_row = {node.row: node for node in _unfit_without_victims(decision, preemption.failed)}
     non_candidates = []
-    for node_row in [nodes.row_of[decision.pod.pod.node_name]] if decision.is_resize else range(nodes.count):
-        status = preemption.failed.get(node_row)
+    for row in [nodes.row_of[decision.pod.pod.node_name]] if decision.is_resize else range(nodes.count):
+        status = preemption.failed.get(row)
         if status is not None and (status.plugin or status.code is not Code.ERROR):
             non_candidates.append(
-                unfit_by_row.get(node_row) or NonCandidateNode(node_row, NonCandidateReason.NO_VICTIMS, status, (), 0)
+                unfit_by_row.get(row) or NonCandidateNode(row, NonCandidateReason.NO_VICTIMS, status, (), 0)
             )
-        elif node_row not in preemption.candidates:
-            status = decision.row_status(node_row)
+        elif row not in preemption.candidates:
+            status = decision.row_status(row)
             if status is not None and status.code is Code.UNRESOLVABLE:
-                failure_details = tuple(
-                    detail for detail in decision.row_details(node_row) if detail.plugin == status.plugin
-                )
-                non_candidates.append(
-                    NonCandidateNode(node_row, NonCandidateReason.NOT_HELPFUL, status, failure_details, 0)
-                )
+                details = tuple(detail for detail in decision.row_details(row) if detail.plugin == status.plugin)
+                non_candidates.append(NonCandidateNode(row, NonCandidateReason.NOT_HELPFUL, status, details, 0))
     return tuple(non_candidates)
 
 

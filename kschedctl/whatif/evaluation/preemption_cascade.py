@@ -81,42 +81,32 @@ def simulate_cascade(session: Session, decision: Decision) -> PreemptionCascade:
     assert candidate is not None
     node = cluster.nodes.names[candidate.row]
     nominated_pods = [cluster.pods.records[pod_index] for pod_index in cluster.nominations.get(node, ())]
-    lost_nominations = tuple(
-        nominated_record for nominated_record in nominated_pods if nominated_record.priority < preemptor.priority
-    )
+    lost_nominations = tuple(record for record in nominated_pods if record.priority < preemptor.priority)
     victims = [cluster.pods.records[pod_index] for pod_index in candidate.unique_victims]
-    with Simulator.attach(
-        session.with_scheduler(session.scheduler_for(every_failure=False))
-    ).fork() as forked_simulator:
-        for nominated_record in lost_nominations:
-            cluster.drop_nomination(nominated_record.id)
+    with Simulator.attach(session.with_scheduler(session.scheduler_for(every_failure=False))).fork() as fork:
+        for record in lost_nominations:
+            cluster.drop_nomination(record.id)
         if session.find(preemptor.namespace, preemptor.name) is None:
             session.quotas.charge(preemptor.pod)
         if decision.is_resize:
             pod = running_pod(preemptor.pod, node)
-            tracked_pod = TrackedPod(
-                pod, preemptor, forked_simulator.api_state.workload_of(pod), PodOrigin.PENDING, node=node
-            )
-            forked_simulator.informer.resizing_pods = [pod]
+            tracked_pod = TrackedPod(pod, preemptor, fork.api_state.workload_of(pod), PodOrigin.PENDING, node=node)
+            fork.informer.resizing_pods = [pod]
         else:
-            tracked_pod = forked_simulator.api_state.enqueue(to_api_pod(preemptor.pod), preemptor)
-        forked_simulator.settle()
-        forked_simulator.explain()
-    tracked_pods = list(dict.fromkeys([tracked_pod, *forked_simulator.tasks]))
-    evictions_by_preemptor: dict[str, list[PreemptedPod]] = {}
-    for eviction in forked_simulator.api_state.evictions:
-        if not eviction.was_scheduled_in_simulation and not (
-            eviction.pod.is_terminating and eviction.preemptor == tracked_pod.name
-        ):
-            evictions_by_preemptor.setdefault(_preemptor_name(eviction, tracked_pods), []).append(eviction)
-    direct_victims = [
-        _build_victim(eviction, evictions_by_preemptor)
-        for eviction in evictions_by_preemptor.pop(tracked_pod.name, ())
-    ]
+            tracked_pod = fork.api_state.enqueue(to_api_pod(preemptor.pod), preemptor)
+        fork.settle()
+        fork.explain()
+    tracked_pods = list(dict.fromkeys([tracked_pod, *fork.tasks]))
+    by_preemptor: dict[str, list[PreemptedPod]] = {}
+    for eviction in fork.api_state.evictions:
+        was_terminating = eviction.pod.is_terminating and eviction.preemptor == tracked_pod.name
+        if not eviction.was_scheduled_in_simulation and not was_terminating:
+            by_preemptor.setdefault(_preemptor_name(eviction, tracked_pods), []).append(eviction)
+    direct_victims = [_build_victim(eviction, by_preemptor) for eviction in by_preemptor.pop(tracked_pod.name, ())]
     direct_victims += [
-        CascadeVictim(victim_record, node, victim_record.id in candidate.violating_victims, VictimOutcome.TERMINATING)
-        for victim_record in victims
-        if victim_record.pod.is_terminating
+        CascadeVictim(victim, node, victim.id in candidate.violating_victims, VictimOutcome.TERMINATING)
+        for victim in victims
+        if victim.pod.is_terminating
     ]
     return PreemptionCascade(
         tracked_pod.node, _pending_message(tracked_pod), tuple(direct_victims), lost_nominations, len(tracked_pods) - 1
@@ -132,32 +122,19 @@ def _preemptor_name(eviction: PreemptedPod, tracked_pods: list[TrackedPod]) -> s
     return min(group_members, key=lambda tracked_pod: tracked_pod.node != eviction.node).name
 
 
-def _build_victim(eviction: PreemptedPod, evictions_by_preemptor: dict[str, list[PreemptedPod]]) -> CascadeVictim:
-    pod, tracked_pod = eviction.pod, eviction.successor
-    if tracked_pod is None:
-        outcome = (
-            VictimOutcome.STATIC
-            if is_static_pod(pod)
-            else VictimOutcome.TERMINATING
-            if pod.is_terminating
-            else VictimOutcome.NOT_RECREATED
-        )
+def _build_victim(eviction: PreemptedPod, by_preemptor: dict[str, list[PreemptedPod]]) -> CascadeVictim:
+    pod, successor = eviction.pod, eviction.successor
+    if successor is None:
+        if is_static_pod(pod):
+            outcome = VictimOutcome.STATIC
+        else:
+            outcome = VictimOutcome.TERMINATING if pod.is_terminating else VictimOutcome.NOT_RECREATED
         return CascadeVictim(eviction.record, eviction.node, eviction.violates_pdb, outcome)
-    victims = tuple(
-        _build_victim(next_eviction, evictions_by_preemptor)
-        for next_eviction in evictions_by_preemptor.pop(tracked_pod.name, ())
-    )
-    outcome = (
-        VictimOutcome.PREEMPTS if victims else VictimOutcome.MOVES if tracked_pod.placed else VictimOutcome.PENDING
-    )
+    victims = tuple(_build_victim(child, by_preemptor) for child in by_preemptor.pop(successor.name, ()))
+    outcome = VictimOutcome.PREEMPTS if victims else VictimOutcome.MOVES if successor.placed else VictimOutcome.PENDING
+    message = _pending_message(successor)
     return CascadeVictim(
-        eviction.record,
-        eviction.node,
-        eviction.violates_pdb,
-        outcome,
-        tracked_pod.node,
-        _pending_message(tracked_pod),
-        victims,
+        eviction.record, eviction.node, eviction.violates_pdb, outcome, successor.node, message, victims
     )
 
 

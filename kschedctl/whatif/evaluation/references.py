@@ -35,26 +35,14 @@ def resolve_reference(objects: Sequence[TopLevel], reference_text: str, namespac
         return ResolvedReference(prefix_parts[0], prefix_parts[1], name)
     if prefix_parts and "." in prefix_parts[0]:  # deployment.apps cannot be a namespace
         return ResolvedReference(namespace, prefix_parts[0], name)
-    same_name_objects = [
-        api_object
-        for api_object in objects
-        if api_object.name == name and isinstance(api_object, (Pod, *WORKLOAD_TYPES))
-    ]
+    same_name_objects = [obj for obj in objects if obj.name == name and isinstance(obj, (Pod, *WORKLOAD_TYPES))]
     pod_reference = ResolvedReference(prefix_parts[0] if prefix_parts else namespace, "pod", name)
     if same_name_objects:
-        matching_references = sorted(
-            f"{api_object.namespace}/{_format_reference(api_object)}" for api_object in same_name_objects
-        )
-        hint: str | None = f"Did you mean {join_with_or(matching_references[:_MAX_NAMES])}?"
+        matches = sorted(f"{obj.namespace}/{_format_reference(obj)}" for obj in same_name_objects)
+        hint: str | None = f"Did you mean {join_with_or(matches[:_MAX_NAMES])}?"
     else:
-        hint = _similar_names_hint(
-            name,
-            [
-                api_object.name
-                for api_object in objects
-                if isinstance(api_object, Pod) and api_object.namespace == pod_reference.namespace
-            ],
-        )
+        names = [obj.name for obj in objects if isinstance(obj, Pod) and obj.namespace == pod_reference.namespace]
+        hint = _similar_names_hint(name, names)
     raise UsageError(
         f"{reference_text}: no such file, and pod {name!r} not found in namespace {pod_reference.namespace!r}",
         hint=hint or "Pass a file, POD, NAMESPACE/POD, TYPE/NAME or NAMESPACE/TYPE/NAME.",
@@ -96,15 +84,12 @@ def find_candidate(session: Session, kind_name: str, name: str, namespace: str) 
     raise UsageError(message, hint="Name a pod or workload, such as pod/NAME or deployment/NAME.")
 
 
-def _not_found_hint(namespace: str, name: str, known_object_keys: Collection[tuple[str, str]]) -> str | None:
+def _not_found_hint(namespace: str, name: str, known_keys: Collection[tuple[str, str]]) -> str | None:
     """Suggest another namespace that has this name, or else similar names."""
-    if namespaces := sorted(
-        {known_namespace for known_namespace, known_name in known_object_keys if known_name == name}
-    ):
+    if namespaces := sorted({known_namespace for known_namespace, known_name in known_keys if known_name == name}):
         return f"It exists in {', '.join(namespaces[:_MAX_NAMES])}: use -n {namespaces[0]}."
-    return _similar_names_hint(
-        name, [known_name for known_namespace, known_name in known_object_keys if known_namespace == namespace]
-    )
+    names_in_namespace = [known_name for known_namespace, known_name in known_keys if known_namespace == namespace]
+    return _similar_names_hint(name, names_in_namespace)
 
 
 def _similar_names_hint(name: str, known_names: Sequence[str]) -> str | None:

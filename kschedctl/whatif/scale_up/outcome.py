@@ -30,9 +30,7 @@ class ScaleUpOutcome(Struct, frozen=True):
     @property
     def is_unknown(self) -> bool:
         """Whether it fails only for pods that an autoscaler may add a node for."""
-        no_scale_up_reasons = [
-            tracked_pod.no_scale_up_reasons for tracked_pod in self.unscheduled if tracked_pod.no_scale_up_reasons
-        ]
+        no_scale_up_reasons = [pod.no_scale_up_reasons for pod in self.unscheduled if pod.no_scale_up_reasons]
         has_unknown_reason = (
             any(reason.code is NoScaleUpCode.UNKNOWN for reason in reasons) for reasons in no_scale_up_reasons
         )

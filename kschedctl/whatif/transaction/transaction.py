@@ -324,11 +324,8 @@ class Transaction:
         self._simulator.informer.sync()
         for tracked_pod in daemon_set_pods:
             if tracked_pod.record is not None and tracked_pod.pending:
-                record_cycle(
-                    api_state,
-                    tracked_pod,
-                    run_cycle(self._session.scheduler, cluster, tracked_pod.record, preempt=False),
-                )
+                cycle = run_cycle(self._session.scheduler, cluster, tracked_pod.record, preempt=False)
+                record_cycle(api_state, tracked_pod, cycle)
 
     def remove_node(self, name: str) -> tuple[Removed, ...]:
         """Delete a node and its pods. Return the pods, so that they can be placed elsewhere.
@@ -460,13 +457,6 @@ def _parse_pod_key(name: str) -> Key:
     return namespace or "default", name
 
 
-def _placement_result(tracked_pod: TrackedPod, diagnosis: Diagnosis | None = None) -> PlacementAnswer:
-    outcome = tracked_pod.outcome or Outcome.UNSCHEDULABLE
-    return PlacementAnswer(
-        "/".join(tracked_pod.key),
-        outcome,
-        tracked_pod.node,
-        tracked_pod.unbound_reason,
-        tuple(tracked_pod.victims),
-        diagnosis,
-    )
+def _placement_result(pod: TrackedPod, diagnosis: Diagnosis | None = None) -> PlacementAnswer:
+    outcome = pod.outcome or Outcome.UNSCHEDULABLE
+    return PlacementAnswer("/".join(pod.key), outcome, pod.node, pod.unbound_reason, tuple(pod.victims), diagnosis)

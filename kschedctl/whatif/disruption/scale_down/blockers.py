@@ -91,8 +91,7 @@ class ScaleDownBlocker(Struct, frozen=True):
     @property
     def message(self) -> str:
         """The reason in words, without the pods."""
-        message_template = _MESSAGE_TEMPLATES[self.code]
-        blocker_text = message_template.format(
+        blocker_text = _MESSAGE_TEMPLATES[self.code].format(
             subject=self.subject,
             cause=self.subject and f": {self.subject}",
             origin=self.subject and f" that {self.subject} adds",
@@ -141,10 +140,8 @@ def merge_blockers_by_reason(pod_blocker_pairs: Iterable[tuple[Pod, ScaleDownBlo
 
 def pdb_blockers(blocking_pdbs: list[PdbState]) -> Iterator[ScaleDownBlocker]:
     """Yield the blocker for the PDBs, if any, that refuse a pod's eviction."""
-    pdb_names_text = " and ".join(pdb.name for pdb in blocking_pdbs)
+    names = " and ".join(pdb.name for pdb in blocking_pdbs)
     if len(blocking_pdbs) > 1:
-        yield ScaleDownBlocker(BlockerCode.SEVERAL_PDBS, pdb_names_text)
+        yield ScaleDownBlocker(BlockerCode.SEVERAL_PDBS, names)
     elif blocking_pdbs:
-        yield ScaleDownBlocker(
-            BlockerCode.PDB, pdb_names_text, "status.disruptionsAllowed", blocking_pdbs[0].blocking_reason()
-        )
+        yield ScaleDownBlocker(BlockerCode.PDB, names, "status.disruptionsAllowed", blocking_pdbs[0].blocking_reason())

@@ -48,9 +48,8 @@ def check_state(api_state: ApiState) -> list[NodeScaleDown]:
 
 def state_after(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> ApiState | None:
     """Return the settled cluster after some changes, or None if it has no autoscaler."""
-    if not (
-        session.has_autoscaler or any(NODE_POOL in node.metadata.labels for node in session.cluster.nodes.objects)
-    ):
+    nodes = session.cluster.nodes.objects
+    if not (session.has_autoscaler or any(NODE_POOL in node.metadata.labels for node in nodes)):
         return None
     if not (spec.changes or spec.manifests or spec.pruned):
         return Simulator.attach(session).api_state

@@ -139,29 +139,22 @@ class ClusterAutoscalerRules:
 
     def minimum_blockers(self, node: Node, removed_node_names: Sequence[str]) -> Iterator[ScaleDownBlocker]:
         """Yield the minimums that removing a node would violate, once some others are removed."""
-        if node_group := self._autoscaler.groups.get(self._group_by_node.get(node.name, "")):
-            group_size = len(self._nodes_by_group[node_group.name]) + node_group.instances_without_node
-            group_size -= sum(
-                self._group_by_node.get(node_name) == node_group.name for node_name in removed_node_names
-            )
-            if group_size <= node_group.min_size:
-                minimum_text = plural(node_group.min_size, "node")
+        if group := self._autoscaler.groups.get(self._group_by_node.get(node.name, "")):
+            group_size = len(self._nodes_by_group[group.name]) + group.instances_without_node
+            group_size -= sum(self._group_by_node.get(name) == group.name for name in removed_node_names)
+            if group_size <= group.min_size:
+                minimum_text = plural(group.min_size, "node")
                 yield ScaleDownBlocker(
-                    BlockerCode.MINIMUM_SIZE, f"node group {node_group.name}", "minSize", str(group_size), minimum_text
+                    BlockerCode.MINIMUM_SIZE, f"node group {group.name}", "minSize", str(group_size), minimum_text
                 )
-        for cluster_limit in self._minimum_cluster_limits:
-            removed_nodes = filter(None, (self._api_state.find(Node, node_name) for node_name in removed_node_names))
-            remaining_total = cluster_limit.used - sum(map(cluster_limit.node_amount, removed_nodes))
-            resource = cluster_limit.resource
-            if remaining_total - cluster_limit.node_amount(node) < cluster_limit.minimum:
-                minimum_text = amount_phrase(resource, cluster_limit.minimum)
-                yield ScaleDownBlocker(
-                    BlockerCode.MINIMUM_SIZE,
-                    "the cluster",
-                    cluster_limit.flag,
-                    format_resource_amount(resource, remaining_total),
-                    minimum_text,
-                )
+        for limit in self._minimum_cluster_limits:
+            removed_nodes = filter(None, (self._api_state.find(Node, name) for name in removed_node_names))
+            remaining_total = limit.used - sum(map(limit.node_amount, removed_nodes))
+            resource = limit.resource
+            if remaining_total - limit.node_amount(node) < limit.minimum:
+                minimum_text = amount_phrase(resource, limit.minimum)
+                total_text = format_resource_amount(resource, remaining_total)
+                yield ScaleDownBlocker(BlockerCode.MINIMUM_SIZE, "the cluster", limit.flag, total_text, minimum_text)
 
     def cost_of_minimums(self, price_by_node: Mapping[str, float]) -> float:
         """Return the least that the groups' minimum sizes keep of some removable nodes."""
@@ -178,21 +171,15 @@ class ClusterAutoscalerRules:
         return has_devices and not _gpu_resource(node)
 
     def _utilization_blockers(self, node: Node) -> Iterator[ScaleDownBlocker]:
-        flag_name, threshold = ("--scale-down-utilization-threshold", self.flags.scale_down_utilization_threshold)
+        flag, threshold = ("--scale-down-utilization-threshold", self.flags.scale_down_utilization_threshold)
         resources = ["cpu", "memory"]
         if gpu_resource := _gpu_resource(node):
-            flag_name, resources = "--scale-down-gpu-utilization-threshold", [gpu_resource]
+            flag, resources = "--scale-down-gpu-utilization-threshold", [gpu_resource]
             threshold = self.flags.scale_down_gpu_utilization_threshold
-        utilization_share, resource = max((self._utilization(node, resource), resource) for resource in resources)
-        if utilization_share > threshold or (
-            utilization_share == threshold and not self._version_facts.removes_at_threshold
-        ):
+        share, resource = max((self._utilization(node, resource), resource) for resource in resources)
+        if share > threshold or (share == threshold and not self._version_facts.removes_at_threshold):
             yield ScaleDownBlocker(
-                BlockerCode.UTILIZATION,
-                resource,
-                flag_name,
-                _format_percent(utilization_share),
-                _format_percent(threshold),
+                BlockerCode.UTILIZATION, resource, flag, _format_percent(share), _format_percent(threshold)
             )
 
     def _utilization(self, node: Node, resource: str) -> float:
@@ -310,21 +297,15 @@ class ClusterAutoscalerRules:
         owner_reference = pod.metadata.controller
         if owner_reference is None or owner_reference.kind not in self._loaded_controller_kinds:
             return
-        controller_name = f"{owner_reference.kind}/{owner_reference.name}"
-        min_replica_count = self.flags.min_replica_count
+        subject = f"{owner_reference.kind}/{owner_reference.name}"
+        minimum = self.flags.min_replica_count
         match self._api_state.find(_CONTROLLERS[owner_reference.kind], owner_reference.name, pod.namespace):
             case None if self._api_state.original.find(Pod, pod.name, pod.namespace):
-                yield ScaleDownBlocker(BlockerCode.MISSING_CONTROLLER, controller_name, "metadata.ownerReferences")
-            case (ReplicaSet() | ReplicationController()) as owner if (
-                replica_count := owner.spec.replicas
-            ) is not None and replica_count < min_replica_count:
-                yield ScaleDownBlocker(
-                    BlockerCode.MINIMUM_REPLICAS,
-                    controller_name,
-                    "--min-replica-count",
-                    str(replica_count),
-                    str(min_replica_count),
-                )
+                yield ScaleDownBlocker(BlockerCode.MISSING_CONTROLLER, subject, "metadata.ownerReferences")
+            case ReplicaSet() | ReplicationController() as owner:
+                if (replicas := owner.spec.replicas) is not None and replicas < minimum:
+                    flag = "--min-replica-count"
+                    yield ScaleDownBlocker(BlockerCode.MINIMUM_REPLICAS, subject, flag, str(replicas), str(minimum))
 
     def _unsafe_pod_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
         owner, annotations, pdbs = pod.metadata.controller, pod.metadata.annotations, self._pdbs.of(pod)

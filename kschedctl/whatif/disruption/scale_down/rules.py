@@ -145,12 +145,10 @@ class ScaleDownRules:
                 return autoscaler_rules
         return None
 
-    def _blockers(self, autoscaler_rules: AutoscalerRules, node: Node) -> Iterator[ScaleDownBlocker]:
-        yield from autoscaler_rules.node_blockers(node)
+    def _blockers(self, rules: AutoscalerRules, node: Node) -> Iterator[ScaleDownBlocker]:
+        yield from rules.node_blockers(node)
         yield from merge_blockers_by_reason(
-            (pod, blocker)
-            for pod in self._api_state.pods_on([node.name])
-            for blocker in autoscaler_rules.pod_blockers(pod)
+            (pod, blocker) for pod in self._api_state.pods_on([node.name]) for blocker in rules.pod_blockers(pod)
         )
 
     def _drain_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
