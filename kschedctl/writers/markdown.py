@@ -83,11 +83,9 @@ def _render_blocks(document: ReportDocument, display: DisplayOptions) -> Iterato
     if not display.quiet:
         document = with_short_node_names(document, OutputMedium.MARKDOWN)
     verdict = document.verdict
-    heading_prefix = (
-        "" if document.is_summary and verdict.tone is Tone.PLAIN else "## " if document.is_summary else "### "
-    )
+    prefix = "" if document.is_summary and verdict.tone is Tone.PLAIN else "## " if document.is_summary else "### "
     text = verdict.short_text if display.quiet and verdict.short_text else verdict.text
-    yield f"{heading_prefix}{_MARKS[verdict.display_tone]}{escape_markdown(text)}"
+    yield f"{prefix}{_MARKS[verdict.display_tone]}{escape_markdown(text)}"
     if display.quiet:
         return
     yield from map(escape_markdown, document.lead_lines)
@@ -128,11 +126,8 @@ def _render_block(block: RenderableBlock) -> Iterator[str]:
         case HeatMap():
             yield from _heat_map(block)
         case Section(is_folded=True):
-            children = (
-                text
-                for child in blocks_for_medium(block.blocks, OutputMedium.MARKDOWN)
-                for text in _render_block(child)
-            )
+            child_blocks = blocks_for_medium(block.blocks, OutputMedium.MARKDOWN)
+            children = (text for child in child_blocks for text in _render_block(child))
             yield "\n\n".join([f"<details><summary>{html.escape(block.title)}</summary>", *children, "</details>"])
         case Section():
             yield f"{escape_markdown(block.title)}:"
@@ -159,12 +154,8 @@ def _inline_code(text: str) -> str:
 
 def _render_fact(fact: Fact) -> str:
     label = f"- **{escape_markdown(sentence_case(fact.label))}**:"
-    escaped_texts = list(map(escape_markdown, fact.texts))
-    lines = (
-        [f"{label} {escaped_texts[0]}"]
-        if len(escaped_texts) == 1
-        else [label, *(f"  - {text}" for text in escaped_texts)]
-    )
+    texts = list(map(escape_markdown, fact.texts))
+    lines = [f"{label} {texts[0]}"] if len(texts) == 1 else [label, *(f"  - {text}" for text in texts)]
     shown_nested_lines = fact.nested_lines[: fact.limits.get(OutputMedium.MARKDOWN)]
     lines += [f"{'  ' * (depth + 1)}- {escape_markdown(text)}" for depth, text in shown_nested_lines]
     if omitted_count := len(fact.nested_lines) - len(shown_nested_lines):
@@ -188,14 +179,8 @@ def _table(table: Table) -> str:
         cells.append([f"**{escaped_texts[0]}**", *escaped_texts[1:]] if row.is_highlighted else escaped_texts)
     if omitted_count := len(table.rows) - len(rows):
         cells.append([f"+{omitted_count}", *("" for _ in columns[1:])])
-    return _render_table(
-        [
-            (column.name if column.keep_title_case else sentence_case(column.name)) + column.suffix
-            for column in columns
-        ],
-        cells,
-        [column.kind is CellKind.NUMBER for column in columns],
-    )
+    titles = [(each.name if each.keep_title_case else sentence_case(each.name)) + each.suffix for each in columns]
+    return _render_table(titles, cells, [column.kind is CellKind.NUMBER for column in columns])
 
 
 def _render_cell(cell: Cell) -> str:
@@ -235,14 +220,9 @@ def _reasons(reasons: ReasonsTable) -> str:
             rows.append([f"**{escape_markdown(group.pods_text)}**", "", ""])
         if not group.reasons:
             rows.append([escape_markdown(group.message), "", ""])
-        rows += [
-            [
-                escape_markdown(reason.text),
-                str(len(reason.nodes)),
-                _render_node_names(NodeNames.from_names(reason.nodes)),
-            ]
-            for reason in group.reasons[:_MAX_REASONS]
-        ]
+        for reason in group.reasons[:_MAX_REASONS]:
+            node_names = _render_node_names(NodeNames.from_names(reason.nodes))
+            rows.append([escape_markdown(reason.text), str(len(reason.nodes)), node_names])
         if (omitted_count := len(group.reasons) - _MAX_REASONS) > 0:
             rows.append([f"+{omitted_count}", "", ""])
     return _render_table([sentence_case(reasons.title), "Count", "Nodes"], rows, [False, True, False])
@@ -250,7 +230,5 @@ def _reasons(reasons: ReasonsTable) -> str:
 
 def _render_table(titles: Sequence[str], rows: Sequence[Sequence[str]], is_numeric: Sequence[bool]) -> str:
     """Render a table from cells that are already escaped."""
-    alignment_markers = ["---:" if is_number_column else "---" for is_number_column in is_numeric]
-    return "\n".join(
-        f"| {' | '.join(line)} |" for line in (list(map(escape_markdown, titles)), alignment_markers, *rows)
-    )
+    alignments = ["---:" if is_number_column else "---" for is_number_column in is_numeric]
+    return "\n".join(f"| {' | '.join(line)} |" for line in (list(map(escape_markdown, titles)), alignments, *rows))

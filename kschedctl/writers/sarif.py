@@ -37,26 +37,21 @@ def sarif_pieces(reports: Iterable[Gate], display: DisplayOptions) -> Iterator[s
 
 
 def _sarif_run(report: Gate) -> dict[str, Any]:
-    blocker_summaries = {
-        blocker.code: blocker.summary for scenario in report.scenarios for blocker in scenario.blockers
-    }
-    check_descriptions = {
-        code: all_checks()[code].description if code in all_checks() else text
-        for code, text in blocker_summaries.items()
+    summaries = {blocker.code: blocker.summary for scenario in report.scenarios for blocker in scenario.blockers}
+    checks = {
+        code: all_checks()[code].description if code in all_checks() else text for code, text in summaries.items()
     }
     rules = [
         {
             "id": rule,
             "shortDescription": {"text": text},
             "fullDescription": {"text": text},
-            "help": {
-                "text": text if rule in check_descriptions else f"An expectation of a kschedctl scenario: {text}"
-            },
+            "help": {"text": text if rule in checks else f"An expectation of a kschedctl scenario: {text}"},
             "defaultConfiguration": {"level": "error"},
         }
-        for rule, text in {**RULES, **check_descriptions}.items()
+        for rule, text in {**RULES, **checks}.items()
     ]
-    index_by_rule = {rule: index for index, rule in enumerate({**RULES, **check_descriptions})}
+    index_by_rule = {rule: index for index, rule in enumerate({**RULES, **checks})}
     driver = {"name": "kschedctl", "semanticVersion": report.version, "rules": rules}
     return {
         "tool": {"driver": driver},

@@ -64,11 +64,8 @@ class _Shortener:
                     rows=LazyRows(document_part.rows, self.apply),
                 )
             case Section():
-                return Section(
-                    self.apply(document_part.title),
-                    self.apply(list(blocks_for_medium(document_part.blocks, self._medium))),
-                    document_part.is_folded,
-                )
+                blocks = list(blocks_for_medium(document_part.blocks, self._medium))
+                return Section(self.apply(document_part.title), self.apply(blocks), document_part.is_folded)
             case ReasonsTable():
                 return replace(self._shorten_fields(document_part, "title", "groups"), nodes=self._nodes)
             case NodeGrid():
@@ -85,14 +82,10 @@ class _Shortener:
         return self._short_name_by_node.get(token[0], token[0])
 
     def _shorten_fields(self, document_part: Struct, *field_names: str) -> Any:
-        return replace(
-            document_part, **{field_name: self.apply(getattr(document_part, field_name)) for field_name in field_names}
-        )
+        return replace(document_part, **{name: self.apply(getattr(document_part, name)) for name in field_names})
 
 
 def _is_verbatim(document_part: Struct) -> bool:
-    return (
-        document_part.no_wrap
-        if isinstance(document_part, TextLines)
-        else isinstance(document_part, Fact) and document_part.label in (EVENT_LABEL, RECORDED_LABEL)
-    )
+    if isinstance(document_part, TextLines):
+        return document_part.no_wrap
+    return isinstance(document_part, Fact) and document_part.label in (EVENT_LABEL, RECORDED_LABEL)

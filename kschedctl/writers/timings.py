@@ -21,34 +21,26 @@ def timings_lines(timings: Timings) -> list[str]:
     """Tabulate extension points and plugins, slowest first, followed by the attempts."""
     if not timings.plugins:
         return ["no scheduling attempts, so no plugin ran"]
-    total_seconds = sum(duration_histogram.total for duration_histogram in timings.attempts.values())
+    total_seconds = sum(series.total for series in timings.attempts.values())
     plugins_by_point: dict[str, list[tuple[str, DurationHistogram]]] = {}
-    for (extension_point, plugin), duration_histogram in sorted(
-        timings.plugins.items(), key=lambda item: -item[1].total
-    ):
-        plugins_by_point.setdefault(extension_point, []).append((plugin, duration_histogram))
+    for (extension_point, plugin), series in sorted(timings.plugins.items(), key=lambda item: -item[1].total):
+        plugins_by_point.setdefault(extension_point, []).append((plugin, series))
     rows: list[tuple[str, ...]] = [("", "calls", "total", "each", "share")]
     for extension_point, plugins in sorted(plugins_by_point.items(), key=lambda item: -_sum_series(item[1]).total):
         rows.append(_timing_row(extension_point, _sum_series(plugins), total_seconds))
         slow_plugins = [
-            (plugin, duration_histogram)
-            for plugin, duration_histogram in plugins
-            if duration_histogram.total >= _MIN_SHARE_FOR_ROW * total_seconds
+            (plugin, series) for plugin, series in plugins if series.total >= _MIN_SHARE_FOR_ROW * total_seconds
         ]
-        rows += [
-            _timing_row(f"  {plugin}", duration_histogram, total_seconds)
-            for plugin, duration_histogram in slow_plugins
-        ]
+        rows += [_timing_row(f"  {plugin}", series, total_seconds) for plugin, series in slow_plugins]
         if fast_plugins := plugins[len(slow_plugins) :]:
             title = f"{len(fast_plugins)} others" if len(fast_plugins) > 1 else fast_plugins[0][0]
             rows.append(_timing_row(f"  {title}", _sum_series(fast_plugins), total_seconds))
     lines = list(_align_rows(rows))
     lines += [
-        f"{duration_histogram.count} {attempt_result} by profile {profile}, "
-        f"{_format_duration(duration_histogram.total / duration_histogram.count)} each"
-        for (profile, attempt_result), duration_histogram in sorted(timings.attempts.items())
+        f"{series.count} {result} by profile {profile}, {_format_duration(series.total / series.count)} each"
+        for (profile, result), series in sorted(timings.attempts.items())
     ]
-    plugin_seconds = sum(duration_histogram.total for duration_histogram in timings.plugins.values())
+    plugin_seconds = sum(series.total for series in timings.plugins.values())
     lines.append(
         f"attempts took {_format_duration(total_seconds)}, {_format_duration(plugin_seconds)} of that in plugins"
     )
@@ -59,49 +51,34 @@ def timings_lines(timings: Timings) -> list[str]:
 
 
 def _sum_series(plugins: Sequence[tuple[str, DurationHistogram]]) -> DurationHistogram:
-    return DurationHistogram(
-        sum(plugin_series.count for _, plugin_series in plugins),
-        sum(plugin_series.total for _, plugin_series in plugins),
-    )
+    return DurationHistogram(sum(series.count for _, series in plugins), sum(series.total for _, series in plugins))
 
 
-def _timing_row(title: str, duration_histogram: DurationHistogram, total_seconds: float) -> tuple[str, ...]:
-    share = f"{100 * duration_histogram.total / total_seconds:.0f}%" if total_seconds else ""
-    return (
-        title,
-        str(duration_histogram.count),
-        _format_duration(duration_histogram.total),
-        _format_duration(duration_histogram.total / duration_histogram.count),
-        share,
-    )
+def _timing_row(title: str, series: DurationHistogram, total_seconds: float) -> tuple[str, ...]:
+    share = f"{100 * series.total / total_seconds:.0f}%" if total_seconds else ""
+    mean_seconds = series.total / series.count
+    return title, str(series.count), _format_duration(series.total), _format_duration(mean_seconds), share
 
 
 def metrics_text(timings: Timings) -> str:
     """Render the Prometheus text format."""
     plugins = [
-        ({"extension_point": extension_point, "plugin": plugin}, duration_histogram)
-        for (extension_point, plugin), duration_histogram in timings.plugins.items()
+        ({"extension_point": point, "plugin": plugin}, series) for (point, plugin), series in timings.plugins.items()
     ]
-    extension_point_series = [
-        ({"extension_point": extension_point, "profile": profile}, duration_histogram)
-        for (profile, extension_point), duration_histogram in timings.points.items()
+    points = [
+        ({"extension_point": point, "profile": profile}, series) for (profile, point), series in timings.points.items()
     ]
     attempts = [
-        ({"profile": profile, "result": attempt_result}, duration_histogram)
-        for (profile, attempt_result), duration_histogram in timings.attempts.items()
+        ({"profile": profile, "result": result}, series) for (profile, result), series in timings.attempts.items()
     ]
     lines = [
         *_histogram(_PLUGIN_METRIC, "Duration of one plugin call, across all nodes.", plugins),
-        *_histogram(
-            _EXTENSION_POINT_METRIC,
-            "Duration of all plugins at an extension point in one attempt.",
-            extension_point_series,
-        ),
+        *_histogram(_EXTENSION_POINT_METRIC, "Duration of all plugins at an extension point in one attempt.", points),
         *_histogram(_ATTEMPT_DURATION_METRIC, "Duration of one scheduling attempt.", attempts),
         *_metric_header(_ATTEMPTS_METRIC, "Number of attempts to schedule pods.", "counter"),
         *(
-            f"{_ATTEMPTS_METRIC}{_format_labels(labels)} {duration_histogram.count}"
-            for labels, duration_histogram in _sorted_by_labels(attempts)
+            f"{_ATTEMPTS_METRIC}{_format_labels(labels)} {series.count}"
+            for labels, series in _sorted_by_labels(attempts)
         ),
     ]
     if timings.pending:
@@ -121,12 +98,12 @@ def _sorted_by_labels(labeled_series: Iterable[LabeledSeries]) -> list[LabeledSe
 
 def _histogram(name: str, help_text: str, labeled_series: Iterable[LabeledSeries]) -> Iterator[str]:
     yield from _metric_header(name, help_text, "histogram")
-    for labels, duration_histogram in _sorted_by_labels(labeled_series):
-        for bucket_bound, cumulative_count in zip(BUCKET_BOUNDS, accumulate(duration_histogram.buckets), strict=True):
+    for labels, series in _sorted_by_labels(labeled_series):
+        for bucket_bound, cumulative_count in zip(BUCKET_BOUNDS, accumulate(series.buckets), strict=True):
             yield f"{name}_bucket{_format_labels({**labels, 'le': f'{bucket_bound:g}'})} {cumulative_count}"
-        yield f"{name}_bucket{_format_labels({**labels, 'le': '+Inf'})} {duration_histogram.count}"
-        yield f"{name}_sum{_format_labels(labels)} {duration_histogram.total:.9g}"
-        yield f"{name}_count{_format_labels(labels)} {duration_histogram.count}"
+        yield f"{name}_bucket{_format_labels({**labels, 'le': '+Inf'})} {series.count}"
+        yield f"{name}_sum{_format_labels(labels)} {series.total:.9g}"
+        yield f"{name}_count{_format_labels(labels)} {series.count}"
 
 
 def _metric_header(name: str, help_text: str, kind: str) -> list[str]:

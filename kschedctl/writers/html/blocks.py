@@ -105,10 +105,8 @@ def _render_nested_list(lines: Sequence[tuple[int, str]]) -> Markup:
     branch_start_indexes = [index for index, line in enumerate(lines) if line[0] == depth]
     list_items = []
     for start, end in zip(branch_start_indexes, [*branch_start_indexes[1:], len(lines)], strict=True):
-        nested_lines = lines[start + 1 : end]
-        list_items.append(
-            element("li", lines[start][1], *([_render_nested_list(nested_lines)] if nested_lines else []))
-        )
+        nested_list = [_render_nested_list(lines[start + 1 : end])] if end > start + 1 else []
+        list_items.append(element("li", lines[start][1], *nested_list))
     return element("ul", *list_items)
 
 
@@ -133,17 +131,13 @@ def _render_table(table: Table) -> Markup:
         for index in column_indexes
         if any(isinstance(table_cell := row.cells[index], FractionCell) and table_cell.draw_bar for row in rows)
     }
-    body_rows = [
-        element(
-            "tr",
-            *(
-                _render_cell(table.columns[index], row.cells[index], has_bars=index in bar_columns)
-                for index in column_indexes
-            ),
-            class_="chosen" if row.is_highlighted else None,
-        )
-        for row in rows
-    ]
+    body_rows = []
+    for row in rows:
+        cells = [
+            _render_cell(table.columns[index], row.cells[index], has_bars=index in bar_columns)
+            for index in column_indexes
+        ]
+        body_rows.append(element("tr", *cells, class_="chosen" if row.is_highlighted else None))
     notes = [element("p", note, class_="dim") for note in table.notes]
     if omitted_count := len(table.rows) - len(rows):
         notes.append(element("p", plural(omitted_count, f"more {table.row_noun}"), class_="dim"))
@@ -190,11 +184,8 @@ def _render_cell(column: Column, cell: Cell, *, has_bars: bool) -> Markup:
 
 def _heat_map(heat_map: HeatMap) -> Markup:
     """Render a shaded table. Shades are classes because the Content Security Policy forbids inline styles."""
-    header_row = element(
-        "tr",
-        element("th", heat_map.row_title, scope="col"),
-        *(element("th", name, scope="col", class_="number") for name in heat_map.columns),
-    )
+    column_headers = [element("th", name, scope="col", class_="number") for name in heat_map.columns]
+    header_row = element("tr", element("th", heat_map.row_title, scope="col"), *column_headers)
     body_rows = [
         element("tr", element("th", heat_map.rows[index], scope="row"), *map(_heat_cell, heat_map.cells[index]))
         for index in heat_map.visible_rows(OutputMedium.HTML)
@@ -219,11 +210,9 @@ def _node_names(node_names: Sequence[str], nodes: Sequence[LocatedNode] = ()) ->
     if len(joined_names) <= _MAX_NAMES_WIDTH or len(node_names) == 1:
         return element("span", joined_names, class_="whole")
     shown_name_count = max(1, joined_names.count(",", 0, _MAX_NAMES_WIDTH - len(" and 10 more")))
-    truncated_names_text = f"{', '.join(node_names[:shown_name_count])} and {len(node_names) - shown_name_count} more"
-    group_counts_text = ", ".join(count_by_pool_or_zone(node_names, nodes, _MAX_NODE_GROUPS))
-    return element(
-        "details", element("summary", group_counts_text or truncated_names_text, class_="whole"), joined_names
-    )
+    first_names = f"{', '.join(node_names[:shown_name_count])} and {len(node_names) - shown_name_count} more"
+    group_counts = ", ".join(count_by_pool_or_zone(node_names, nodes, _MAX_NODE_GROUPS))
+    return element("details", element("summary", group_counts or first_names, class_="whole"), joined_names)
 
 
 def _render_reasons(reasons: ReasonsTable) -> Markup:
@@ -244,9 +233,8 @@ def _render_reasons(reasons: ReasonsTable) -> Markup:
             for reason in group.reasons
         ]
     # Sorting would separate reasons from the pods that they belong to.
-    return _scrollable_table(
-        columns, body_rows, sortable=not any(group.pods_text for group in reasons.groups), may_scroll=False
-    )
+    is_sortable = not any(group.pods_text for group in reasons.groups)
+    return _scrollable_table(columns, body_rows, sortable=is_sortable, may_scroll=False)
 
 
 def _pod_list(group: ReasonsForPods) -> Markup:
@@ -263,12 +251,12 @@ def _checklist(checklist: Checklist) -> Markup:
     list_items = []
     for check in sorted(checklist.checks, key=lambda check: check.passed):
         tone = Tone.YES if check.passed else Tone.NO
-        finding_items = [
-            element("li", finding, element("span", f" at {source_location}", class_="dim"))
-            for finding, source_location in check.findings
+        findings = [
+            element("li", finding, element("span", f" at {location}", class_="dim"))
+            for finding, location in check.findings
         ]
         list_items.append(
-            element("li", render_mark(tone), check.text, *([element("ul", *finding_items)] if finding_items else []))
+            element("li", render_mark(tone), check.text, *([element("ul", *findings)] if findings else []))
         )
     description_elements = [element("p", checklist.description, class_="dim")] if checklist.description else []
     checks = element("ul", *list_items, class_="checks")

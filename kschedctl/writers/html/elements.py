@@ -31,9 +31,7 @@ def element(name: str, /, *content: str, **attributes: str | int | None) -> Mark
         for attribute_name, attribute_value in attributes.items()
         if attribute_value is not None
     )
-    inner_html = "".join(
-        child_content if isinstance(child_content, Markup) else text(child_content) for child_content in content
-    )
+    inner_html = "".join(child if isinstance(child, Markup) else text(child) for child in content)
     return Markup(f"<{name}{attribute_text}>{inner_html}</{name}>")
 
 

@@ -84,10 +84,7 @@ def _append_row(
     row_index: int | None,
 ) -> None:
     """Append a row of cells, which may have several lines each."""
-    styles = [
-        text_column.styles[row_index] if text_column.styles and row_index is not None else ""
-        for text_column in columns
-    ]
+    styles = [column.styles[row_index] if column.styles and row_index is not None else "" for column in columns]
     for line_index, line in enumerate(zip_longest(*row, fillvalue="")):
         if line_index:
             table_text.append("\n")

@@ -73,20 +73,13 @@ def _render_documents(
                 yield f"{escape_workflow_commands(render_to_string([_verdict(document, quiet=True)], display))}\n"
             continue
         width = max(display.width, document.min_width) if medium is OutputMedium.WIDE else display.width
-        shortened_document = with_short_node_names(document, medium)
-        shortened_document, previous_header_line = (
-            replace(
-                shortened_document,
-                header_line=""
-                if shortened_document.header_line == previous_header_line
-                else shortened_document.header_line,
-            ),
-            shortened_document.header_line or previous_header_line,
-        )
-        renderables = _document_parts(shortened_document, replace(display, width=width), medium, seen_caveats)
-        text = render_to_string(
-            [*([] if is_first_document else [Text("")]), *renderables], replace(display, width=width)
-        )
+        document = with_short_node_names(document, medium)
+        if document.header_line == previous_header_line:
+            document = replace(document, header_line="")
+        previous_header_line = document.header_line or previous_header_line
+        document_display = replace(display, width=width)
+        renderables = _document_parts(document, document_display, medium, seen_caveats)
+        text = render_to_string([*([] if is_first_document else [Text("")]), *renderables], document_display)
         yield f"{escape_workflow_commands(text)}\n"
         is_first_document = False
 
@@ -168,14 +161,9 @@ def _render_block(
             return Group(*(Text(text, style, overflow="ignore", no_wrap=True) for text, style in lines))
         case Section():
             indented_display = replace(display, width=display.width - _INDENT)
-            renderables = [
-                _render_block(block_element, indented_display, medium, seen_caveats)
-                for block_element in blocks_for_medium(block.blocks, medium)
-            ]
-            return Group(
-                WrappedText(safe_text(block.title)),
-                *(_indented(renderable) for renderable in renderables if renderable),
-            )
+            children = blocks_for_medium(block.blocks, medium)
+            renderables = [_render_block(child, indented_display, medium, seen_caveats) for child in children]
+            return Group(WrappedText(safe_text(block.title)), *map(_indented, filter(None, renderables)))
         case Checklist():
             return Group(*_checklist(block))
         case HeatMap():
@@ -183,17 +171,8 @@ def _render_block(
 
             return render_heat_map(block, display, medium)
         case FactList():
-            facts = _render_facts(
-                [
-                    fact
-                    for fact in (
-                        _without_repeated_caveats(block_element, seen_caveats) for block_element in block.facts
-                    )
-                    if fact
-                ],
-                medium,
-                display,
-            )
+            new_facts = (_without_repeated_caveats(fact, seen_caveats) for fact in block.facts)
+            facts = _render_facts([fact for fact in new_facts if fact], medium, display)
             return Group(Text(safe_text(sentence_case(block.title)), "dim"), facts) if block.title and facts else facts
 
 
@@ -266,10 +245,8 @@ def _fact_rows(facts: Sequence[Fact], medium: OutputMedium) -> Iterator[tuple[st
         for entry in ([fact] for fact in same_label) if has_details else [same_label]:
             texts = [safe_text(text) for fact in entry for text in _fact_lines(fact, medium)]
             # A hanging indent shows where each of several lines starts.
-            hanging_indent = _INDENT if len(texts) > 1 else 0
-            yield from (
-                ("" if i else title, WrappedText(text, hanging=hanging_indent)) for i, text in enumerate(texts)
-            )
+            hanging = _INDENT if len(texts) > 1 else 0
+            yield from (("" if i else title, WrappedText(text, hanging=hanging)) for i, text in enumerate(texts))
             yield from (("", fact.table) for fact in entry if fact.table)
 
 

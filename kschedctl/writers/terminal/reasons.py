@@ -85,11 +85,8 @@ class _Widths(Struct, frozen=True):
         longest_nodes_width = max(_nodes_width(row.nodes, reasons, combined_width // 3) for row in rows)
         names_width = max(min(longest_nodes_width, max(combined_width // 3, _MIN_NAMES_WIDTH)), len(_NODES))
         word = max((row.indent + len(word) for row in rows for word in row.text.split()), default=0)
-        return cls(
-            max(combined_width - names_width, min(word, combined_width - _MIN_NAMES_WIDTH)),
-            count_width,
-            combined_width,
-        )
+        reason_width = max(combined_width - names_width, min(word, combined_width - _MIN_NAMES_WIDTH))
+        return cls(reason_width, count_width, combined_width)
 
     def table(
         self, reasons: ReasonsTable, rows: Sequence[_Row], display: DisplayOptions, *, is_wide: bool
@@ -107,21 +104,17 @@ class _Widths(Struct, frozen=True):
         )
         node_count_texts = [str(len(row.nodes)) if row.nodes else "" for row in rows]
         node_column_texts = [summary or cell for summary, cell in zip(node_summaries, cells, strict=True)]
-        return render_columns(
-            [
-                TextColumn(
-                    safe_text(title),
-                    width,
-                    [row.text for row in rows],
-                    styles=[row.style for row in rows],
-                    indents=[row.indent for row in rows],
-                    min_width=width,
-                    hanging_indent=_INDENT,
-                ),
-                TextColumn(_COUNT, self.count, node_count_texts, align_right=True),
-                TextColumn(_NODES, nodes_width, node_column_texts),
-            ]
+        reason_column = TextColumn(
+            safe_text(title),
+            width,
+            [row.text for row in rows],
+            styles=[row.style for row in rows],
+            indents=[row.indent for row in rows],
+            min_width=width,
+            hanging_indent=_INDENT,
         )
+        count_column = TextColumn(_COUNT, self.count, node_count_texts, align_right=True)
+        return render_columns([reason_column, count_column, TextColumn(_NODES, nodes_width, node_column_texts)])
 
 
 def _nodes_width(node_names: Sequence[str], reasons: ReasonsTable, max_width: int) -> int:
@@ -132,10 +125,8 @@ def _nodes_width(node_names: Sequence[str], reasons: ReasonsTable, max_width: in
 
 def _summarize_nodes(node_names: Sequence[str], reasons: ReasonsTable) -> tuple[str, ...]:
     """Describe nodes that are too many to name. Return no lines if naming some says more."""
-    if len(node_names) == reasons.total_nodes and len(node_names) > 1:
+    if len(node_names) < 2:
+        return ()
+    if len(node_names) == reasons.total_nodes:
         return (_ALL,)
-    return (
-        tuple(map(safe_text, count_by_pool_or_zone(node_names, reasons.nodes, _MAX_NODE_LINES)))
-        if len(node_names) > 1
-        else ()
-    )
+    return tuple(map(safe_text, count_by_pool_or_zone(node_names, reasons.nodes, _MAX_NODE_LINES)))

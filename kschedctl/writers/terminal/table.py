@@ -45,9 +45,7 @@ def render_table(table: Table, display: DisplayOptions, medium: OutputMedium) ->
     else:
         body = _render_as_columns(columns, widths, rows, display, wide=medium is OutputMedium.WIDE)
     constant_values = ", ".join(
-        f"{column_data.column.name} {column_data.texts[0]}"
-        for column_data in dropped_columns
-        if not column_data.is_all_zero
+        f"{data.column.name} {data.texts[0]}" for data in dropped_columns if not data.is_all_zero
     )
     footer = [*([f"Same in all rows: {constant_values}"] if constant_values else []), *table.notes]
     footer += [f"For the {column.title} column, see -o wide" for column in omitted_columns]
@@ -125,10 +123,8 @@ class _ColumnData(Struct, frozen=True):
         width_floor = _MIN_WIDTH
         if self.column.kind is CellKind.TEXT:
             words = (word for text in (self.title, *self.texts) for word in text.split())
-            width_floor = max(
-                map(len, (piece for word in words for piece in split_at_separators(word)) if break_words else words),
-                default=0,
-            )
+            pieces = (piece for word in words for piece in split_at_separators(word)) if break_words else words
+            width_floor = max(map(len, pieces), default=0)
         return min(self.natural_width, max(width_floor, _MIN_WIDTH))
 
 
@@ -137,31 +133,25 @@ def _to_columns(columns: Sequence[Column], rows: Sequence[Row]) -> list[_ColumnD
     filled_columns: list[_ColumnData] = []
     for index, column in enumerate(columns):
         cells = [row.cells[index] for row in rows]
-        cell_texts = [safe_text(str(cell)) for cell in cells]
+        texts = [safe_text(str(cell)) for cell in cells]
         if column.kind is CellKind.NAMES:
-            cell_texts = [text or _NONE for text in cell_texts]
+            texts = [text or _NONE for text in texts]
         if index == 0:
-            cell_texts = [
-                f"{text} *" if row.is_highlighted else text for row, text in zip(rows, cell_texts, strict=True)
-            ]
-        filled_columns.append(_ColumnData(column, cells, cell_texts))
+            texts = [f"{text} *" if row.is_highlighted else text for row, text in zip(rows, texts, strict=True)]
+        filled_columns.append(_ColumnData(column, cells, texts))
     return [
-        _blank_repeats(filled_columns[: index + 1]) if column_data.column.merge_repeats else column_data
-        for index, column_data in enumerate(filled_columns)
+        _blank_repeats(filled_columns[: index + 1]) if data.column.merge_repeats else data
+        for index, data in enumerate(filled_columns)
     ]
 
 
 def _blank_repeats(columns: Sequence[_ColumnData]) -> _ColumnData:
     """Return the last column with repeated cells blanked."""
-    last_column, row_keys = (columns[-1], list(zip(*(column_data.texts for column_data in columns), strict=True)))
-    repeat_flags = [
-        False,
-        *(previous_row_key == current_row_key for previous_row_key, current_row_key in pairwise(row_keys)),
-    ]
-    cell_texts = [
-        "" if is_repeated else text for is_repeated, text in zip(repeat_flags, last_column.texts, strict=True)
-    ]
-    return _ColumnData(last_column.column, last_column.cells, cell_texts)
+    last_column = columns[-1]
+    row_keys = list(zip(*(column.texts for column in columns), strict=True))
+    repeats = [False, *(previous == current for previous, current in pairwise(row_keys))]
+    texts = ["" if is_repeated else text for is_repeated, text in zip(repeats, last_column.texts, strict=True)]
+    return _ColumnData(last_column.column, last_column.cells, texts)
 
 
 def _select_columns(
@@ -170,11 +160,11 @@ def _select_columns(
     """Split columns into shown and dropped. Optional ones drop if zero, or if constant and too wide."""
     shown_columns, dropped_columns = list(columns), list[_ColumnData]()
     drop_rules: list[tuple[Callable[[_ColumnData], bool], bool]] = [
-        (lambda column_data: column_data.is_all_zero, not wide),
-        (lambda column_data: column_data.is_constant, False),
+        (lambda data: data.is_all_zero, not wide),
+        (lambda data: data.is_constant, False),
     ]
     for is_droppable, always_drop in drop_rules:
-        if always_drop or _total_width([column_data.natural_width for column_data in shown_columns]) > width:
+        if always_drop or _total_width([data.natural_width for data in shown_columns]) > width:
             droppable = [column for column in shown_columns if column.column.optional and is_droppable(column)]
             dropped_columns += droppable
             shown_columns = [column for column in shown_columns if column not in droppable]
@@ -197,10 +187,10 @@ def _total_width(widths: Sequence[int]) -> int:
 
 def _fit_column_widths(columns: Sequence[_ColumnData], width: int) -> list[int] | None:
     """Return the column widths, or None if the table cannot fit."""
-    natural_widths = [column_data.natural_width for column_data in columns]
+    natural_widths = [data.natural_width for data in columns]
     if _total_width(natural_widths) <= width:
         return natural_widths
-    column_weights = [_WEIGHTS.get(column_data.column.kind, 0) for column_data in columns]
+    column_weights = [_WEIGHTS.get(data.column.kind, 0) for data in columns]
     for minimum_widths in (
         [column.untruncated_width for column in columns],
         [column.min_width(break_words=False) for column in columns],
@@ -236,20 +226,18 @@ def _render_as_columns(
     columns: Sequence[_ColumnData], widths: Sequence[int], rows: Sequence[Row], display: DisplayOptions, *, wide: bool
 ) -> RenderableType:
     text_columns: list[TextColumn] = []
-    cell_texts = _fit_cell_texts(columns, widths, rows, display, wide=wide)
-    for column_data, width, column in zip(columns, widths, cell_texts, strict=True):
-        title = column_data.title
-        if column_data.has_bars:
+    texts = _fit_cell_texts(columns, widths, rows, display, wide=wide)
+    for data, width, column in zip(columns, widths, texts, strict=True):
+        title = data.title
+        if data.has_bars:
             bars = [
                 bar(cell, display) if text and isinstance(cell, FractionCell) else ""
-                for cell, text in zip(column_data.cells, column, strict=True)
+                for cell, text in zip(data.cells, column, strict=True)
             ]
             text_columns.append(TextColumn(title, max(_BAR_WIDTH, len(title)), bars))
             title = ""
-        cell_styles = (
-            ["red" if cell != 0 else "" for cell in column_data.cells] if column_data.column.highlight_nonzero else []
-        )
-        text_columns.append(TextColumn(title, width, column, column_data.column.kind is CellKind.NUMBER, cell_styles))
+        cell_styles = ["red" if cell != 0 else "" for cell in data.cells] if data.column.highlight_nonzero else []
+        text_columns.append(TextColumn(title, width, column, data.column.kind is CellKind.NUMBER, cell_styles))
     return render_columns(text_columns, ["bold" if row.is_highlighted else "" for row in rows])
 
 
@@ -258,21 +246,19 @@ def _fit_cell_texts(
 ) -> list[Sequence[str]]:
     """Shorten names to fit, using the same form for a node in all node lists."""
     node_list_columns = [
-        (column_data, width)
-        for column_data, width in zip(columns, widths, strict=True)
-        if column_data.column.kind is CellKind.NAMES
+        (data, width) for data, width in zip(columns, widths, strict=True) if data.column.kind is CellKind.NAMES
     ]
     names = iter(_node_lists(node_list_columns, display, wide=wide))
-    cell_texts: list[Sequence[str]] = []
-    for column_data, width in zip(columns, widths, strict=True):
-        match column_data.column.kind:
+    texts: list[Sequence[str]] = []
+    for data, width in zip(columns, widths, strict=True):
+        match data.column.kind:
             case CellKind.NAMES:
-                cell_texts.append([next(names) or _NONE for _ in rows])
+                texts.append([next(names) or _NONE for _ in rows])
             case CellKind.NAME_CUT:
-                cell_texts.append(_truncate_names(column_data.texts, width, display))
+                texts.append(_truncate_names(data.texts, width, display))
             case _:
-                cell_texts.append(column_data.texts)
-    return cell_texts
+                texts.append(data.texts)
+    return texts
 
 
 def _node_lists(columns: Sequence[tuple[_ColumnData, int]], display: DisplayOptions, *, wide: bool) -> list[str]:
@@ -289,10 +275,10 @@ def _node_name_entries(cell: Cell) -> Sequence[tuple[str, str]]:
     return [(safe_text(name), suffix) for name, suffix in cell.entries] if isinstance(cell, NodeNames) else []
 
 
-def _truncate_names(cell_texts: Sequence[str], width: int, display: DisplayOptions) -> Sequence[str]:
+def _truncate_names(texts: Sequence[str], width: int, display: DisplayOptions) -> Sequence[str]:
     """Truncate names, keeping the chosen row's asterisk."""
-    highlight_marks = [" *" if text.endswith(" *") else "" for text in cell_texts]
-    names = [text.removesuffix(" *") for text in cell_texts]
+    highlight_marks = [" *" if text.endswith(" *") else "" for text in texts]
+    names = [text.removesuffix(" *") for text in texts]
     short_name_by_name = short_names(set(names), width - max(map(len, highlight_marks), default=0), display)
     return [short_name_by_name[name] + mark for name, mark in zip(names, highlight_marks, strict=True)]
 
@@ -305,15 +291,12 @@ def _render_as_list(columns: Sequence[_ColumnData], rows: Sequence[Row], display
     for index, row in enumerate(rows):
         lines.append(Text(columns[0].texts[index], "bold" if row.is_highlighted else ""))
         facts = []
-        for column_data in columns[1:]:
-            names = [name + suffix for name, suffix in _node_name_entries(column_data.cells[index])]
-            text = fit_names(names, display.width - 4 * GAP) if names else column_data.texts[index]
+        for data in columns[1:]:
+            names = [name + suffix for name, suffix in _node_name_entries(data.cells[index])]
+            text = fit_names(names, display.width - 4 * GAP) if names else data.texts[index]
             if text:
-                facts.append(
-                    text
-                    if column_data.column.omit_title_in_list
-                    else f"{safe_text(column_data.column.heading)} {text}"
-                )
+                column = data.column
+                facts.append(text if column.omit_title_in_list else f"{safe_text(column.heading)} {text}")
         if facts:
             lines.append(Padding(Text(", ".join(facts)), (0, 0, 0, 2 * GAP)))
     return Group(*lines)

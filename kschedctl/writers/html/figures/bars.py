@@ -28,9 +28,7 @@ def stacked_bars(chart: StackedBars) -> Markup:
         row_elements += [element("span", label), _bar(segments, axis_max), element("span", str(sum(series_values)))]
     row_elements += [element("span"), x_axis(ticks(0, axis_max))]
     used_series_indexes = [
-        index
-        for index in range(len(chart.series_labels))
-        if any(series_values[index] for _, series_values in chart.bars)
+        index for index in range(len(chart.series_labels)) if any(values[index] for _, values in chart.bars)
     ]
     return element(
         "figure",
@@ -72,19 +70,12 @@ def bars(chart: BarChart) -> Markup:
     row_elements: list[str] = []
     for bar in chart.bars:
         start, end = sorted((to_x(0), to_x(bar.value)))
-        bar_rect = element(
-            "rect",
-            class_=f"k{_COLOR_BY_TONE[bar.tone] if bar.tone is not Tone.PLAIN else _NEUTRAL_COLORS[0]}",
-            x=f"{start:.1f}",
-            width=f"{end - start:.1f}",
-            height=10,
-        )
+        color = _COLOR_BY_TONE[bar.tone] if bar.tone is not Tone.PLAIN else _NEUTRAL_COLORS[0]
+        bar_rect = element("rect", class_=f"k{color}", x=f"{start:.1f}", width=f"{end - start:.1f}", height=10)
         value_text = f"{bar.value:+g}" if minimum < 0 else f"{bar.value:g}"
         bar_svg = stretched_svg(bar_rect, *reference_lines, width=1000, height=10, label=f"{bar.label}: {value_text}")
-        value_label = element(
-            "span", value_text, *([element("span", f" {bar.told}", class_="dim")] if bar.told else [])
-        )
-        row_elements += [element("span", bar.label), bar_svg, value_label]
+        remark = [element("span", f" {bar.told}", class_="dim")] if bar.told else []
+        row_elements += [element("span", bar.label), bar_svg, element("span", value_text, *remark)]
     row_elements += [element("span"), x_axis(ticks(minimum, maximum))]
     legend = [element("p", element("span", class_="swatch line"), chart.reference_label, class_="legend")]
     return element(

@@ -88,33 +88,20 @@ def _view_options(grid: NodeGrid, node_names: list[str]) -> dict[str, Any]:
         for coloring in grid.colorings
     ]
     color_options: list[dict[str, Any]] = [
-        {
-            "label": label,
-            "kinds": list(zip(category_labels, colors, strict=True)),
-            "of": _in_square_order(value_by_node, node_names),
-        }
-        for label, category_labels, colors, value_by_node in color_schemes
+        {"label": label, "kinds": list(zip(kinds, colors, strict=True)), "of": _in_square_order(values, node_names)}
+        for label, kinds, colors, values in color_schemes
     ]
-    color_options += [
-        {
-            "label": view_option.label,
-            "shades": [
-                None if shade_fraction is None else round(shade_fraction, 3)
-                for shade_fraction in _in_square_order(view_option.fraction_by_node, node_names)
-            ],
-        }
-        for view_option in grid.shadings
-    ]
+    for shading in grid.shadings:
+        fractions = _in_square_order(shading.fraction_by_node, node_names)
+        shades = [None if fraction is None else round(fraction, 3) for fraction in fractions]
+        color_options.append({"label": shading.label, "shades": shades})
     grouping_options = []
-    for view_option in grid.partitions:
-        group_names = sorted(set(view_option.group_by_node.values()))
-        index_by_value = {group_name: index for index, group_name in enumerate(group_names)}
-        value_by_node = {
-            node_name: index_by_value[group_name] for node_name, group_name in view_option.group_by_node.items()
-        }
-        grouping_options.append(
-            {"label": view_option.label, "names": group_names, "of": _in_square_order(value_by_node, node_names)}
-        )
+    for partition in grid.partitions:
+        group_names = sorted(set(partition.group_by_node.values()))
+        index_by_group = {group: index for index, group in enumerate(group_names)}
+        index_by_node = {node: index_by_group[group] for node, group in partition.group_by_node.items()}
+        indexes = _in_square_order(index_by_node, node_names)
+        grouping_options.append({"label": partition.label, "names": group_names, "of": indexes})
     return {"colours": color_options, "groups": grouping_options}
 
 

@@ -8,10 +8,8 @@ from kschedctl.writers.html.elements import Markup, element
 
 def panels(chart: PanelChart) -> Markup:
     """Render the cards side by side."""
-    panel_elements = [_panel(panel) for panel in chart.panels]
-    return element(
-        "figure", element("figcaption", chart.title), element("div", *panel_elements, class_="panels"), class_="all"
-    )
+    cards = element("div", *map(_panel, chart.panels), class_="panels")
+    return element("figure", element("figcaption", chart.title), cards, class_="all")
 
 
 def _panel(panel: Panel) -> Markup:

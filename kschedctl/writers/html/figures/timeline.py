@@ -57,12 +57,9 @@ def _render_lane(
         start, end = (_WIDTH * seconds / duration for seconds in (span.start, span.end))
         width = f"{max(end - start, 2):.1f}"
         lane_rects.append(element("rect", class_=f"k{colors[span.state]}", x=f"{start:.1f}", width=width, height=10))
-    lane_rects += [
-        element(
-            "rect", class_="mark-line", x=f"{min(_WIDTH * seconds / duration, _WIDTH - 3):.1f}", width=3, height=10
-        )
-        for seconds in dict.fromkeys(seconds for seconds, _ in lane.told)
-    ]
+    for seconds in dict.fromkeys(seconds for seconds, _ in lane.told):
+        position = min(_WIDTH * seconds / duration, _WIDTH - 3)
+        lane_rects.append(element("rect", class_="mark-line", x=f"{position:.1f}", width=3, height=10))
     lane_svg = stretched_svg(*lane_rects, width=_WIDTH, height=10)
     events_text = "; ".join(f"{seconds:g} s {text}" for seconds, text in lane.told)
     return element(

@@ -20,18 +20,10 @@ def utilization_chart(chart: UtilizationStrips) -> Markup:
     for strip in chart.strips:
         caption = element("figcaption", element("b", strip.label), f" {strip.told}")
         strip_figures.append(element("figure", caption, _strip(strip), class_="strip"))
-    legend = element(
-        "p",
-        element("span", class_="swatch after"),
-        "after ",
-        element("span", class_="swatch before"),
-        "before",
-        class_="legend",
-    )
-    legends = [legend] if any(strip.before for strip in chart.strips) else []
-    return element(
-        "figure", element("figcaption", chart.title), *legends, element("div", *strip_figures), class_="strips"
-    )
+    swatches = (element("span", class_="swatch after"), "after ", element("span", class_="swatch before"), "before")
+    legends = [element("p", *swatches, class_="legend")] if any(strip.before for strip in chart.strips) else []
+    caption = element("figcaption", chart.title)
+    return element("figure", caption, *legends, element("div", *strip_figures), class_="strips")
 
 
 def _strip(strip: UtilizationStrip) -> Markup:
