@@ -58,9 +58,7 @@ def compare_with_runner_up(decision: Decision) -> Comparison | None:
     feasible_rows, total_scores = score_phase.feasible.tolist(), score_phase.totals.tolist()
     selected_position = feasible_rows.index(selected_row)
     lower_positions = [
-        position
-        for position in range(len(feasible_rows))
-        if position != selected_position and total_scores[position] < total_scores[selected_position]
+        position for position, total in enumerate(total_scores) if total < total_scores[selected_position]
     ]
     if not lower_positions:
         return None
@@ -68,25 +66,20 @@ def compare_with_runner_up(decision: Decision) -> Comparison | None:
         lower_positions,
         key=lambda position: (-total_scores[position], natural_key(node_names[feasible_rows[position]])),
     )
+    runner_up_row = feasible_rows[runner_up_position]
     score_gaps = []
-    for score_column in score_phase.columns:
-        score_gap = int(score_column.weighted[selected_position] - score_column.weighted[runner_up_position])
+    for column in score_phase.columns:
+        score_gap = int(column.weighted[selected_position] - column.weighted[runner_up_position])
         if score_gap:
-            gap_reason = ""  # extenders do not explain their scores
-            if framework.has_plugin(score_column.plugin):
-                plugin = framework.plugin(score_column.plugin)
-                gap_reason = plugin.score_gap(
-                    decision.pod,
-                    decision.cluster,
-                    score_phase.feasible,
-                    selected_row,
-                    feasible_rows[runner_up_position],
+            why = ""  # extenders do not explain their scores
+            if framework.has_plugin(column.plugin):
+                plugin = framework.plugin(column.plugin)
+                why = plugin.score_gap(
+                    decision.pod, decision.cluster, score_phase.feasible, selected_row, runner_up_row
                 )
-            score_gaps.append(ScoreGap(plugin=score_column.plugin, points=score_gap, why=gap_reason))
+            score_gaps.append(ScoreGap(plugin=column.plugin, points=score_gap, why=why))
     score_gaps.sort(key=lambda gap: -gap.points)
-    return Comparison(
-        selected=node_names[selected_row], runner_up=node_names[feasible_rows[runner_up_position]], gaps=score_gaps
-    )
+    return Comparison(selected=node_names[selected_row], runner_up=node_names[runner_up_row], gaps=score_gaps)
 
 
 class ReportHeader(Struct, frozen=True):
@@ -232,7 +225,7 @@ def _tie_report(decision: Decision, scheduler: SchedulerSummary) -> Ties | None:
     score_columns = () if decision.scores is None else decision.scores.columns
     # With extender scores, every version breaks ties at random.
     is_random = version_facts.ties_are_random or any(
-        score_column.scored is not None and bool(score_column.scored.all()) for score_column in score_columns
+        column.scored is not None and bool(column.scored.all()) for column in score_columns
     )
     return Ties(
         nodes=tied_node_names,

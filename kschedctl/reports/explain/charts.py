@@ -38,13 +38,11 @@ def build_charts(report: Explanation, registry: Registry, group: GroupReport | N
         bars = [(node.name, [node.scores[plugin].weighted for plugin in plugins]) for node in top_scored_nodes]
         charts.append(StackedBars("Score by plugin", [registry.score_title(plugin) for plugin in plugins], bars))
     if (comparison := report.comparison) is not None and comparison.gaps:
-        score_gap_bars = [
+        gap_bars = [
             Bar(registry.score_title(gap.plugin), gap.points, gap.why, Tone.YES if gap.points > 0 else Tone.NO)
             for gap in comparison.gaps
         ]
-        charts.append(
-            BarChart(f"Score of {comparison.selected} minus score of {comparison.runner_up}", score_gap_bars)
-        )
+        charts.append(BarChart(f"Score of {comparison.selected} minus score of {comparison.runner_up}", gap_bars))
     panels = [] if group is None else group_panels(group)
     return [*charts, *_spread_domain_charts(report), *panels]
 
@@ -52,11 +50,9 @@ def build_charts(report: Explanation, registry: Registry, group: GroupReport | N
 def _free_capacity_curves(report: Explanation) -> Iterator[CurveChart]:
     """Chart each scarce resource's free amount against the request, on the nodes that the pod could use."""
     eligible_node_names = eligible_nodes(report.reasons) | {node.name for node in report.nodes if node.feasible}
-    node_capacities = [node_capacity for node_capacity in report.rooms if node_capacity.name in eligible_node_names]
+    node_capacities = [node for node in report.rooms if node.name in eligible_node_names]
     for shortage in report.room:
-        free_amounts = sorted(
-            (node_capacity.free(shortage.resource) for node_capacity in node_capacities), reverse=True
-        )
+        free_amounts = sorted((node.free(shortage.resource) for node in node_capacities), reverse=True)
         if len(free_amounts) < _MIN_NODES or free_amounts[-1] >= shortage.needs:
             continue
         curve_points = [
@@ -71,25 +67,22 @@ def _free_capacity_curves(report: Explanation) -> Iterator[CurveChart]:
 
 def _spread_domain_charts(report: Explanation) -> Iterator[BarChart]:
     """Chart the pods per domain of each topology spread constraint."""
-    for background_table in report.background:
-        if background_table.asked != "Filter" or not {"pods", "fits", "skew"} <= set(background_table.columns):
+    for table in report.background:
+        if table.asked != "Filter" or not {"pods", "fits", "skew"} <= set(table.columns):
             continue
         bars = [
             Bar(
-                str(row[background_table.columns[0]]),
+                str(row[table.columns[0]]),
                 int(row["pods"] or 0),
                 f"{'fits' if row['fits'] else 'does not fit'}: skew would be {row['skew']}",
                 Tone.YES if row["fits"] else Tone.NO,
             )
-            for row in background_table.rows[:_MAX_DOMAINS]
+            for row in table.rows[:_MAX_DOMAINS]
         ]
-        omitted_count = len(background_table.rows) - len(bars)
-        yield BarChart(
-            f"{background_table.title}; {plural(omitted_count, 'more domain')} not shown"
-            if omitted_count
-            else background_table.title,
-            bars,
-        )
+        title = table.title
+        if omitted_count := len(table.rows) - len(bars):
+            title += f"; {plural(omitted_count, 'more domain')} not shown"
+        yield BarChart(title, bars)
 
 
 def _color_by_verdict(report: Explanation) -> NodeColoring:
@@ -105,15 +98,13 @@ def _color_by_verdict(report: Explanation) -> NodeColoring:
 
 def _color_by_first_reason(report: Explanation) -> NodeColoring:
     """Color nodes by the reason that kube-scheduler reports."""
-    first_reason_by_node = {
-        node.name: ", ".join(node.status.reasons) for node in report.nodes if node.status is not None
-    }
-    color_categories = [reason for reason, _ in Counter(first_reason_by_node.values()).most_common()]
+    reason_by_node = {node.name: ", ".join(node.status.reasons) for node in report.nodes if node.status is not None}
+    color_categories = [reason for reason, _ in Counter(reason_by_node.values()).most_common()]
     index_by_reason = {reason: index for index, reason in enumerate(color_categories)}
     return NodeColoring(
         "first reason",
         [(reason or "no reason", False) for reason in color_categories],
-        {node_name: index_by_reason[reason] for node_name, reason in first_reason_by_node.items()},
+        {node_name: index_by_reason[reason] for node_name, reason in reason_by_node.items()},
     )
 
 
@@ -136,11 +127,8 @@ def _node_groups(report: Explanation) -> Iterator[NodeGroup]:
         if nodes:
             # The amounts in the full text may come from nodes that are now in another group.
             is_partial = reason.needs is not None and len(nodes) < len(reason.nodes)
-            yield NodeGroup(
-                reason.reason if is_partial else reason.text,
-                False,
-                [(node.name, _failures_text(node)) for node in nodes],
-            )
+            label = reason.reason if is_partial else reason.text
+            yield NodeGroup(label, False, [(node.name, _failures_text(node)) for node in nodes])
     if ungrouped_nodes:
         yield NodeGroup("not evaluated", False, [(node_name, "") for node_name in ungrouped_nodes], is_neutral=True)
 
@@ -150,8 +138,5 @@ def _score_text(node: NodeReport) -> str:
 
 
 def _failures_text(node: NodeReport) -> str:
-    return "; ".join(
-        failure_text
-        for failure in node.all_failures
-        for failure_text in ([detail.text for detail in failure.details] or failure.reasons)
-    )
+    texts = ([detail.text for detail in failure.details] or failure.reasons for failure in node.all_failures)
+    return "; ".join(text for failure_texts in texts for text in failure_texts)

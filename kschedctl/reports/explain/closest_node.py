@@ -35,21 +35,14 @@ def _distance_from_fitting(failures: Sequence[Failure]) -> tuple[int, int, float
     A cordon and its taint count as one failure.
     """
     details_by_failure = [
-        [failure_detail for failure_detail in filter_failure.details if not is_cordon_taint(failure_detail, failures)]
-        for filter_failure in failures
+        [detail for detail in failure.details if not is_cordon_taint(detail, failures)] for failure in failures
     ]
-    shortages = [
-        detail for failure_details in details_by_failure for detail in failure_details if _is_resource_shortage(detail)
-    ]
+    shortages = [detail for details in details_by_failure for detail in details if _is_resource_shortage(detail)]
     constraint_failures = sum(
-        (len(failure_details) if failure.details else 1) - sum(map(_is_resource_shortage, failure_details))
-        for failure, failure_details in zip(failures, details_by_failure, strict=True)
+        (len(details) if failure.details else 1) - sum(map(_is_resource_shortage, details))
+        for failure, details in zip(failures, details_by_failure, strict=True)
     )
-    return (
-        constraint_failures,
-        len(shortages),
-        max((_relative_shortfall(detail) for detail in shortages), default=0.0),
-    )
+    return constraint_failures, len(shortages), max(map(_relative_shortfall, shortages), default=0.0)
 
 
 def _is_resource_shortage(detail: FailureDetail) -> bool:
@@ -57,61 +50,46 @@ def _is_resource_shortage(detail: FailureDetail) -> bool:
 
 
 def _relative_shortfall(detail: FailureDetail) -> float:
-    requested_amount, free_amount = detail.needs or 0, detail.free or 0
+    requested, free = detail.needs or 0, detail.free or 0
     # No eviction makes the node larger.
-    too_large_penalty = 1.0 if detail.total is not None and detail.total < requested_amount else 0.0
-    return too_large_penalty + (requested_amount - free_amount) / max(requested_amount, 1)
+    too_large_penalty = 1.0 if detail.total is not None and detail.total < requested else 0.0
+    return too_large_penalty + (requested - free) / max(requested, 1)
 
 
 def _missing_text(failures: Sequence[Failure]) -> str:
-    failure_details = [
-        failure_detail
-        for failure in failures
-        for failure_detail in failure.details
-        if not is_cordon_taint(failure_detail, failures)
-    ]
-    if failure_details and all(map(_is_resource_shortage, failure_details)):
-        return " and ".join(map(_shortage_text, failure_details))
-    failure_texts = [detail.text for detail in failure_details] or [
-        reason_text for filter_failure in failures for reason_text in filter_failure.reasons
-    ]
+    details = [detail for failure in failures for detail in failure.details if not is_cordon_taint(detail, failures)]
+    if details and all(map(_is_resource_shortage, details)):
+        return " and ".join(map(_shortage_text, details))
+    failure_texts = [detail.text for detail in details] or [text for failure in failures for text in failure.reasons]
     return f"fails {plural(len(failure_texts), 'check')}: {'; '.join(failure_texts)}"
 
 
 def _shortage_text(detail: FailureDetail) -> str:
     resource = detail.subject
-    requested_amount = detail.needs or 0
-    free_amount = detail.free or 0
-    allocatable_amount = detail.total
-    available_amount, availability_word = (
-        (allocatable_amount, "allocatable")
-        if allocatable_amount is not None and allocatable_amount < requested_amount
-        else (free_amount, "free")
-    )
-    if available_amount > 0 and (
-        exact_amount_texts := format_subtraction(resource, requested_amount, available_amount)
-    ) != format_distinct_amounts(resource, (requested_amount, available_amount)):
-        return (
-            f"needs {amount_phrase(resource, requested_amount - available_amount, more=True)} (requests "
-            f"{exact_amount_texts[0]}, {exact_amount_texts[1]} {availability_word})"
-        )
-    if allocatable_amount is None:
-        shortfall_text, free_text = format_distinct_amounts(resource, (requested_amount - free_amount, free_amount))
+    requested = detail.needs or 0
+    free = detail.free or 0
+    allocatable = detail.total
+    is_too_small = allocatable is not None and allocatable < requested
+    available = (allocatable or 0) if is_too_small else free
+    if available > 0:
+        exact_texts = format_subtraction(resource, requested, available)
+        if exact_texts != format_distinct_amounts(resource, (requested, available)):
+            return (
+                f"needs {amount_phrase(resource, requested - available, more=True)} (requests "
+                f"{exact_texts[0]}, {exact_texts[1]} {'allocatable' if is_too_small else 'free'})"
+            )
+    if allocatable is None:
+        shortfall_text, free_text = format_distinct_amounts(resource, (requested - free, free))
         return f"needs {shortfall_text} more {resource} ({free_text} free)"
     if detail.cause.code == CauseCode.TOO_MANY_PODS:
-        return f"is at its limit of {plural(allocatable_amount, 'pod')}"
-    if allocatable_amount < requested_amount:
-        allocatable_text, shortfall_text = format_distinct_amounts(
-            resource, (allocatable_amount, requested_amount - allocatable_amount)
-        )
+        return f"is at its limit of {plural(allocatable, 'pod')}"
+    if allocatable < requested:
+        allocatable_text, shortfall_text = format_distinct_amounts(resource, (allocatable, requested - allocatable))
         return f"needs {shortfall_text} more {resource} (only {allocatable_text} allocatable)"
-    if free_amount < 0:
+    if free < 0:
         shortfall_text, requested_text, allocatable_text = format_distinct_amounts(
-            resource, (requested_amount - free_amount, allocatable_amount - free_amount, allocatable_amount)
+            resource, (requested - free, allocatable - free, allocatable)
         )
         return f"needs {shortfall_text} more {resource} (its pods request {requested_text} of {allocatable_text})"
-    free_text, allocatable_text = format_distinct_amounts(resource, (free_amount, allocatable_amount))
-    return (
-        f"needs {amount_phrase(resource, requested_amount - free_amount, more=True)} "
-        f"({free_text} of {allocatable_text} free)"
-    )
+    free_text, allocatable_text = format_distinct_amounts(resource, (free, allocatable))
+    return f"needs {amount_phrase(resource, requested - free, more=True)} ({free_text} of {allocatable_text} free)"

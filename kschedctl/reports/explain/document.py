@@ -173,10 +173,8 @@ def _detail_blocks(report: Explanation) -> Iterator[Block]:
     yield from histogram_blocks(report.rooms)
     if report.holders:
         yield MediaSpecificBlock(FULL_MEDIA, partial(_resource_consumers_table, report.holders))
-    if report.preemption is not None and report.preemption.candidates:
-        yield MediaSpecificBlock(
-            FULL_MEDIA, partial(_candidates_table, report.preemption.candidates, report.preemption.nominated)
-        )
+    if (preemption := report.preemption) is not None and preemption.candidates:
+        yield MediaSpecificBlock(FULL_MEDIA, partial(_candidates_table, preemption.candidates, preemption.nominated))
     yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: FactList.from_pairs(event_notes(report)))
     if not report.scheduled or report.written is not None:
         yield MediaSpecificBlock(DEFAULT_MEDIA, lambda: FactList.from_pairs(event_notes(report, show_all=False)))
@@ -236,17 +234,11 @@ def _failure_texts(failure: Failure) -> list[str]:
 def _background_section(background: BackgroundReport) -> Section:
     blocks: list[Block] = []
     if background.rows:
-        first_row = background.rows[0]
-        numeric_flags = [
-            isinstance(first_row[column_name], int | float) and not isinstance(first_row[column_name], bool)
-            for column_name in background.columns
-        ]
-        columns = [
-            Column(
-                "score" if column_name == "points" else column_name, CellKind.NUMBER if is_numeric else CellKind.TEXT
-            )
-            for column_name, is_numeric in zip(background.columns, numeric_flags, strict=True)
-        ]
+        columns = []
+        for name in background.columns:
+            value = background.rows[0][name]
+            kind = CellKind.NUMBER if isinstance(value, int | float) and not isinstance(value, bool) else CellKind.TEXT
+            columns.append(Column("score" if name == "points" else name, kind))
         rows = [Row([cell_text(row[column_name]) for column_name in background.columns]) for row in background.rows]
         blocks.append(Table(columns, rows, row_noun=background.columns[0], limits=_DOMAIN_ROW_LIMITS))
     if background.notes:
@@ -268,17 +260,9 @@ def _resource_consumers_table(consumers: Sequence[Holder]) -> Table:
 
     def consumer_row(consumer: Holder) -> Row:
         amount_text = format_resource_amount(consumer.resource, consumer.amount)
-        return Row(
-            [
-                consumer.node,
-                consumer.resource,
-                consumer.pod,
-                amount_text,
-                consumer.priority,
-                consumer.owner or "none",
-                consumer_remarks_text(consumer),
-            ]
-        )
+        owner = consumer.owner or "none"
+        remarks = consumer_remarks_text(consumer)
+        return Row([consumer.node, consumer.resource, consumer.pod, amount_text, consumer.priority, owner, remarks])
 
     return Table(columns, LazyRows(consumers, consumer_row), row_noun="pod", limits=UNLIMITED)
 

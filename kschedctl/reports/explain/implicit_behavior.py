@@ -82,14 +82,8 @@ def _spread_notes(decision: Decision) -> Iterator[str]:
     plugin_args = framework.profile.args(plugin_name)
     default_constraints = getattr(plugin_args, "default_constraints", ())
     if not constraints and default_constraints and framework.has_plugin(plugin_name):
-        topology_keys_text = format_names(
-            list(dict.fromkeys(default_constraint.topology_key for default_constraint in default_constraints)),
-            _MAX_NAMES,
-        )
-        yield (
-            "The pod has no topologySpreadConstraints, so the scheduler's "
-            f"defaultConstraints apply ({topology_keys_text})"
-        )
+        keys_text = format_names(list(dict.fromkeys(each.topology_key for each in default_constraints)), _MAX_NAMES)
+        yield f"The pod has no topologySpreadConstraints, so the scheduler's defaultConstraints apply ({keys_text})"
 
 
 def _attach_limit_notes(decision: Decision) -> Iterator[str]:
@@ -102,11 +96,7 @@ def _attach_limit_notes(decision: Decision) -> Iterator[str]:
         yield f"{node} has no CSINode; assuming it has no volume attach limit"
         return
     node_pod_records = (cluster.pods.records[pod] for pod in cluster.usage.pods[node_row])
-    pod_name_by_claim = {
-        claim_use.key: pod_record.full_name
-        for pod_record in node_pod_records
-        for claim_use in claim_uses(pod_record.pod)
-    }
+    pod_name_by_claim = {use.key: record.full_name for record in node_pod_records for use in claim_uses(record.pod)}
     attach_limits = (driver.allocatable.count for driver in csi_node.spec.drivers if driver.allocatable)
     if any(attach_limit is not None and len(pod_name_by_claim) >= attach_limit for attach_limit in attach_limits):
         for claim in sorted(claims & pod_name_by_claim.keys())[:1]:
@@ -126,21 +116,16 @@ def _not_allocatable_notes(decision: Decision) -> Iterator[str]:
         allocatable = cluster.nodes.allocatable[:, resource_column]
         for node_row in (allocatable < requested_amount).nonzero()[0].tolist():
             node, node_allocatable = cluster.nodes.objects[node_row], int(allocatable[node_row])
-            capacity = node.status.capacity.get(resource_name)
-            if capacity is not None and node_allocatable < requested_amount <= to_resource_units(
-                resource_name, parse_quantity(capacity)
-            ):
-                capacity_text = format_resource_amount(
-                    resource_name, to_resource_units(resource_name, parse_quantity(capacity))
+            if (quantity := node.status.capacity.get(resource_name)) is None:
+                continue
+            capacity = to_resource_units(resource_name, parse_quantity(quantity))
+            if node_allocatable < requested_amount <= capacity:
+                why = (
+                    "its device plugin may be down" if is_extended_resource(resource_name) else "the rest is reserved"
                 )
                 yield (
-                    f"{node.name} has {capacity_text} {resource_name} capacity, but only "
-                    f"{format_resource_amount(resource_name, node_allocatable)} is allocatable: "
-                    + (
-                        "its device plugin may be down"
-                        if is_extended_resource(resource_name)
-                        else "the rest is reserved"
-                    )
+                    f"{node.name} has {format_resource_amount(resource_name, capacity)} {resource_name} capacity, "
+                    f"but only {format_resource_amount(resource_name, node_allocatable)} is allocatable: {why}"
                 )
                 break
 
@@ -166,30 +151,19 @@ def _unadvertised_resource_notes(decision: Decision) -> Iterator[str]:
 def _selector_typo_notes(decision: Decision) -> Iterator[str]:
     """Note a nodeSelector key or value that looks like a typo."""
     nodes = decision.cluster.nodes
-    for selector_key, selector_value in (decision.pod.pod.spec.node_selector or {}).items():
-        node_label_values = {node.metadata.labels.get(selector_key) for node in nodes.objects} - {None}
-        if selector_value in node_label_values:
+    for key, value in (decision.pod.pod.spec.node_selector or {}).items():
+        node_values = {node.metadata.labels.get(key) for node in nodes.objects} - {None}
+        if value in node_values:
             continue
-        if node_label_values:
-            close_match = _closest_match(
-                selector_value, [label_value for label_value in node_label_values if label_value]
-            )
-            suggestion = f"{selector_key}={close_match}"
-        else:
-            close_match = suggestion = _closest_match(
-                selector_key, {label for node in nodes.objects for label in node.metadata.labels}
-            )
-        if close_match:
-            yield (
-                f"No node has the label {f'{selector_key}={selector_value}' if node_label_values else selector_key}; "
-                f"some have {suggestion}"
-            )
+        if node_values:
+            if close_match := _closest_match(value, filter(None, node_values)):
+                yield f"No node has the label {key}={value}; some have {key}={close_match}"
+        elif close_match := _closest_match(key, {label for node in nodes.objects for label in node.metadata.labels}):
+            yield f"No node has the label {key}; some have {close_match}"
 
 
 def _closest_match(word: str, candidates: Iterable[str]) -> str:
     """Return the closest known word, or an empty string."""
     sorted_candidates = sorted(candidates)
-    case_insensitive_matches = [
-        candidate for candidate in sorted_candidates if candidate.casefold() == word.casefold()
-    ]
-    return next(iter([*case_insensitive_matches, *get_close_matches(word, sorted_candidates, 1, _MIN_SIMILARITY)]), "")
+    case_variants = [candidate for candidate in sorted_candidates if candidate.casefold() == word.casefold()]
+    return next(iter([*case_variants, *get_close_matches(word, sorted_candidates, 1, _MIN_SIMILARITY)]), "")

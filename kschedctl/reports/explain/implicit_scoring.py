@@ -87,12 +87,9 @@ def _added_affinity_notes(decision: Decision) -> Iterator[str]:
                 f"which filters out {filtered_count} of "
                 f"{nodes.count} nodes"
             )
-    for preferred_term in added_affinity.preferred if decision.scores is not None else ():
-        yield (
-            "The scheduler profile's addedAffinity prefers nodes with "
-            f"{format_node_selector_terms((preferred_term.preference,))} "
-            f"(weight {preferred_term.weight})"
-        )
+    for term in added_affinity.preferred if decision.scores is not None else ():
+        preferred_text = format_node_selector_terms((term.preference,))
+        yield f"The scheduler profile's addedAffinity prefers nodes with {preferred_text} (weight {term.weight})"
 
 
 def _assumed_request_notes(decision: Decision) -> Iterator[str]:
@@ -111,33 +108,26 @@ def _assumed_request_notes(decision: Decision) -> Iterator[str]:
     strategy_sign = _STRATEGY_SIGNS.get(plugin_args.scoring_strategy.type)
     if strategy_sign is None or len(score_phase.feasible) < 2:
         return
-    selected_position = int(np.flatnonzero(score_phase.feasible == decision.selected)[0])
-    runner_up_position = int(
-        next(position for position in np.argsort(-score_phase.totals, kind="stable") if position != selected_position)
+    selected = int(np.flatnonzero(score_phase.feasible == decision.selected)[0])
+    runner_up = int(
+        next(position for position in np.argsort(-score_phase.totals, kind="stable") if position != selected)
     )
-    compared_node_rows = score_phase.feasible[[selected_position, runner_up_position]]
+    rows = score_phase.feasible[[selected, runner_up]]
     usage, allocatable = decision.cluster.usage, decision.cluster.nodes.allocatable
-    assumed_requests = np.maximum(usage.non_zero - usage.requested[:, _DEFAULTED_RESOURCES], 0)[compared_node_rows]
-    assumed_fractions = (
-        assumed_requests / np.maximum(allocatable[compared_node_rows][:, _DEFAULTED_RESOURCES], 1)
-    ).mean(axis=1)
-    score_effect = (
-        strategy_sign * float(assumed_fractions[1] - assumed_fractions[0]) * MAX_NODE_SCORE * score_column.weight
-    )
-    score_lead = int(score_phase.totals[selected_position] - score_phase.totals[runner_up_position])
+    assumed_requests = np.maximum(usage.non_zero - usage.requested[:, _DEFAULTED_RESOURCES], 0)[rows]
+    fractions = (assumed_requests / np.maximum(allocatable[rows][:, _DEFAULTED_RESOURCES], 1)).mean(axis=1)
+    score_effect = strategy_sign * float(fractions[1] - fractions[0]) * MAX_NODE_SCORE * score_column.weight
+    score_lead = int(score_phase.totals[selected] - score_phase.totals[runner_up])
     if 0 < score_lead < score_effect + score_column.weight:  # scores are cut to whole numbers
-        fuller_index = int(assumed_fractions.argmax())
+        fuller_index = int(fractions.argmax())
         pods, pod_classes = decision.cluster.pods, decision.cluster.pods.classes
-        pods_without_requests = [
-            pods.records[pod].full_name
-            for pod in usage.pods[compared_node_rows[fuller_index]]
-            if (
-                pod_classes.non_zero[pods.pod_class[pod]]
-                > pod_classes.requests[pods.pod_class[pod], _DEFAULTED_RESOURCES]
-            ).any()
-        ]
+        pods_without_requests = []
+        for pod in usage.pods[rows[fuller_index]]:
+            pod_class = pods.pod_class[pod]
+            if (pod_classes.non_zero[pod_class] > pod_classes.requests[pod_class, _DEFAULTED_RESOURCES]).any():
+                pods_without_requests.append(pods.records[pod].full_name)
         yield (
-            f"{decision.node_names[int(compared_node_rows[fuller_index])]} scores as fuller than "
+            f"{decision.node_names[int(rows[fuller_index])]} scores as fuller than "
             "kubectl describe node shows, which decided "
             "this choice. It runs containers without requests (in "
             f"{format_names(sorted(pods_without_requests), 2)}), and "
@@ -149,10 +139,9 @@ def _assumed_request_notes(decision: Decision) -> Iterator[str]:
 
 def _cpu_and_memory_text(amounts: list[int]) -> str:
     cpu, memory = amounts
-    amount_texts = [f"{format_resource_amount('cpu', cpu)} cpu"] * bool(cpu) + [
-        format_resource_amount("memory", memory)
-    ] * bool(memory)
-    return " and ".join(amount_texts) or "nothing"
+    cpu_text = f"{format_resource_amount('cpu', cpu)} cpu" if cpu else ""
+    memory_text = format_resource_amount("memory", memory) if memory else ""
+    return " and ".join(filter(None, (cpu_text, memory_text))) or "nothing"
 
 
 def _image_locality_notes(decision: Decision) -> Iterator[str]:

@@ -94,7 +94,7 @@ def _filter_results(decision: Decision, rows: list[int]) -> tuple[_Details, dict
     index = np.flatnonzero(is_wanted := is_wanted[: len(examined)] & examined)
     details_by_plugin = filters.details_by_plugin(is_wanted, phase.states)
     return details_by_plugin, {
-        row: (key, *(id(details_by_row.get(row)) for details_by_row in details_by_plugin.values()))
+        row: (key, *(id(by_row.get(row)) for by_row in details_by_plugin.values()))
         for row, key in zip(index.tolist(), filters.equivalence_keys(index), strict=True)
     }
 
@@ -113,10 +113,8 @@ def _row_failures(
         return [_failure_report(extender_rejection, ())]
     if decision.examined is None or not decision.examined[node_row]:
         return _failures_without_filtering(decision, node_row)
-    row_details = [
-        detail for details_by_row in details_by_plugin.values() for detail in details_by_row.get(node_row, ())
-    ]
-    if not any(node_row in details_by_row for details_by_row in details_by_plugin.values()):
+    row_details = [detail for by_row in details_by_plugin.values() for detail in by_row.get(node_row, ())]
+    if not any(node_row in by_row for by_row in details_by_plugin.values()):
         row_details = list(decision.row_details(node_row))  # rejected only because of nominated pods
     return [_failure_report(failure, [*row_details, *more_details]) for failure in decision.row_failures(node_row)]
 
@@ -127,15 +125,8 @@ def _failures_without_filtering(decision: Decision, node_row: int) -> list[Failu
         return [_pre_filter_exclusion(decision, decision.absent_nodes_status)]
     status = decision.pre_filter
     if status is not None and (cause := _pre_filter_cause(decision, status.plugin)).code:
-        return [
-            _failure_report(
-                status,
-                [
-                    Detail(status.plugin, reason_text, reason_text, reason_text, cause=cause)
-                    for reason_text in status.reasons
-                ],
-            )
-        ]
+        details = [Detail(status.plugin, text, text, text, cause=cause) for text in status.reasons]
+        return [_failure_report(status, details)]
     return [_failure_report(failure, decision.row_details(node_row)) for failure in decision.row_failures(node_row)]
 
 
@@ -172,10 +163,7 @@ def _pre_filter_exclusion(decision: Decision, status: Status) -> Failure:
     if is_daemon_set_pod(decision.pod.pod):  # the controller wrote that affinity, not the user
         reason_text = f"Each DaemonSet pod is for one node, and this one is for {join_names(allowed_nodes)}"
     cause = _pre_filter_cause(decision, min(pre_filter_phase.narrowed_by, default=""))
-    detail = failure_detail(Detail(status.plugin, status.message, reason_text, reason_text, cause=cause))
-    return Failure(
-        plugin=status.plugin, code=rejection_code(status.code), reasons=list(status.reasons), details=[detail]
-    )
+    return _failure_report(status, [Detail(status.plugin, status.message, reason_text, reason_text, cause=cause)])
 
 
 def _narrowing_phrase(decision: Decision, plugin: str) -> str:

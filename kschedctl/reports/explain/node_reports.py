@@ -57,29 +57,19 @@ def _scores_by_row(score_phase: ScorePhase | None) -> dict[int, tuple[dict[str, 
     """Map each row to its scores by plugin and its total."""
     if score_phase is None:
         return {}
-    plugin_score_lists = [
-        (
-            score_column.plugin,
-            score_column.weight,
-            score_column.raw.tolist(),
-            score_column.normalized.tolist(),
-            score_column.weighted.tolist(),
-        )
-        for score_column in score_phase.columns
+    columns = [
+        (column.plugin, column.weight, column.raw.tolist(), column.normalized.tolist(), column.weighted.tolist())
+        for column in score_phase.columns
     ]
     total_scores = score_phase.totals.tolist()
-    return {
-        row: (
-            {
-                plugin: PluginScore(
-                    raw=raw_scores[i], normalized=normalized_scores[i], weight=weight, weighted=weighted_scores[i]
-                )
-                for plugin, weight, raw_scores, normalized_scores, weighted_scores in plugin_score_lists
-            },
-            total_scores[i],
-        )
-        for i, row in enumerate(score_phase.feasible.tolist())
-    }
+    scores_by_row = {}
+    for i, row in enumerate(score_phase.feasible.tolist()):
+        scores = {
+            plugin: PluginScore(raw=raw[i], normalized=normalized[i], weight=weight, weighted=weighted[i])
+            for plugin, weight, raw, normalized, weighted in columns
+        }
+        scores_by_row[row] = (scores, total_scores[i])
+    return scores_by_row
 
 
 def _pool_and_zone_by_node(nodes: NodeTable) -> _Locations:

@@ -36,11 +36,10 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
 
     An empty label continues the previous entry. `show_all` adds the detail of `-o wide`.
     """
-    note_rows: list[tuple[str, str]] = []
-    note_rows += _comparison_rows(report)
+    note_rows = _comparison_rows(report)
     if (tie_text := sentences.tie_break_text(report)) is not None:
         note_rows.append(("tie", tie_text))
-    note_rows += [("" if i else "request", note_text) for i, note_text in enumerate(report.requests)]
+    note_rows += [("" if i else "request", text) for i, text in enumerate(report.requests)]
     is_obsolete = report.cause is not None and report.cause.code == "OldRevision"  # its needs no longer matter
     if show_all or not (report.predecessors or is_obsolete):
         note_rows += _obstacle_rows(report, show_all=show_all)
@@ -50,7 +49,7 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
     if report.advice not in (None, specific_hint(report)) and (show_all or not has_traced_cause):
         note_rows.append(("hint", report.advice or ""))
     note_rows += _preemption_rows(report, show_all=show_all)
-    note_rows += [("" if i else "note", note_text) for i, note_text in enumerate(report.surprises)]
+    note_rows += [("" if i else "note", text) for i, text in enumerate(report.surprises)]
     note_rows += record_rows(report.records)
     if report.queue is not None and (show_all or report.outcome != "Unschedulable"):
         note_rows.append(("queue", report.queue.text))
@@ -62,9 +61,8 @@ def notes(report: Explanation, *, show_all: bool = False) -> list[tuple[str, str
 def _preemption_rows(report: Explanation, *, show_all: bool) -> Iterator[tuple[str, str]]:
     if (preemption := report.preemption) is not None and (show_all or _preemption_matters(preemption)):
         yield "preemption", sentences.preemption_text(preemption)
-        yield from (
-            ("", text) for text in (*sentences.preemption_remarks(preemption), *sentences.victim_order_notes(report))
-        )
+        remarks = [*sentences.preemption_remarks(preemption), *sentences.victim_order_notes(report)]
+        yield from (("", text) for text in remarks)
         yield from (("" if i else "effect", text) for i, text in enumerate(sentences.preemption_effects(preemption)))
 
 
@@ -131,11 +129,8 @@ def _move_step(report: Explanation) -> str:
     cause = report.cause
     if cause is None or cause.code != CauseCode.INSUFFICIENT_RESOURCE or cause.decisive or cause.object:
         return ""
-    if (
-        report.needs_preemption
-        or report.predecessors
-        or any(fix.risk == "safe" or fix.moves for fix in report.suggestions)
-    ):
+    has_better_fix = any(fix.risk == "safe" or fix.moves for fix in report.suggestions)
+    if report.needs_preemption or report.predecessors or has_better_fix:
         return ""
     missing = _sole_shortages(report)
     movable = [
@@ -166,25 +161,21 @@ def event_notes(report: Explanation, *, show_all: bool = True) -> list[tuple[str
 
 
 def _recorded_event_rows(report: Explanation) -> list[tuple[str, str]]:
-    event_comparison = report.written
-    if event_comparison is None:
+    recorded = report.written
+    if recorded is None:
         return []
     other_rows = []
-    if event_comparison.others:
-        other_rows.append(("", f"It reported a different message for {join_names(event_comparison.others)}."))
-    if event_comparison.same:
-        pods_text = (
-            report.pod.name if event_comparison.others else "these pods" if report.pod.equal_pods else "this pod"
-        )
+    if recorded.others:
+        other_rows.append(("", f"It reported a different message for {join_names(recorded.others)}."))
+    if recorded.same:
+        pods_text = report.pod.name if recorded.others else "these pods" if report.pod.equal_pods else "this pod"
         return [(RECORDED_LABEL, f"kube-scheduler reported the same message for {pods_text}."), *other_rows]
-    note_rows = [(RECORDED_LABEL, f"kube-scheduler reported a different message: {event_comparison.written}")]
-    if event_comparison.nodes is not None:
-        note_rows.append(
-            ("", f"It saw {event_comparison.nodes.written} nodes; the input has {event_comparison.nodes.ours}.")
-        )
+    note_rows = [(RECORDED_LABEL, f"kube-scheduler reported a different message: {recorded.written}")]
+    if recorded.nodes is not None:
+        note_rows.append(("", f"It saw {recorded.nodes.written} nodes; the input has {recorded.nodes.ours}."))
     note_rows += [
-        ("", f"{reason_difference.reason}: {reason_difference.written} then, {reason_difference.ours} now")
-        for reason_difference in event_comparison.reasons
+        ("", f"{difference.reason}: {difference.written} then, {difference.ours} now")
+        for difference in recorded.reasons
     ]
     return note_rows + other_rows
 
@@ -194,7 +185,7 @@ def _comparison_rows(report: Explanation) -> list[tuple[str, str]]:
     if report.comparison is None:
         return []
     heading_row = ("why here", f"Compared with the next best node, {report.comparison.runner_up}:")
-    return [heading_row, *(("", note_text) for note_text in sentences.score_gap_texts(report))]
+    return [heading_row, *(("", text) for text in sentences.score_gap_texts(report))]
 
 
 def _obstacle_rows(report: Explanation, *, show_all: bool) -> list[tuple[str, str]]:
@@ -207,9 +198,7 @@ def _obstacle_rows(report: Explanation, *, show_all: bool) -> list[tuple[str, st
             note_rows.append(("closest", f"{report.closest.node} {report.closest.text}"))
         note_rows += blocked_by_rows(report)
     note_rows += device_consumer_rows(report.device_holders, [node.name for node in report.nodes])
-    return note_rows + [
-        ("" if i else "capacity", note_text) for i, note_text in enumerate(shortage_texts(report.room))
-    ]
+    return note_rows + [("" if i else "capacity", text) for i, text in enumerate(shortage_texts(report.room))]
 
 
 def _needs_an_empty_pool(report: Explanation) -> bool:
@@ -224,10 +213,8 @@ def _needs_an_empty_pool(report: Explanation) -> bool:
 def _constraint_notes(report: Explanation) -> list[str]:
     """Collect the notes on the constraints that block the pod. Their tables are left to `-o wide`."""
     rejecting_plugins = set() if report.scheduled else {group.plugin for group in report.reasons}
-    background_tables = (
-        table for table in report.background if table.asked == "Filter" and table.plugin in rejecting_plugins
-    )
-    return list(dict.fromkeys(note for table in background_tables for note in table.notes))
+    tables = (table for table in report.background if table.asked == "Filter" and table.plugin in rejecting_plugins)
+    return list(dict.fromkeys(note for table in tables for note in table.notes))
 
 
 def _fix_uses_another_node(report: Explanation) -> bool:
@@ -253,5 +240,5 @@ def _preemption_matters(preemption: PreemptionReport) -> bool:
     return (
         not preemption.eligible
         or preemption.nominated is not None
-        or any(preemption_failure.plugin for preemption_failure in preemption.failed)
+        or any(failure.plugin for failure in preemption.failed)
     )

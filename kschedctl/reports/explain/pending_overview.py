@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from kschedctl.reports.document import Headline, ReportDocument
 from kschedctl.reports.follow_up import follow_up_command
+from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.output_media import SHORT_ROW_LIMITS
 from kschedctl.reports.preempt.model import OutcomeName
@@ -72,13 +73,9 @@ class PendingOverview(Struct, frozen=True):
     @property
     def reasons(self) -> list[MainReason]:
         """The main reasons, most common first."""
-        outcomes_by_reason: dict[str, list[PodOutcome]] = {}
-        for pod_outcome in self.pod_outcomes:
-            if pod_outcome.main_reason:
-                outcomes_by_reason.setdefault(pod_outcome.main_reason, []).append(pod_outcome)
-        reasons = [
-            MainReason(reason_text, tuple(pod_outcomes)) for reason_text, pod_outcomes in outcomes_by_reason.items()
-        ]
+        failures = (outcome for outcome in self.pod_outcomes if outcome.main_reason)
+        groups = grouped(failures, lambda outcome: outcome.main_reason)
+        reasons = [MainReason(outcomes[0].main_reason, tuple(outcomes)) for outcomes in groups]
         return sorted(reasons, key=lambda reason: -reason.pods)
 
 
@@ -115,9 +112,8 @@ def preempt_headline(overview: PendingOverview) -> str:
     """Return the headline for `preempt`."""
     preempting_count = overview.count("Preempts")
     preemption_phrases = [f"{preempting_count} more with preemption"] if preempting_count else []
-    return ", ".join(
-        (_schedulable_text(overview), *preemption_phrases, *_unscheduled_phrases(overview, "Unschedulable"))
-    )
+    phrases = [_schedulable_text(overview), *preemption_phrases, *_unscheduled_phrases(overview, "Unschedulable")]
+    return ", ".join(phrases)
 
 
 def _schedulable_text(overview: PendingOverview) -> str:
@@ -176,7 +172,6 @@ def _main_reason(decision: Decision) -> str:
         node_count_by_reason[status.message] = node_count_by_reason.get(status.message, 0) + 1
     unexamined_count = int((~decision.examined).sum())
     if decision.absent_nodes_status is not None and unexamined_count:
-        node_count_by_reason[decision.absent_nodes_status.message] = (
-            node_count_by_reason.get(decision.absent_nodes_status.message, 0) + unexamined_count
-        )
+        message = decision.absent_nodes_status.message
+        node_count_by_reason[message] = node_count_by_reason.get(message, 0) + unexamined_count
     return max(node_count_by_reason, key=lambda reason: node_count_by_reason[reason], default=decision.event)

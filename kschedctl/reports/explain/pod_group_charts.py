@@ -16,18 +16,16 @@ def group_panels(pod_group: GroupReport) -> list[PanelChart]:
     if not pod_group.members:
         return []
     members_by_node = _members_by_node(member for member in pod_group.members if member.node is not None)
-    unscheduled_members = [member for member in pod_group.members if member.node is None]
+    unscheduled = [member for member in pod_group.members if member.node is None]
     group_fits = pod_group.outcome in ("Scheduled", "WaitingForPreemption")
     if pod_group.topology_key is not None and pod_group.placements:
         panels = [_placement_panel(placement, pod_group, members_by_node) for placement in pod_group.placements]
     else:
-        description = (
-            f"{plural(len(pod_group.members) - len(unscheduled_members), 'member')} of {len(pod_group.members)} fit"
-        )
+        description = f"{plural(len(pod_group.members) - len(unscheduled), 'member')} of {len(pod_group.members)} fit"
         panels = [Panel("on nodes", description, Tone.YES if group_fits else Tone.MIXED, members_by_node, group_fits)]
-    if unscheduled_members:
+    if unscheduled:
         members_by_reason: dict[str, list[str]] = {}
-        for member in unscheduled_members:
+        for member in unscheduled:
             members_by_reason.setdefault(unscheduled_reason(member, pod_group), []).append(short_name(member.pod))
         panels.append(Panel("unschedulable", "", Tone.NO, list(members_by_reason.items())))
     return [PanelChart(group_headline(pod_group), panels)]
@@ -39,16 +37,9 @@ def _placement_panel(
     is_chosen = placement.name == (pod_group.placement or "")
     score_text = f"score {placement.total}" if placement.total is not None else ""
     panel_title = f"{pod_group.topology_key}={placement.name}" if placement.name else "all nodes"
-    description = "; ".join(
-        description_part for description_part in (score_text, placement.message) if description_part
-    )
-    return Panel(
-        panel_title,
-        description,
-        Tone.YES if placement.feasible else Tone.NO,
-        members_by_node if is_chosen else [],
-        is_chosen,
-    )
+    description = "; ".join(filter(None, (score_text, placement.message)))
+    tone = Tone.YES if placement.feasible else Tone.NO
+    return Panel(panel_title, description, tone, members_by_node if is_chosen else [], is_chosen)
 
 
 def _members_by_node(members: Iterable[GroupMember]) -> list[tuple[str, list[str]]]:

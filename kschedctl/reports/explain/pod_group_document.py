@@ -32,18 +32,11 @@ def group_block(pod_group: GroupReport) -> Block:
 def _placements_table(pod_group: GroupReport, topology_key: str) -> Table:
     has_scores = any(placement.total is not None for placement in pod_group.placements)
     score_columns = [Column("score", CellKind.NUMBER)] if has_scores else []
-    rows = [
-        Row(
-            [
-                placement.name,
-                "yes" if placement.feasible else "no",
-                *([placement_score_text(placement)] if has_scores else []),
-                placement.message,
-            ],
-            is_highlighted=placement.name == pod_group.placement,
-        )
-        for placement in pod_group.placements
-    ]
+    rows = []
+    for placement in pod_group.placements:
+        score_cells = [placement_score_text(placement)] if has_scores else []
+        cells = [placement.name, "yes" if placement.feasible else "no", *score_cells, placement.message]
+        rows.append(Row(cells, is_highlighted=placement.name == pod_group.placement))
     columns = [
         Column(topology_key, CellKind.NAME_CUT, keep_title_case=True),
         Column("fits"),
@@ -55,19 +48,14 @@ def _placements_table(pod_group: GroupReport, topology_key: str) -> Table:
 
 def _members_table(pod_group: GroupReport) -> Table:
     has_several_groups = len({member.group for member in pod_group.members}) > 1
-    has_failures = any(unscheduled_reason(group_member, pod_group) for group_member in pod_group.members)
+    has_failures = any(unscheduled_reason(member, pod_group) for member in pod_group.members)
     columns = [Column("member", CellKind.NAME_CUT)]
     columns += [Column("group", CellKind.NAME_CUT)] if has_several_groups else []
     columns += [Column("node", CellKind.NAME_CUT)]
     columns += [Column("reason")] if has_failures else []
     rows = []
-    for group_member in pod_group.members:
-        member_cells = [
-            short_name(group_member.pod),
-            *([short_name(group_member.group)] if has_several_groups else []),
-            group_member.node or "",
-        ]
-        rows.append(
-            Row([*member_cells, unscheduled_reason(group_member, pod_group)] if has_failures else member_cells)
-        )
+    for member in pod_group.members:
+        group_cells = [short_name(member.group)] if has_several_groups else []
+        reason_cells = [unscheduled_reason(member, pod_group)] if has_failures else []
+        rows.append(Row([short_name(member.pod), *group_cells, member.node or "", *reason_cells]))
     return Table(columns, rows, row_noun="member", limits=_MEMBER_ROW_LIMITS)

@@ -41,10 +41,7 @@ _FIXED_FIELDS: Final[Mapping[str, FieldPath]] = MappingProxyType(
 def with_field_paths(reasons: Iterable[ReasonGroup], pod: AdmittedPod) -> list[ReasonGroup]:
     """Return the reasons with their field paths in the pod as it was written, before admission."""
     reason_path_pairs = ((reason, responsible_spec_field(reason.cause, pod.source or pod)) for reason in reasons)
-    return [
-        replace(reason, field_path=["spec", *field_path]) if field_path else reason
-        for reason, field_path in reason_path_pairs
-    ]
+    return [replace(reason, field_path=["spec", *path]) if path else reason for reason, path in reason_path_pairs]
 
 
 def responsible_spec_field(cause: Cause, pod: Pod | AdmittedPod) -> FieldPath:
@@ -92,9 +89,8 @@ def _largest_request_path(spec: PodSpec, resource: str) -> FieldPath:
         requests, limits = container.resources.requests, container.resources.limits
         field_name, raw_quantities = ("requests", requests) if resource in requests else ("limits", limits)
         if resource in raw_quantities:
-            amount_by_path[(*field_path, "resources", field_name, resource)] = parse_quantities(raw_quantities)[
-                resource
-            ]
+            path = (*field_path, "resources", field_name, resource)
+            amount_by_path[path] = parse_quantities(raw_quantities)[resource]
     return max(amount_by_path, key=amount_by_path.__getitem__) if amount_by_path else ()
 
 

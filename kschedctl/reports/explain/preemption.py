@@ -14,40 +14,37 @@ from kschedctl.scheduler.preemption.result import Candidate, PreemptionResult
 
 def preemption_report(decision: Decision) -> PreemptionReport | None:
     """Convert the preemption result, or return None if preemption did not run."""
-    preemption_result = decision.preemption
-    if preemption_result is None:
+    preemption = decision.preemption
+    if preemption is None:
         return None
     node_names = decision.cluster.nodes.names
-    tried_rows = sorted(
-        {*preemption_result.candidates, *preemption_result.failed},
-        key=lambda node_row: natural_key(node_names[node_row]),
-    )
+    tried_rows = sorted({*preemption.candidates, *preemption.failed}, key=lambda row: natural_key(node_names[row]))
     return PreemptionReport(
-        eligible=preemption_result.eligible,
-        nominated=None if preemption_result.nominated is None else node_names[preemption_result.nominated],
-        chosen=[node_names[node_row] for node_row in preemption_result.best_rows],
+        eligible=preemption.eligible,
+        nominated=None if preemption.nominated is None else node_names[preemption.nominated],
+        chosen=[node_names[row] for row in preemption.best_rows],
         candidates=[
             PreemptionCandidate(
-                node=node_names[node_row],
+                node=node_names[row],
                 victims=_victim_reports(candidate, decision),
                 pdb_violations=candidate.num_pdb_violations,
-                lost_by=preemption_result.eliminated_by.get(node_row),
+                lost_by=preemption.eliminated_by.get(row),
             )
-            for node_row in tried_rows
-            if (candidate := preemption_result.candidates.get(node_row)) is not None
+            for row in tried_rows
+            if (candidate := preemption.candidates.get(row)) is not None
         ],
         failed=[
             PreemptionFailure(
-                node=node_names[node_row],
+                node=node_names[row],
                 plugin=status.plugin,
                 code=rejection_code(status.code),
                 reasons=list(status.reasons),
             )
-            for node_row in tried_rows
-            if (status := preemption_result.failed.get(node_row)) is not None
+            for row in tried_rows
+            if (status := preemption.failed.get(row)) is not None
         ],
-        message=preemption_result.message,
-        spared=list(islice(_pdb_protected_pods(preemption_result, decision), 2)),
+        message=preemption.message,
+        spared=list(islice(_pdb_protected_pods(preemption, decision), 2)),
     )
 
 
@@ -66,28 +63,26 @@ def _victim_reports(candidate: Candidate, decision: Decision) -> list[Victim]:
     ]
 
 
-def _pdb_protected_pods(preemption_result: PreemptionResult, decision: Decision) -> Iterator[SparedPod]:
+def _pdb_protected_pods(preemption: PreemptionResult, decision: Decision) -> Iterator[SparedPod]:
     """Yield PDB-protected pods that rank below a victim, starting on the nominated node."""
     from kschedctl.scheduler.preemption.pdb_index import PdbIndex
 
-    nominated_candidate = (
-        None if preemption_result.nominated is None else preemption_result.candidates.get(preemption_result.nominated)
-    )
-    if nominated_candidate is None or not nominated_candidate.victims or nominated_candidate.num_pdb_violations:
+    nominated = None if preemption.nominated is None else preemption.candidates.get(preemption.nominated)
+    if nominated is None or not nominated.victims or nominated.num_pdb_violations:
         return
     cluster = decision.cluster
     pdb_index, pods = PdbIndex.for_cluster(cluster), cluster.pods
-    highest_victim_priority = max(pods.records[pod].priority for pod in nominated_candidate.victims)
+    highest_victim_priority = max(pods.records[pod].priority for pod in nominated.victims)
     pdb_violating_pods = [
-        pod for candidate in preemption_result.candidates.values() for pod in sorted(candidate.violating_victims)
+        pod for candidate in preemption.candidates.values() for pod in sorted(candidate.violating_victims)
     ]
-    for pod in (*cluster.usage.pods[nominated_candidate.row], *pdb_violating_pods):
+    for pod in (*cluster.usage.pods[nominated.row], *pdb_violating_pods):
         pod_record, node = pods.records[pod], cluster.nodes.names[pods.node[pod]]
         exhausted_pdbs = [
-            pdb_position
-            for pdb_position in pdb_index.matching_pdbs(pods.classes.group[pods.pod_class[pod]])
-            if pdb_index.disruptions_allowed[pdb_position] <= 0
+            position
+            for position in pdb_index.matching_pdbs(pods.classes.group[pods.pod_class[pod]])
+            if pdb_index.disruptions_allowed[position] <= 0
         ]
-        if exhausted_pdbs and pod_record.priority < highest_victim_priority and pod not in nominated_candidate.victims:
+        if exhausted_pdbs and pod_record.priority < highest_victim_priority and pod not in nominated.victims:
             pdb = pdb_index.pdbs[exhausted_pdbs[0]].full_name
             yield SparedPod(pod=pod_record.full_name, node=node, priority=pod_record.priority, pdb=pdb)

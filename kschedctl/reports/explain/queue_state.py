@@ -43,18 +43,9 @@ def queue_state(decision: Decision) -> QueueState | None:
             for plugin in decision.framework.plugins_at(ExtensionPoint.PRE_ENQUEUE)
             if plugin.pre_enqueue(decision.pod, decision.cluster)
         ]
-        requeue_events = requeue_event_texts(gating_plugins)
-        return QueueState(
-            queue="Gated", certain=True, text=f"Gated; {retry_clause(requeue_events)}", wakes=requeue_events
-        )
-    condition = next(
-        (
-            pod_condition
-            for pod_condition in decision.pod.pod.status.conditions
-            if pod_condition.type == _POD_SCHEDULED
-        ),
-        None,
-    )
+        events = requeue_event_texts(gating_plugins)
+        return QueueState(queue="Gated", certain=True, text=f"Gated; {retry_clause(events)}", wakes=events)
+    condition = next((each for each in decision.pod.pod.status.conditions if each.type == _POD_SCHEDULED), None)
     if condition is None or condition.status != "False":
         return QueueState(
             queue="Active", certain=True, text="Active; its conditions show no scheduling attempt yet", wakes=[]
@@ -80,11 +71,9 @@ def _state_after_failure(decision: Decision, condition: Condition) -> QueueState
     rejecting_plugins: list[AnyPlugin] = [
         plugin for plugin in decision.framework.plugins if plugin.name in decision.unschedulable_plugins
     ]
-    requeue_events = requeue_event_texts(rejecting_plugins)
+    events = requeue_event_texts(rejecting_plugins)
     if decision.outcome is Outcome.SCHEDULED:
         state_text = "Failed earlier but fits now; retried on the next relevant event, or within 6 min"
         return QueueState(queue="Unschedulable", certain=False, text=state_text, wakes=[])
-    state_text = (
-        f"Unschedulable; {retry_clause(requeue_events)}, or within 6 min" if requeue_events else "Unschedulable"
-    )
-    return QueueState(queue="Unschedulable", certain=False, text=state_text, wakes=requeue_events)
+    state_text = f"Unschedulable; {retry_clause(events)}, or within 6 min" if events else "Unschedulable"
+    return QueueState(queue="Unschedulable", certain=False, text=state_text, wakes=events)

@@ -43,19 +43,15 @@ def _messages_match(recorded_message: str, simulated_message: str) -> bool:
     return recorded_message == simulated_message
 
 
-def _node_count_difference(parsed_recorded: ParsedMessage, parsed_simulated: ParsedMessage) -> ReasonDifference | None:
-    if (
-        parsed_recorded.nodes == parsed_simulated.nodes or not parsed_simulated.nodes
-    ):  # a scheduled pod has no message to count nodes in
+def _node_count_difference(recorded: ParsedMessage, simulated: ParsedMessage) -> ReasonDifference | None:
+    if recorded.nodes == simulated.nodes or not simulated.nodes:  # a scheduled pod has no message to count nodes in
         return None
-    return ReasonDifference(reason="nodes", written=parsed_recorded.nodes, ours=parsed_simulated.nodes)
+    return ReasonDifference(reason="nodes", written=recorded.nodes, ours=simulated.nodes)
 
 
-def _reason_differences(parsed_recorded: ParsedMessage, parsed_simulated: ParsedMessage) -> list[ReasonDifference]:
+def _reason_differences(recorded: ParsedMessage, simulated: ParsedMessage) -> list[ReasonDifference]:
     return [
-        ReasonDifference(
-            reason=reason, written=parsed_recorded.reasons.get(reason, 0), ours=parsed_simulated.reasons.get(reason, 0)
-        )
-        for reason in sorted({*parsed_recorded.reasons, *parsed_simulated.reasons})
-        if parsed_recorded.reasons.get(reason, 0) != parsed_simulated.reasons.get(reason, 0)
+        ReasonDifference(reason=reason, written=recorded.reasons.get(reason, 0), ours=simulated.reasons.get(reason, 0))
+        for reason in sorted({*recorded.reasons, *simulated.reasons})
+        if recorded.reasons.get(reason, 0) != simulated.reasons.get(reason, 0)
     ]

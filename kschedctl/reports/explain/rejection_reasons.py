@@ -49,9 +49,7 @@ def reason_groups(rejections: Iterable[tuple[list[Failure], Ints]], node_names: 
     accumulators: dict[tuple[str, str], _ReasonAccumulator] = {}
     for failures, rows in rejections:
         keyed_details = [
-            (filter_failure.plugin, subject, detail)
-            for filter_failure in failures
-            for subject, detail in _grouping_keys(filter_failure)
+            (failure.plugin, subject, detail) for failure in failures for subject, detail in _grouping_keys(failure)
         ]
         is_otherwise_eligible = not any(
             detail and detail.cause.code in NODE_EXCLUDING_CAUSES for _, _, detail in keyed_details
@@ -100,9 +98,7 @@ def eligible_first(reasons: Sequence[ReasonGroup]) -> list[ReasonGroup]:
 
 def is_cordon_taint(detail: FailureDetail, failures: Iterable[Failure]) -> bool:
     """Check whether a detail only repeats that the node is cordoned."""
-    return is_redundant_cordon_taint(
-        detail.cause, (other_detail.cause for failure in failures for other_detail in failure.details)
-    )
+    return is_redundant_cordon_taint(detail.cause, (other.cause for failure in failures for other in failure.details))
 
 
 def count_rejecting_plugins(failures: Iterable[Failure]) -> int:
@@ -125,12 +121,10 @@ def group_by_failures(nodes: Iterable[NodeReport]) -> Iterable[tuple[list[Failur
 @lru_cache(maxsize=2**16)
 def natural_key(name: str) -> tuple[tuple[int, str], ...]:
     """Return a sort key that puts `n2` before `n10`, for numbers of any length."""
-    name_segments = _DIGITS.split(name)
-    for index in range(1, len(name_segments), 2):
-        name_segments[index] = name_segments[index].lstrip("0")
-    return tuple(
-        (len(name_segment) if index % 2 else -1, name_segment) for index, name_segment in enumerate(name_segments)
-    )
+    segments = _DIGITS.split(name)
+    for index in range(1, len(segments), 2):
+        segments[index] = segments[index].lstrip("0")
+    return tuple((len(segment) if index % 2 else -1, segment) for index, segment in enumerate(segments))
 
 
 @lru_cache(maxsize=4)
@@ -147,20 +141,15 @@ def _reason_group(accumulator: _ReasonAccumulator, name_order: Ints, sorted_name
     free_amounts = [detail.free for detail in accumulator.details if detail.free is not None]
     eligible_details = accumulator.eligible_details or accumulator.details
     reason_text = _reason_text(accumulator)
-    eligible_text = (
-        _reason_text(replace(accumulator, details=eligible_details))
-        if len(eligible_details) < len(accumulator.details)
-        else reason_text
-    )
+    eligible_text = reason_text
+    if len(eligible_details) < len(accumulator.details):
+        eligible_text = _reason_text(replace(accumulator, details=eligible_details))
     return ReasonGroup(
         plugin=accumulator.plugin,
         text=reason_text,
         eligible_text="" if eligible_text == reason_text else eligible_text,
         too_large=bool(eligible_details)
-        and all(
-            failure_detail.total is not None and failure_detail.total < (failure_detail.needs or 0)
-            for failure_detail in eligible_details
-        ),
+        and all(detail.total is not None and detail.total < (detail.needs or 0) for detail in eligible_details),
         nodes=sorted_names[has_reason[name_order]].tolist(),
         reason=accumulator.details[0].reason if accumulator.details else accumulator.subject,
         cause=causes[0] if len(causes) == 1 else Cause(causes[0].code, causes[0].key),
@@ -193,8 +182,8 @@ def _reason_text(accumulator: _ReasonAccumulator) -> str:
 
 def shortage_text(subject: str, details: Sequence[FailureDetail], node_count: int) -> str:
     """Summarize a shortage across nodes: `Insufficient cpu: requests 4, 1.2 to 3.1 free`."""
-    requested_amount = max(failure_detail.needs or 0 for failure_detail in details)
-    allocatable_amounts = [failure_detail.total for failure_detail in details if failure_detail.total is not None]
+    requested_amount = max(detail.needs or 0 for detail in details)
+    allocatable_amounts = [detail.total for detail in details if detail.total is not None]
     cause = details[0].cause
     if cause.code == CauseCode.TOO_MANY_PODS and allocatable_amounts:
         return f"Too many pods: at the limit of {range_text(subject, allocatable_amounts)} per node"
@@ -206,9 +195,7 @@ def shortage_text(subject: str, details: Sequence[FailureDetail], node_count: in
         if max(allocatable_amounts):
             return f"{message_prefix} {request_text}, only {range_phrase} allocatable"
         return f"{message_prefix} {request_text}, {'the node has' if node_count == 1 else 'these nodes have'} none"
-    free_amounts = [
-        max(failure_detail.free or 0, 0) for failure_detail in details
-    ]  # negative on an overcommitted node
+    free_amounts = [max(detail.free or 0, 0) for detail in details]  # negative on an overcommitted node
     request_text, range_phrase = _request_and_range_texts(subject, requested_amount, free_amounts)
     if max(free_amounts) == 0 and allocatable_amounts and 0 < min(allocatable_amounts) < max(allocatable_amounts):
         return f"{message_prefix} {request_text}, none free ({range_text(subject, allocatable_amounts)} per node)"

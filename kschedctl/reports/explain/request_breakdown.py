@@ -20,25 +20,16 @@ _FIT_PLUGIN: Final = NodeResourcesFit.spec.name
 def request_breakdowns(pod: AdmittedPod, nodes: Sequence[NodeReport]) -> list[str]:
     """Explain each unmet request that is not obvious: `cpu 1.2: containers 0.7, sidecars 0.5`."""
     unmet_requests = sorted(_unmet_requests(nodes).items())
-    return [
-        breakdown_text
-        for resource, requested_amount in unmet_requests
-        if (breakdown_text := _breakdown_text(resource, requested_amount, pod)) is not None
-    ]
+    texts = (_breakdown_text(resource, amount, pod) for resource, amount in unmet_requests)
+    return [text for text in texts if text is not None]
 
 
 def _unmet_requests(nodes: Sequence[NodeReport]) -> dict[str, int]:
     """Map each insufficient resource to the pod's request."""
-    failures = {id(node.all_failures): node.all_failures for node in nodes}.values()
-    fit_failures = (
-        failure for node_failures in failures for failure in node_failures if failure.plugin == _FIT_PLUGIN
-    )
-    return {
-        failure_detail.cause.key: failure_detail.needs
-        for fit_failure in fit_failures
-        for failure_detail in fit_failure.details
-        if failure_detail.needs is not None
-    }
+    failure_lists = {id(node.all_failures): node.all_failures for node in nodes}.values()
+    fit_failures = (failure for failures in failure_lists for failure in failures if failure.plugin == _FIT_PLUGIN)
+    details = (detail for failure in fit_failures for detail in failure.details)
+    return {detail.cause.key: detail.needs for detail in details if detail.needs is not None}
 
 
 def _breakdown_text(resource: str, requested_amount: int, pod: AdmittedPod) -> str | None:
@@ -65,11 +56,7 @@ def _defaulting_notes(resource: str, pod: AdmittedPod) -> Iterator[str]:
         if resource in container.resources.limits:
             yield f"{container.name} sets no request, so its limit applies"
         elif (
-            sum_requests(
-                resource,
-                [pod_container for pod_container in _all_containers(pod.spec) if pod_container.name == container.name],
-            )
-            != ZERO
+            sum_requests(resource, [each for each in _all_containers(pod.spec) if each.name == container.name]) != ZERO
         ):
             yield f"{container.name} sets no request, so the LimitRange default applies"
 

@@ -50,20 +50,12 @@ def _consumers_on_node(decision: Decision, node: NodeReport) -> Iterator[Holder]
     affinity_matches = _affinity_matches(decision, pod_records)
     for detail in details:
         if detail.cause.code == CauseCode.VOLUME_ATTACH_LIMIT:
-            amounts_by_pod = [
-                (_attached_volume_count(decision, node_pod_record, detail.cause.key), node_pod_record)
-                for node_pod_record in pod_records
-            ]
+            amounts = [(_attached_volume_count(decision, pod, detail.cause.key), pod) for pod in pod_records]
         else:
-            amounts_by_pod = [
-                (node_pod_record.pod_class.requests.get(detail.cause.key, 0), node_pod_record)
-                for node_pod_record in pod_records
-            ]
-        for amount, pod_record in sorted(
-            amounts_by_pod, key=lambda amount_and_record: (-amount_and_record[0], amount_and_record[1].full_name)
-        ):
+            amounts = [(pod.pod_class.requests.get(detail.cause.key, 0), pod) for pod in pod_records]
+        for amount, record in sorted(amounts, key=lambda item: (-item[0], item[1].full_name)):
             if amount:
-                consumer = _consumer_report(decision, node.name, detail, amount, pod_record)
+                consumer = _consumer_report(decision, node.name, detail, amount, record)
                 yield replace(consumer, needed_by_affinity=affinity_matches == [consumer.pod])
 
 
@@ -71,63 +63,61 @@ def _affinity_matches(decision: Decision, pod_records: Sequence[PodRecord]) -> l
     """Name the pods that match all of the pod's required affinity terms, if it has any."""
     affinity_terms = parse_affinity_terms(decision.pod.pod.spec, decision.pod.namespace).required
     matching_pod_names = []
-    for pod_record in pod_records if affinity_terms else ():
-        namespace = decision.cluster.objects.find(Namespace, pod_record.namespace)
+    for record in pod_records if affinity_terms else ():
+        namespace = decision.cluster.objects.find(Namespace, record.namespace)
         namespace_labels = namespace.metadata.labels if namespace else {}
-        if all(term.matches(pod_record.namespace, namespace_labels, pod_record.pod.labels) for term in affinity_terms):
-            matching_pod_names.append(pod_record.full_name)
+        if all(term.matches(record.namespace, namespace_labels, record.pod.labels) for term in affinity_terms):
+            matching_pod_names.append(record.full_name)
     return matching_pod_names
 
 
-def _attached_volume_count(decision: Decision, pod_record: PodRecord, driver: str) -> int:
+def _attached_volume_count(decision: Decision, record: PodRecord, driver: str) -> int:
     """Count a pod's attached volumes for a driver. A shared volume counts for every pod."""
-    if not may_attach(pod_record.pod):
+    if not may_attach(record.pod):
         return 0
     storage_catalog = ClusterStorage.of(decision.cluster).catalog
     try:
-        attachments = attachable_volumes(pod_record.pod, storage_catalog, COUNTED_PLUGINS, strict=False)
+        attachments = attachable_volumes(record.pod, storage_catalog, COUNTED_PLUGINS, strict=False)
     except AttachmentError:
         return 0
     return sum(attached_driver == driver for attached_driver in attachments.values())
 
 
-def _consumer_report(
-    decision: Decision, node: str, detail: FailureDetail, amount: int, pod_record: PodRecord
-) -> Holder:
-    owner, own = pod_record.pod.metadata.controller, decision.pod.pod.metadata.controller
+def _consumer_report(decision: Decision, node: str, detail: FailureDetail, amount: int, record: PodRecord) -> Holder:
+    owner, own = record.pod.metadata.controller, decision.pod.pod.metadata.controller
     return Holder(
         node=node,
         resource=detail.subject,
-        pod=pod_record.full_name,
+        pod=record.full_name,
         amount=amount,
-        priority=pod_record.priority,
+        priority=record.priority,
         owner=f"{owner.kind}/{owner.name}" if owner else None,
-        terminating=pod_record.pod.is_terminating,
-        terminating_seconds=_terminating_seconds(decision, pod_record),
-        stays=is_daemon_set_pod(pod_record.pod) or is_static_pod(pod_record.pod),
+        terminating=record.pod.is_terminating,
+        terminating_seconds=_terminating_seconds(decision, record),
+        stays=is_daemon_set_pod(record.pod) or is_static_pod(record.pod),
         is_sibling=owner is not None
         and own is not None
-        and (owner.kind, owner.name, pod_record.namespace) == (own.kind, own.name, decision.pod.namespace),
-        why=_request_breakdown(detail.cause.key, amount, pod_record)
+        and (owner.kind, owner.name, record.namespace) == (own.kind, own.name, decision.pod.namespace),
+        why=_request_breakdown(detail.cause.key, amount, record)
         if detail.cause.code == CauseCode.INSUFFICIENT_RESOURCE
         else "",
     )
 
 
-def _terminating_seconds(decision: Decision, pod_record: PodRecord) -> int | None:
-    deleted_at, now = pod_record.pod.metadata.deletion_timestamp, decision.cluster.looked_at
+def _terminating_seconds(decision: Decision, record: PodRecord) -> int | None:
+    deleted_at, now = record.pod.metadata.deletion_timestamp, decision.cluster.looked_at
     if deleted_at is None or now is None:
         return None
     return max(0, (now - parse_start_time(deleted_at)) // 10**9)
 
 
-def _request_breakdown(resource: str, amount: int, pod_record: PodRecord) -> str:
+def _request_breakdown(resource: str, amount: int, record: PodRecord) -> str:
     """Explain a request that differs from the sum of the pod's containers."""
-    spec_request = pod_requests(pod_record.pod.spec).get(resource)
+    spec_request = pod_requests(record.pod.spec).get(resource)
     if spec_request is not None and to_resource_units(resource, spec_request) != amount:
         request_text = format_resource_amount(resource, to_resource_units(resource, spec_request))
         return f"resize pending, spec requests {request_text}"
-    return request_parts_text(resource, pod_record.pod.spec)
+    return request_parts_text(resource, record.pod.spec)
 
 
 def blocked_by_rows(report: Explanation) -> Iterator[tuple[str, str]]:
@@ -140,25 +130,17 @@ def blocked_by_rows(report: Explanation) -> Iterator[tuple[str, str]]:
         if consumer.node == node and not consumer.needed_by_affinity:
             consumers_by_pod.setdefault(consumer.pod, []).append(consumer)
     holdings_per_pod = list(consumers_by_pod.values())
-    if holdings_per_pod[1:] and {
-        reason_group.cause.code for reason_group in report.reasons if node in reason_group.nodes
-    } == {CauseCode.VOLUME_ATTACH_LIMIT}:
+    cause_codes = {reason.cause.code for reason in report.reasons if node in reason.nodes}
+    if holdings_per_pod[1:] and cause_codes == {CauseCode.VOLUME_ATTACH_LIMIT}:
         # Pods can share a volume, so their counts would not add up to the node's.
-        yield (
-            "blocked by",
-            f"The volumes of {join_names(list(consumers_by_pod))} on {node} (a shared volume counts once)",
-        )
+        pod_names = join_names(list(consumers_by_pod))
+        yield "blocked by", f"The volumes of {pod_names} on {node} (a shared volume counts once)"
         return
     for i, pod_holdings in enumerate(holdings_per_pod[:_MAX_SHOWN]):
         yield "" if i else "blocked by", _consumer_text(pod_holdings)
     if omitted_pods := holdings_per_pod[_MAX_SHOWN:]:
-        yield (
-            "",
-            (
-                f"{plural(len(omitted_pods), 'more pod')} with "
-                f"{_total_amounts_text([holding for pod_holdings in omitted_pods for holding in pod_holdings])}"
-            ),
-        )
+        omitted_holdings = [holding for pod_holdings in omitted_pods for holding in pod_holdings]
+        yield "", f"{plural(len(omitted_pods), 'more pod')} with {_total_amounts_text(omitted_holdings)}"
 
 
 def _consumer_text(pod_holdings: Sequence[Holder]) -> str:
@@ -175,10 +157,8 @@ def consumer_remarks_text(consumer: Holder) -> str:
 
 def _consumer_remarks(consumer: Holder) -> Iterator[str]:
     if consumer.terminating:
-        terminating_seconds = consumer.terminating_seconds
-        yield (
-            "terminating" if terminating_seconds is None else f"terminating for {format_duration(terminating_seconds)}"
-        )
+        seconds = consumer.terminating_seconds
+        yield ("terminating" if seconds is None else f"terminating for {format_duration(seconds)}")
     if consumer.stays:
         yield "cannot move to another node"
     if consumer.needed_by_affinity:
@@ -200,32 +180,23 @@ def device_consumers(decision: Decision, rejected_nodes: Sequence[NodeReport]) -
     contended_nodes: set[str] = set()
     for failures, node_names in group_by_failures(rejected_nodes):
         causes = [detail.cause for failure in failures for detail in failure.details]
-        if any(failure_cause.code == CauseCode.DEVICES and failure_cause.name for failure_cause in causes) and all(
-            failure_cause.code not in NODE_EXCLUDING_CAUSES for failure_cause in causes
-        ):
+        is_contended = any(cause.code == CauseCode.DEVICES and cause.name for cause in causes)
+        if is_contended and all(cause.code not in NODE_EXCLUDING_CAUSES for cause in causes):
             contended_nodes.update(node_names)
     consumers: dict[str, DeviceHolder] = {}
     for node in nearest_nodes([node for node in rejected_nodes if node.name in contended_nodes], 1):
         details = decision.row_details(decision.cluster.nodes.row_of[node.name])
-        for held_device in dict.fromkeys(held_device for detail in details for held_device in detail.held):
-            claim = f"{held_device.namespace}/{held_device.claim}"
-            pods = [f"{held_device.namespace}/{pod}" for pod in held_device.pods]
-            consumers.setdefault(claim, DeviceHolder(claim=claim, pods=pods, devices=[])).devices.append(
-                held_device.device
-            )
+        for held in dict.fromkeys(held for detail in details for held in detail.held):
+            claim = f"{held.namespace}/{held.claim}"
+            pods = [f"{held.namespace}/{pod}" for pod in held.pods]
+            consumers.setdefault(claim, DeviceHolder(claim=claim, pods=pods, devices=[])).devices.append(held.device)
     return list(consumers.values())
 
 
 def unrequested_devices(decision: Decision) -> list[str]:
     """List the taint keys that name an extended resource, such as a GPU, that the pod does not request."""
-    resource_taint_keys = {taint.key for taint in decision.cluster.nodes.taints} & set(
-        decision.cluster.resources.names
-    )
-    return sorted(
-        taint_key
-        for taint_key in resource_taint_keys
-        if "/" in taint_key and not decision.pod.pod_class.requests.get(taint_key)
-    )
+    keys = {taint.key for taint in decision.cluster.nodes.taints} & set(decision.cluster.resources.names)
+    return sorted(key for key in keys if "/" in key and not decision.pod.pod_class.requests.get(key))
 
 
 def device_consumer_rows(consumers: Sequence[DeviceHolder], nodes: Collection[str] = ()) -> Iterator[tuple[str, str]]:

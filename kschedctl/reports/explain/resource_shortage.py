@@ -21,34 +21,26 @@ def resource_shortages(decision: Decision, nodes: Sequence[NodeReport]) -> list[
     """Measure each scarce resource on the nodes that fail only on resources, or else on all nodes."""
     cluster = decision.cluster
     resource_only_nodes = [
-        node_name
-        for entries, node_names in group_by_failures(nodes)
-        if _fails_only_on_resources(entries)
-        for node_name in node_names
+        name for failures, names in group_by_failures(nodes) if _fails_only_on_resources(failures) for name in names
     ]
     node_names = resource_only_nodes or [node.name for node in nodes]
-    node_rows = np.array([cluster.nodes.row_of[resource_name] for resource_name in node_names], np.int64)
+    node_rows = np.array([cluster.nodes.row_of[name] for name in node_names], np.int64)
     unmet_requests = {
-        failure_detail.cause.key: failure_detail.needs
+        detail.cause.key: detail.needs
         for failures, _ in group_by_failures(nodes)
         for failure in failures
         if failure.plugin == _FIT_PLUGIN
-        for failure_detail in failure.details
-        if failure_detail.needs is not None and failure_detail.cause.code == CauseCode.INSUFFICIENT_RESOURCE
+        for detail in failure.details
+        if detail.needs is not None and detail.cause.code == CauseCode.INSUFFICIENT_RESOURCE
     }
     if not unmet_requests or not len(node_rows):
         return []
-    pod_requests = {
-        resource_name: requested_amount
-        for resource_name, requested_amount in decision.pod.pod_class.requests.items()
-        if requested_amount > 0
-    }
     fits_when_empty = np.ones(len(node_rows), bool)
-    for resource_name, requested_amount in pod_requests.items():
-        resource_column = cluster.resources.column(resource_name)
-        fits_when_empty &= (
-            cluster.nodes.allocatable[node_rows, resource_column] if resource_column is not None else 0
-        ) >= requested_amount
+    for resource_name, requested_amount in decision.pod.pod_class.requests.items():
+        if requested_amount > 0:
+            resource_column = cluster.resources.column(resource_name)
+            allocatable = cluster.nodes.allocatable[node_rows, resource_column] if resource_column is not None else 0
+            fits_when_empty &= allocatable >= requested_amount
     entries = []
     for resource_name, requested_amount in sorted(unmet_requests.items()):
         resource_column = cluster.resources.column(resource_name)
@@ -95,9 +87,7 @@ def shortage_texts(shortages: Sequence[Room]) -> Iterator[str]:
     shortages = [each for each in shortages if each.verdict == "LargerThanAnyNode"] or shortages
     if any(shortage.verdict == "NotTogether" for shortage in shortages):
         requests_text = " and ".join(
-            f"{format_resource_amount(resource_shortage.resource, resource_shortage.needs)} "
-            f"{resource_shortage.resource}"
-            for resource_shortage in shortages
+            f"{format_resource_amount(each.resource, each.needs)} {each.resource}" for each in shortages
         )
         yield f"Even when empty, no eligible node can provide {requests_text} along with the pod's other requests"
         return

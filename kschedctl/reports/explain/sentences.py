@@ -57,26 +57,17 @@ def cause_lines(report: Explanation, *, with_detail: bool = False) -> list[str]:
 
 
 def _nominated_victims(preemption: PreemptionReport) -> list[Victim]:
-    return next(
-        (
-            preemption_candidate.victims
-            for preemption_candidate in preemption.candidates
-            if preemption_candidate.node == preemption.nominated
-        ),
-        [],
-    )
+    return next((each.victims for each in preemption.candidates if each.node == preemption.nominated), [])
 
 
 def preempting_text(preemption: PreemptionReport) -> str:
     """Say where the pod fits, and at whose expense."""
-    victim_names = [f"{victim.namespace}/{victim.name}" for victim in _nominated_victims(preemption)] or [
-        "lower-priority pods"
-    ]
-    tie_clause = f" (tied with {plural(len(preemption.chosen) - 1, 'other node')})" if preemption.chosen[1:] else ""
-    return (
-        f"on {preemption.nominated}{tie_clause} only by preempting "
-        f"{plural(len(victim_names), 'pod') if victim_names[1:] else victim_names[0]}"
+    victim_names = [f"{victim.namespace}/{victim.name}" for victim in _nominated_victims(preemption)]
+    victims_text = (
+        plural(len(victim_names), "pod") if victim_names[1:] else next(iter(victim_names), "lower-priority pods")
     )
+    tie_clause = f" (tied with {plural(len(preemption.chosen) - 1, 'other node')})" if preemption.chosen[1:] else ""
+    return f"on {preemption.nominated}{tie_clause} only by preempting {victims_text}"
 
 
 def _group_verdict(report: Explanation) -> str | None:
@@ -103,10 +94,8 @@ def score_summary(report: Explanation) -> str:
         return feasible_text
     if report.ties:
         return f"Score {nodes_by_score[0].total} each; {feasible_text}"
-    return (
-        f"Score {nodes_by_score[0].total}, next best {nodes_by_score[1].total} "
-        f"({nodes_by_score[1].name}); {feasible_text}"
-    )
+    best, runner_up = nodes_by_score[:2]
+    return f"Score {best.total}, next best {runner_up.total} ({runner_up.name}); {feasible_text}"
 
 
 def _feasible_text(report: Explanation) -> str:
@@ -115,10 +104,8 @@ def _feasible_text(report: Explanation) -> str:
         1 for node in report.nodes if not node.feasible and node.status is None and not node.all_failures
     )
     if unevaluated_count:
-        return (
-            f"{report.feasible} feasible of {report.cluster.nodes - unevaluated_count} "
-            f"evaluated, {node_count_text} in total"
-        )
+        evaluated_count = report.cluster.nodes - unevaluated_count
+        return f"{report.feasible} feasible of {evaluated_count} evaluated, {node_count_text} in total"
     return f"{report.feasible} of {node_count_text} feasible"
 
 
@@ -126,12 +113,7 @@ def ranked_nodes(report: Explanation) -> list[NodeReport]:
     """Sort the scored nodes: the selected one first, then by score and name."""
     scored_nodes = [node for node in report.nodes if node.total is not None]
     return sorted(
-        scored_nodes,
-        key=lambda scored_node: (
-            scored_node.name != report.selected_node,
-            -(scored_node.total or 0),
-            natural_key(scored_node.name),
-        ),
+        scored_nodes, key=lambda node: (node.name != report.selected_node, -(node.total or 0), natural_key(node.name))
     )
 
 
@@ -162,12 +144,8 @@ def pod_spared_by_never_policy(report: Explanation) -> Holder | None:
     if report.preemption is None or report.preemption.message != REASON_POLICY_NEVER:
         return None
     evictable_consumers = (consumer for consumer in report.holders if not (consumer.terminating or consumer.stays))
-    lowest_priority_pod = min(evictable_consumers, key=lambda consumer: consumer.priority, default=None)
-    return (
-        lowest_priority_pod
-        if lowest_priority_pod is not None and lowest_priority_pod.priority < (report.pod.priority or 0)
-        else None
-    )
+    lowest = min(evictable_consumers, key=lambda consumer: consumer.priority, default=None)
+    return lowest if lowest is not None and lowest.priority < (report.pod.priority or 0) else None
 
 
 def preemption_text(preemption: PreemptionReport) -> str:
@@ -201,18 +179,13 @@ def preemption_remarks(preemption: PreemptionReport) -> list[str]:
 
 def victim_order_notes(report: Explanation) -> list[str]:
     """State the rule that chose between pods of equal priority, if the report shows one that stays."""
-    priority_by_victim = (
-        {f"{victim.namespace}/{victim.name}": victim.priority for victim in _nominated_victims(report.preemption)}
-        if report.preemption
-        else {}
-    )
-    node = report.preemption and report.preemption.nominated
-    if not any(
-        consumer.node == node
-        and consumer.pod not in priority_by_victim
-        and consumer.priority in priority_by_victim.values()
-        for consumer in report.holders
-    ):
+    if report.preemption is None:
+        return []
+    victims = {
+        f"{victim.namespace}/{victim.name}": victim.priority for victim in _nominated_victims(report.preemption)
+    }
+    neighbors = (holder for holder in report.holders if holder.node == report.preemption.nominated)
+    if not any(holder.pod not in victims and holder.priority in victims.values() for holder in neighbors):
         return []
     return ["At equal priority, kube-scheduler tries to keep the pods that started first, whatever their controller"]
 
@@ -243,54 +216,34 @@ def preemption_effects(preemption: PreemptionReport) -> Iterator[str]:
 
 def _victims_text(preemption: PreemptionReport) -> str:
     """Name the victims on the nominated node."""
-    nominated_candidate = next(
-        (
-            preemption_candidate
-            for preemption_candidate in preemption.candidates
-            if preemption_candidate.node == preemption.nominated
-        ),
-        None,
-    )
-    if nominated_candidate is None or not nominated_candidate.victims:
+    nominated = next((each for each in preemption.candidates if each.node == preemption.nominated), None)
+    if nominated is None or not nominated.victims:
         return ""
-    victim_names = [
-        f"{victim.namespace}/{victim.name} (priority {victim.priority})" for victim in nominated_candidate.victims
-    ]
-    shown_names = (
-        victim_names
-        if len(victim_names) <= _MAX_VICTIMS + 1
-        else [*victim_names[:_MAX_VICTIMS], f"{len(victim_names) - _MAX_VICTIMS} more"]
-    )
-    violations_clause = (
-        f", with {plural(nominated_candidate.pdb_violations, 'PDB violation')}"
-        if nominated_candidate.pdb_violations
-        else ""
-    )
-    return f", evicting {join_names(shown_names, len(shown_names))}{violations_clause}"
+    names = [f"{victim.namespace}/{victim.name} (priority {victim.priority})" for victim in nominated.victims]
+    if len(names) > _MAX_VICTIMS + 1:
+        names = [*names[:_MAX_VICTIMS], f"{len(names) - _MAX_VICTIMS} more"]
+    violations = f", with {plural(nominated.pdb_violations, 'PDB violation')}" if nominated.pdb_violations else ""
+    return f", evicting {join_names(names, len(names))}{violations}"
 
 
 def _preemption_failure_text(preemption: PreemptionReport) -> str:
     """Explain why preemption does not help."""
     if all(failure.code == "Error" and not failure.plugin for failure in preemption.failed):
         return "evicting pods cannot resolve these reasons"
-    nodes_without_victims = [
-        failure.node for failure in preemption.failed if not failure.plugin and failure.code != "Error"
-    ]
+    victimless = [failure.node for failure in preemption.failed if not failure.plugin and failure.code != "Error"]
     still_failing = [failure for failure in preemption.failed if failure.plugin]
-    failure_phrases = (
-        [f"no lower-priority pods on {nodes_phrase(nodes_without_victims)}"] if nodes_without_victims else []
-    )
-    victims_text = "them" if nodes_without_victims else "lower-priority pods"
+    phrases = [f"no lower-priority pods on {nodes_phrase(victimless)}"] if victimless else []
+    victims_text = "them" if victimless else "lower-priority pods"
     for reasons in dict.fromkeys(tuple(failure.reasons) for failure in still_failing):
         nodes = [failure.node for failure in still_failing if tuple(failure.reasons) == reasons]
         fail_verb = "fails" if len(nodes) == 1 else "fail"
-        failure_phrases.append(
+        phrases.append(
             f"kube-scheduler tests {nodes_phrase(nodes)} with all lower-priority pods removed at once, "
             "including the pod that the affinity needs"
             if reasons == (REASON_AFFINITY,)
             else f"{nodes_phrase(nodes)} {fail_verb} even without {victims_text} ({', '.join(reasons)})"
         )
-    return "; ".join(failure_phrases)
+    return "; ".join(phrases)
 
 
 def score_gap_texts(report: Explanation) -> list[str]:

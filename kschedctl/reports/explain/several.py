@@ -64,12 +64,8 @@ def root_report(reports: Sequence[Explanation]) -> Explanation | None:
         if (workload := report.shortfall.workload if report.shortfall else report.pod.workload)
     }
     is_root = first.verdict == "no" and first.pod.workload is None and len(workloads) == 1 and all(follows)
-    return (
-        first
-        if is_root
-        and (first.pod.name or (first.shortfall and first.shortfall.workload.name) or "").startswith(min(workloads)[1])
-        else None
-    )
+    name = first.pod.name or (first.shortfall and first.shortfall.workload.name) or ""
+    return first if is_root and name.startswith(min(workloads)[1]) else None
 
 
 def summary_document(reports: Sequence[Explanation], remedies: Sequence[RemedyReport] = ()) -> ReportDocument:
