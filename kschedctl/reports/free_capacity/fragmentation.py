@@ -71,33 +71,23 @@ def measure_fragmentation(
     node_capacities: Sequence[NodeRoom], cluster: ClusterState, tracked_pods: Iterable[TrackedPod] = ()
 ) -> Fragmentation:
     """Measure fragmentation in the final `cluster`. Pending `tracked_pods` add their pod sizes."""
-    pending_sizes = most_common_sizes(
-        (tracked_pod.record for tracked_pod in tracked_pods if tracked_pod.pending and tracked_pod.record is not None),
-        _MAX_PENDING_SIZES,
-    )
+    pending_records = (pod.record for pod in tracked_pods if pod.pending and pod.record is not None)
+    pending_sizes = most_common_sizes(pending_records, _MAX_PENDING_SIZES)
     common_pod_sizes = common_bound_pod_sizes(cluster, _MAX_SIZES)
-    running_count_by_size = {tuple(pod_size.requests.items()): pod_size.pods for pod_size in common_pod_sizes}
-    pending_count_by_size = {tuple(pod_size.requests.items()): pod_size.pods for pod_size in pending_sizes}
-    schedulable_nodes = [node_capacity for node_capacity in node_capacities if node_capacity.is_open]
+    running_counts = {tuple(size.requests.items()): size.pods for size in common_pod_sizes}
+    pending_counts = {tuple(size.requests.items()): size.pods for size in pending_sizes}
+    schedulable_nodes = [node for node in node_capacities if node.is_open]
     capacity_before = {
-        node_capacity.name: replace(node_capacity, after=node_capacity.before)
-        for node_capacity in node_capacities
-        if node_capacity.before is not None
+        node.name: replace(node, after=node.before) for node in node_capacities if node.before is not None
     }
-    free_amounts_before = _free_amount_lookup(
-        [node_capacity for node_capacity in capacity_before.values() if node_capacity.is_open]
-    )
-    free_amounts_after = _free_amount_lookup(schedulable_nodes)
+    free_before = _free_amount_lookup([node for node in capacity_before.values() if node.is_open])
+    free_after = _free_amount_lookup(schedulable_nodes)
     return Fragmentation(
         sizes=[
             _size_capacity(
-                dict(size),
-                free_amounts_before,
-                free_amounts_after,
-                running_count_by_size.get(size, 0),
-                pending_count_by_size.get(size, 0),
+                dict(size), free_before, free_after, running_counts.get(size, 0), pending_counts.get(size, 0)
             )
-            for size in pending_count_by_size | running_count_by_size
+            for size in pending_counts | running_counts
         ],
         groups=[
             _group_capacity(group_by, group_name, member_nodes, capacity_before)
@@ -112,9 +102,9 @@ def measure_fragmentation(
 def node_size_text(node_capacity: NodeRoom) -> str:
     """Describe a node's size: `4 cpu, 16Gi memory, 2 nvidia.com/gpu`."""
     amount_texts = [
-        f"{format_resource_amount(resource_name, amount)} {resource_name}"
-        for resource_name, amount in node_capacity.allocatable.items()
-        if resource_name in ("cpu", "memory") or "/" in resource_name
+        f"{format_resource_amount(name, amount)} {name}"
+        for name, amount in node_capacity.allocatable.items()
+        if name in ("cpu", "memory") or "/" in name
     ]
     return ", ".join(amount_texts)
 
@@ -132,33 +122,28 @@ def _group_nodes(
     node_capacities: Sequence[NodeRoom], group_key: Callable[[NodeRoom], str | None]
 ) -> list[tuple[str, list[NodeRoom]]]:
     nodes_by_group: dict[str, list[NodeRoom]] = {}
-    for node_capacity in node_capacities:
-        group_name = group_key(node_capacity)
+    for node in node_capacities:
+        group_name = group_key(node)
         if group_name is not None:
-            nodes_by_group.setdefault(group_name, []).append(node_capacity)
+            nodes_by_group.setdefault(group_name, []).append(node)
     return sorted(nodes_by_group.items())
 
 
 def _group_capacity(
     group_by: _GroupBy, group_name: str, node_capacities: Sequence[NodeRoom], capacity_before: Mapping[str, NodeRoom]
 ) -> GroupRoom:
-    schedulable_nodes = [node_capacity for node_capacity in node_capacities if node_capacity.is_open]
-    schedulable_before = [
-        earlier_capacity
-        for node_capacity in node_capacities
-        if (earlier_capacity := capacity_before.get(node_capacity.name)) is not None and earlier_capacity.is_open
-    ]
-    resource_names = dict.fromkeys(
-        resource for node_capacity in node_capacities for resource in node_capacity.allocatable
-    )
+    schedulable_nodes = [node for node in node_capacities if node.is_open]
+    earlier_nodes = (capacity_before.get(node.name) for node in node_capacities)
+    schedulable_before = [node for node in earlier_nodes if node is not None and node.is_open]
+    resource_names = dict.fromkeys(resource for node in node_capacities for resource in node.allocatable)
     return GroupRoom(
         by=group_by,
         name=group_name,
         nodes=len(schedulable_nodes),
-        allocatable=_sum_by_resource(node_capacity.allocatable for node_capacity in schedulable_nodes),
-        allocatable_before=_sum_by_resource(node_capacity.allocatable for node_capacity in schedulable_before),
-        before=_sum_by_resource(node_capacity.after or {} for node_capacity in schedulable_before),
-        after=_sum_by_resource(node_capacity.after or {} for node_capacity in schedulable_nodes),
+        allocatable=_sum_by_resource(node.allocatable for node in schedulable_nodes),
+        allocatable_before=_sum_by_resource(node.allocatable for node in schedulable_before),
+        before=_sum_by_resource(node.after or {} for node in schedulable_before),
+        after=_sum_by_resource(node.after or {} for node in schedulable_nodes),
         stranded_before=_stranded_by_resource(resource_names, schedulable_before),
         stranded=_stranded_by_resource(resource_names, schedulable_nodes),
     )
@@ -172,8 +157,8 @@ def _stranded_by_resource(resource_names: Iterable[str], node_capacities: Sequen
 def _sum_by_resource(amounts: Iterable[Mapping[str, int]]) -> dict[str, int]:
     total_by_resource: dict[str, int] = {}
     for amount_by_resource in amounts:
-        for resource_name, amount in amount_by_resource.items():
-            total_by_resource[resource_name] = total_by_resource.get(resource_name, 0) + amount
+        for name, amount in amount_by_resource.items():
+            total_by_resource[name] = total_by_resource.get(name, 0) + amount
     return total_by_resource
 
 
@@ -193,9 +178,7 @@ def _size_capacity(
         before=sum(_fit_counts(pod_requests, free_amounts_before)),
         after=sum(fit_counts),
         nodes=sum(fit_count > 0 for fit_count in fit_counts),
-        in_one_piece=min(
-            sum(free_amounts_after(resource_name)) // amount for resource_name, amount in pod_requests.items()
-        ),
+        in_one_piece=min(sum(free_amounts_after(name)) // amount for name, amount in pod_requests.items()),
     )
 
 
@@ -207,8 +190,7 @@ def _free_amount_lookup(nodes: Sequence[NodeRoom]) -> Callable[[str], list[int]]
 def _fit_counts(requests: Mapping[str, int], free_amounts_of: Callable[[str], list[int]]) -> list[int]:
     """Return how many pods fit on each node."""
     fits_per_resource = (
-        [free_amount // amount for free_amount in free_amounts_of(resource_name)]
-        for resource_name, amount in {**requests, **_POD_SLOT}.items()
+        [free // amount for free in free_amounts_of(name)] for name, amount in {**requests, **_POD_SLOT}.items()
     )
     return list(map(min, zip(*fits_per_resource, strict=True)))
 
@@ -216,20 +198,14 @@ def _fit_counts(requests: Mapping[str, int], free_amounts_of: Callable[[str], li
 def _unusable_capacity(node_capacities: Sequence[NodeRoom], pending_sizes: Sequence[PodSize]) -> dict[str, int]:
     unusable_by_resource, free_amounts_of = {}, _free_amount_lookup(node_capacities)
     resource_names = dict.fromkeys(
-        resource_name
-        for pod_size in pending_sizes
-        for resource_name in pod_size.requests
-        if resource_name not in ("cpu", "memory")
+        name for size in pending_sizes for name in size.requests if name not in ("cpu", "memory")
     )
     for resource_name in resource_names:
-        fit_counts = [
-            _fit_counts(pod_size.requests, free_amounts_of)
-            for pod_size in pending_sizes
-            if resource_name in pod_size.requests
-        ]
+        sizes = [size for size in pending_sizes if resource_name in size.requests]
+        fit_counts = [_fit_counts(size.requests, free_amounts_of) for size in sizes]
         unusable_amount = sum(
-            free_amount
-            for free_amount, *node_fit_counts in zip(free_amounts_of(resource_name), *fit_counts, strict=True)
+            free
+            for free, *node_fit_counts in zip(free_amounts_of(resource_name), *fit_counts, strict=True)
             if not any(node_fit_counts)
         )
         if unusable_amount:

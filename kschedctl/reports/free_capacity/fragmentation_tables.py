@@ -22,11 +22,10 @@ def fragmentation_blocks(fragmentation: Fragmentation | None) -> Iterator[Block]
         return
     if fragmentation.useless:
         yield FactList.from_pairs(
-            ("unusable", _unusable_text(resource_name, amount))
-            for resource_name, amount in fragmentation.useless.items()
+            ("unusable", _unusable_text(name, amount)) for name, amount in fragmentation.useless.items()
         )
     size_groups = sorted(
-        (group for group in fragmentation.groups if group.by == "shape"), key=lambda size_group: -size_group.nodes
+        (group for group in fragmentation.groups if group.by == "shape"), key=lambda group: -group.nodes
     )
     if size_groups:
         yield MediaSpecificBlock(FULL_MEDIA, partial(_node_sizes_table, size_groups))
@@ -36,18 +35,16 @@ def fragmentation_blocks(fragmentation: Fragmentation | None) -> Iterator[Block]
         yield MediaSpecificBlock(FULL_MEDIA, partial(_pod_sizes_table, fragmentation.sizes))
 
 
-def _unusable_text(resource_name: str, amount: int) -> str:
+def _unusable_text(name: str, amount: int) -> str:
     be_verb = "is" if amount == 1 else "are"
-    free_text = f"{format_resource_amount(resource_name, amount)} {resource_name} {be_verb} free"
+    free_text = f"{format_resource_amount(name, amount)} {name} {be_verb} free"
     return f"{free_text} on nodes where no pending pod that requests it fits"
 
 
 def _requested_resources(groups: Sequence[GroupRoom]) -> list[str]:
-    resource_names = dict.fromkeys(resource_name for group in groups for resource_name in group.allocatable)
+    resource_names = dict.fromkeys(name for group in groups for name in group.allocatable)
     return [
-        resource_name
-        for resource_name in resource_names
-        if any(group.after.get(resource_name) or group.before.get(resource_name) for group in groups)
+        name for name in resource_names if any(group.after.get(name) or group.before.get(name) for group in groups)
     ]
 
 
@@ -56,7 +53,7 @@ def _node_sizes_table(groups: Sequence[GroupRoom]) -> Table:
     columns = [
         Column("node size", CellKind.NAME_CUT),
         Column("nodes", CellKind.NUMBER),
-        *(Column(resource_name, CellKind.NAME) for resource_name in resource_names),
+        *(Column(name, CellKind.NAME) for name in resource_names),
     ]
 
     def node_size_row(group: GroupRoom) -> Row:
@@ -68,15 +65,11 @@ def _node_sizes_table(groups: Sequence[GroupRoom]) -> Table:
 
 def _stranded_table(groups: Sequence[GroupRoom]) -> Table:
     resource_names = [
-        resource_name
-        for resource_name in dict.fromkeys(resource_name for group in groups for resource_name in group.allocatable)
-        if resource_name != PODS
-        and any(resource_name in group.stranded or resource_name in group.stranded_before for group in groups)
+        name
+        for name in dict.fromkeys(name for group in groups for name in group.allocatable)
+        if name != PODS and any(name in group.stranded or name in group.stranded_before for group in groups)
     ]
-    columns = [
-        Column("stranded", CellKind.NAME_CUT),
-        *(Column(resource_name, CellKind.NAME) for resource_name in resource_names),
-    ]
+    columns = [Column("stranded", CellKind.NAME_CUT), *(Column(name, CellKind.NAME) for name in resource_names)]
 
     def stranded_row(group: GroupRoom) -> Row:
         label = {"cluster": _ALL_NODES_LABEL, "shape": f"size {group.name}"}.get(group.by, f"{group.by} {group.name}")
@@ -90,7 +83,7 @@ def _stranded_table(groups: Sequence[GroupRoom]) -> Table:
 
 
 def _pod_sizes_table(pod_sizes: Sequence[SizeRoom]) -> Table:
-    has_pending = any(pod_size.pending for pod_size in pod_sizes)
+    has_pending = any(size.pending for size in pod_sizes)
     columns = [
         Column("pod size", CellKind.NAME_CUT),
         Column("running", CellKind.NUMBER),
@@ -101,27 +94,20 @@ def _pod_sizes_table(pod_sizes: Sequence[SizeRoom]) -> Table:
         Column("pooled", CellKind.NUMBER),
     ]
 
-    def pod_size_row(pod_size: SizeRoom) -> Row:
+    def pod_size_row(size: SizeRoom) -> Row:
         size_text = ", ".join(
-            f"{format_resource_amount(resource_name, amount)} {resource_name}"
-            for resource_name, amount in pod_size.requests.items()
+            f"{format_resource_amount(name, amount)} {name}" for name, amount in size.requests.items()
         )
-        pod_counts = [pod_size.running, *([pod_size.pending] if has_pending else [])]
-        return Row([size_text, *pod_counts, pod_size.before, pod_size.after, pod_size.nodes, pod_size.in_one_piece])
+        pod_counts = [size.running, *([size.pending] if has_pending else [])]
+        return Row([size_text, *pod_counts, size.before, size.after, size.nodes, size.in_one_piece])
 
     table_note = "Each size is counted alone, by requests only. Pooled: if all free capacity were on one node."
-    return Table(
-        columns,
-        [pod_size_row(pod_size) for pod_size in pod_sizes],
-        row_noun="size",
-        limits=UNLIMITED,
-        notes=[table_note],
-    )
+    return Table(columns, list(map(pod_size_row, pod_sizes)), row_noun="size", limits=UNLIMITED, notes=[table_note])
 
 
-def _change_text(group: GroupRoom, before: Mapping[str, int], after: Mapping[str, int], resource_name: str) -> str:
+def _change_text(group: GroupRoom, before: Mapping[str, int], after: Mapping[str, int], name: str) -> str:
     """Format two amounts as percentages of what a group had allocatable at each time."""
     return " -> ".join(
-        f"{amounts.get(resource_name, 0) / totals[resource_name] * 100:.0f}%" if totals.get(resource_name) else "-"
+        f"{amounts.get(name, 0) / totals[name] * 100:.0f}%" if totals.get(name) else "-"
         for amounts, totals in ((before, group.allocatable_before), (after, group.allocatable))
     )

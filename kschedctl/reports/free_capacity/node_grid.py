@@ -27,18 +27,15 @@ def capacity_grid(
         title,
         [replace(group, nodes=[describe(group, *node) for node in group.nodes]) for group in groups],
         grouped_by,
-        shadings=[
-            _free_capacity_shading(resource, node_capacities) for resource in charted_resources(node_capacities)
-        ],
+        shadings=[_free_capacity_shading(name, node_capacities) for name in charted_resources(node_capacities)],
         partitions=_partitions(node_capacities),
     )
 
 
 def node_capacity_text(node_capacity: NodeRoom) -> str:
     """Describe a node's location, free capacity and largest pods."""
-    node_facts = [
-        label for label in (node_capacity.zone, node_capacity.pool, node_capacity.rack, node_capacity.closed) if label
-    ]
+    labels = (node_capacity.zone, node_capacity.pool, node_capacity.rack, node_capacity.closed)
+    node_facts = [label for label in labels if label]
     if node_capacity.after is None:
         return ", ".join([*node_facts, "removed"])
     for resource in charted_resources([node_capacity]):
@@ -52,15 +49,9 @@ def node_capacity_text(node_capacity: NodeRoom) -> str:
 
 
 def _free_capacity_shading(resource: str, node_capacities: Sequence[NodeRoom]) -> NodeShading:
-    requested_fractions = ((node_capacity.name, node_capacity.share(resource)) for node_capacity in node_capacities)
-    return NodeShading(
-        f"free {resource}",
-        {
-            node_name: min(max(0.0, 1 - requested_fraction), 1.0)
-            for node_name, requested_fraction in requested_fractions
-            if requested_fraction is not None
-        },
-    )
+    shares = ((node.name, node.share(resource)) for node in node_capacities)
+    free_by_node = {name: min(max(0.0, 1 - share), 1.0) for name, share in shares if share is not None}
+    return NodeShading(f"free {resource}", free_by_node)
 
 
 def _partitions(node_capacities: Sequence[NodeRoom]) -> list[NodePartition]:
@@ -102,16 +93,13 @@ def capacity_charts(
         for node_name, _ in described_nodes:
             ungrouped_nodes.pop(node_name, None)
     leftover_groups: dict[str, list[tuple[str, str]]] = {default_label: []}
-    for node_capacity in ungrouped_nodes.values():
-        leftover_groups.setdefault(
-            node_capacity.closed or ("removed" if node_capacity.after is None else default_label), []
-        ).append((node_capacity.name, ""))
+    for node in ungrouped_nodes.values():
+        label = node.closed or ("removed" if node.after is None else default_label)
+        leftover_groups.setdefault(label, []).append((node.name, ""))
     node_groups += [
         NodeGroup(label, label == default_label, nodes, is_neutral=label == default_label)
         for label, nodes in leftover_groups.items()
     ]
     node_groups = [group for group in node_groups if group.nodes]
-    return [
-        *([capacity_grid(title, node_groups, grouped_by, node_capacities)] if node_groups else []),
-        *utilization_strips(node_capacities, eligible),
-    ]
+    grids = [capacity_grid(title, node_groups, grouped_by, node_capacities)] if node_groups else []
+    return [*grids, *utilization_strips(node_capacities, eligible)]

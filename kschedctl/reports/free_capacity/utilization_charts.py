@@ -18,52 +18,30 @@ def utilization_strips(
     """Chart utilization per resource on the schedulable nodes, or only on the `eligible` ones if given."""
     title = "Requested share of each schedulable node, fullest first"
     if eligible is not None:
-        node_capacities = [node_capacity for node_capacity in node_capacities if node_capacity.name in eligible]
+        node_capacities = [node for node in node_capacities if node.name in eligible]
         title = "Requested share of each otherwise eligible node, fullest first"
-    strips = [
-        strip
-        for resource in charted_resources(node_capacities)
-        if (strip := _resource_strip(resource, node_capacities)).after
-    ]
+    all_strips = (_resource_strip(resource, node_capacities) for resource in charted_resources(node_capacities))
+    strips = [strip for strip in all_strips if strip.after]
     return [UtilizationStrips(title, strips)] if strips else []
 
 
-def _resource_strip(resource: str, node_capacities: Sequence[NodeRoom]) -> UtilizationStrip:
-    fractions_after = [
-        requested_fraction
-        for node_capacity in node_capacities
-        if node_capacity.is_open and (requested_fraction := node_capacity.share(resource)) is not None
-    ]
-    fractions_before = [
-        requested_fraction
-        for node_capacity in node_capacities
-        if (requested_fraction := node_capacity.share_before(resource)) is not None
-    ]
-    return UtilizationStrip(
-        resource,
-        sorted(fractions_before, reverse=True),
-        sorted(fractions_after, reverse=True),
-        free_capacity_summary(resource, node_capacities),
-    )
+def _resource_strip(resource: str, nodes: Sequence[NodeRoom]) -> UtilizationStrip:
+    after = [share for node in nodes if node.is_open and (share := node.share(resource)) is not None]
+    before = [share for node in nodes if (share := node.share_before(resource)) is not None]
+    summary = free_capacity_summary(resource, nodes)
+    return UtilizationStrip(resource, sorted(before, reverse=True), sorted(after, reverse=True), summary)
 
 
 def free_capacity_summary(resource: str, node_capacities: Sequence[NodeRoom]) -> str:
     """Summarize the total, largest and stranded free capacity on schedulable nodes."""
-    schedulable_nodes = [
-        node_capacity
-        for node_capacity in node_capacities
-        if node_capacity.is_open and resource in node_capacity.allocatable
-    ]
-    free_amounts = [node_capacity.free(resource) for node_capacity in schedulable_nodes]
+    schedulable_nodes = [node for node in node_capacities if node.is_open and resource in node.allocatable]
+    free_amounts = [node.free(resource) for node in schedulable_nodes]
     stranded_amount, stranded_nodes = stranded_capacity(resource, node_capacities)
-    amount_texts = format_distinct_amounts(
-        resource, (sum(free_amounts), max(free_amounts, default=0), stranded_amount)
-    )
-    summary_text = f"{amount_texts[0]} free on {plural(len(schedulable_nodes), 'node')}"
+    amounts = (sum(free_amounts), max(free_amounts, default=0), stranded_amount)
+    total, largest, stranded = format_distinct_amounts(resource, amounts)
+    summary_text = f"{total} free on {plural(len(schedulable_nodes), 'node')}"
     if len(schedulable_nodes) > 1 and any(free_amounts):
-        summary_text += f", at most {amount_texts[1]} on one node"
+        summary_text += f", at most {largest} on one node"
     if stranded_amount:
-        summary_text += (
-            f"; {amount_texts[2]} stranded on {plural(stranded_nodes, 'node')} by another exhausted resource"
-        )
+        summary_text += f"; {stranded} stranded on {plural(stranded_nodes, 'node')} by another exhausted resource"
     return summary_text

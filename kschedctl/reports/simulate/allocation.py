@@ -34,25 +34,21 @@ def allocation_samples(tracked_pods: Sequence[TrackedPod], final_utilization: Ut
     if len(tracked_pods) < _MIN_PODS:
         return []
     requests_per_pod = [
-        {} if tracked_pod.record is None else {**tracked_pod.record.pod_class.requests, PODS: 1}
-        for tracked_pod in tracked_pods
+        {} if pod.record is None else {**pod.record.pod_class.requests, PODS: 1} for pod in tracked_pods
     ]
-    is_placed_by_pod = [tracked_pod.placed for tracked_pod in tracked_pods]
+    is_placed_by_pod = [pod.placed for pod in tracked_pods]
     final_usage = final_utilization.total()
-    sample_stride = -(-len(tracked_pods) // _MAX_SAMPLES)
+    stride = -(-len(tracked_pods) // _MAX_SAMPLES)
     samples = [
-        AllocationSample(arrived_count, {}, {})
-        for arrived_count in (*range(0, len(tracked_pods), sample_stride), len(tracked_pods))
+        AllocationSample(arrived, {}, {}) for arrived in (*range(0, len(tracked_pods), stride), len(tracked_pods))
     ]
     for resource_name in final_utilization.resources:
         if not any(requested_amounts := [request.get(resource_name, 0) for request in requests_per_pod]):
             continue
         scheduled_amounts = list(map(mul, requested_amounts, is_placed_by_pod))
         initial_requested = max(0, final_usage[resource_name].requested - sum(scheduled_amounts))
-        cumulative_requested, cumulative_allocated = (
-            list(accumulate(amounts_per_pod, initial=initial_requested))
-            for amounts_per_pod in (requested_amounts, scheduled_amounts)
-        )
+        cumulative_requested = list(accumulate(requested_amounts, initial=initial_requested))
+        cumulative_allocated = list(accumulate(scheduled_amounts, initial=initial_requested))
         for sample in samples:
             sample.asked[resource_name] = min(cumulative_requested[sample.pods], INT64_MAX)
             sample.allocated[resource_name] = min(cumulative_allocated[sample.pods], INT64_MAX)
@@ -63,15 +59,10 @@ def allocation_charts(samples: Sequence[AllocationSample], allocatable: dict[str
     """Chart each resource over the arrivals. `allocatable` is the total allocatable by resource."""
     charts = []
     for resource_name in _requested_resources(samples, allocatable):
+        total = allocatable[resource_name]
         curves = [
-            Curve(
-                "requested",
-                [(sample.pods, sample.asked[resource_name] / allocatable[resource_name]) for sample in samples],
-            ),
-            Curve(
-                "allocated",
-                [(sample.pods, sample.allocated[resource_name] / allocatable[resource_name]) for sample in samples],
-            ),
+            Curve("requested", [(sample.pods, sample.asked[resource_name] / total) for sample in samples]),
+            Curve("allocated", [(sample.pods, sample.allocated[resource_name] / total) for sample in samples]),
         ]
         title = f"{resource_name} allocated as pods arrive, in % of the whole cluster"
         charts.append(CurveChart(title, "pods", samples[-1].pods, curves, percent=True))
@@ -88,21 +79,14 @@ def allocation_table(samples: Sequence[AllocationSample], allocatable: dict[str,
         next(sample for sample in samples if sample.pods * _TABLE_STEPS >= total_pod_count * step)
         for step in range(1, _TABLE_STEPS + 1)
     ]
-    columns = [
-        Column("arrived", CellKind.NUMBER),
-        *(Column(resource_name, CellKind.NAME) for resource_name in resource_names),
-    ]
+    columns = [Column("arrived", CellKind.NUMBER), *(Column(name, CellKind.NAME) for name in resource_names)]
 
     def allocation_cell(sample: AllocationSample, resource_name: str) -> str:
-        allocated_percent, requested_percent = (
-            amounts[resource_name] / allocatable[resource_name] * 100 for amounts in (sample.allocated, sample.asked)
-        )
+        allocated_percent = sample.allocated[resource_name] / allocatable[resource_name] * 100
+        requested_percent = sample.asked[resource_name] / allocatable[resource_name] * 100
         return f"{allocated_percent:.1f}%/{requested_percent:.1f}%"
 
-    rows = [
-        Row([sample.pods, *(allocation_cell(sample, resource_name) for resource_name in resource_names)])
-        for sample in step_samples
-    ]
+    rows = [Row([sample.pods, *(allocation_cell(sample, name) for name in resource_names)]) for sample in step_samples]
     table_note = "Allocated/requested, as percentages of allocatable."
     return Table(columns, rows, row_noun="step", limits=UNLIMITED, notes=[table_note])
 
@@ -111,11 +95,5 @@ def _requested_resources(samples: Sequence[AllocationSample], allocatable: dict[
     """Return the resources that the arriving pods request."""
     if not samples:
         return []
-    first_sample, last_sample = samples[0], samples[-1]
-    return [
-        resource_name
-        for resource_name in last_sample.asked
-        if allocatable.get(resource_name)
-        and last_sample.asked[resource_name] > first_sample.asked[resource_name]
-        and resource_name != PODS
-    ]
+    first, last = samples[0].asked, samples[-1].asked
+    return [name for name in last if allocatable.get(name) and last[name] > first[name] and name != PODS]

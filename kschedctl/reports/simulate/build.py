@@ -99,9 +99,8 @@ def simulation_report(
         unevaluated_pods: Pods that depend on objects that could not be read.
     """
     tracked_pods = simulation_result.pods_in_verdict
-    node_capacities = node_capacities_before_after(
-        simulation_result.utilization_before, simulation_result.utilization_after, simulation_result.session.cluster
-    )
+    before, after = simulation_result.utilization_before, simulation_result.utilization_after
+    node_capacities = node_capacities_before_after(before, after, simulation_result.session.cluster)
     return Simulation(
         scheduler=header.scheduler,
         cluster=header.cluster,
@@ -109,9 +108,7 @@ def simulation_report(
         rollout=rollout,
         wanted=pod_count(tracked_pods),
         placed=sum(tracked_pod.placed for tracked_pod in tracked_pods),
-        failed=pod_count(
-            tracked_pod for tracked_pod in tracked_pods if tracked_pod.outcome in (Outcome.INVALID, Outcome.ERROR)
-        ),
+        failed=pod_count(pod for pod in tracked_pods if pod.outcome in (Outcome.INVALID, Outcome.ERROR)),
         effects=simulation_result.effects.value,
         order=QUEUE_ORDER_TEXT,
         seconds=simulation_result.seconds,
@@ -143,11 +140,9 @@ def simulation_report(
             )
             for rollout_result in simulation_result.rollouts
         ],
-        load=utilization_changes(simulation_result.utilization_before, simulation_result.utilization_after),
-        not_counted=unschedulable_node_reports(
-            simulation_result.utilization_before, simulation_result.utilization_after
-        ),
-        allocation=allocation_samples(tracked_pods, simulation_result.utilization_after),
+        load=utilization_changes(before, after),
+        not_counted=unschedulable_node_reports(before, after),
+        allocation=allocation_samples(tracked_pods, after),
         rooms=node_capacities,
         fragmentation=measure_fragmentation(node_capacities, simulation_result.session.cluster, tracked_pods),
         pods=[pod_placement(tracked_pod, detail=detail) for tracked_pod in tracked_pods],
@@ -175,13 +170,10 @@ def timeline_event(event: RunEvent) -> TimelineEvent:
 def stuck_reasons(rollouts: Iterable[RolloutResult]) -> dict[WorkloadKey, BlockReason]:
     """Return a reason for each stuck rollout. Its controller creates no further pods."""
     return {
-        rollout_result.workload: BlockReason(
-            Stage.CREATE,
-            BlockCode.ROLLOUT_STUCK,
-            rollout_result.workload,
-            f"the rollout is stuck: {rollout_result.stuck}",
+        rollout.workload: BlockReason(
+            Stage.CREATE, BlockCode.ROLLOUT_STUCK, rollout.workload, f"the rollout is stuck: {rollout.stuck}"
         )
-        for rollout_result in rollouts
+        for rollout in rollouts
     }
 
 
@@ -205,12 +197,8 @@ def workload_placements(
 def with_blockers(workloads: list[WorkloadPlacement], cluster: ClusterSummary) -> list[WorkloadPlacement]:
     """Mark the workloads that a check shows to be blocked, unless the simulation blocks them no later."""
     stage_order = get_args(StageName)
-    blocker_by_workload = {
-        workload_title: cluster_caveat
-        for cluster_caveat in reversed(cluster.caveats)
-        if cluster_caveat.blocks
-        for workload_title in cluster_caveat.workloads
-    }
+    blockers = [caveat for caveat in reversed(cluster.caveats) if caveat.blocks]
+    blocker_by_workload = {title: caveat for caveat in blockers for title in caveat.workloads}
 
     def with_earliest_blocker(workload: WorkloadPlacement) -> WorkloadPlacement:
         caveat, own_blocker = blocker_by_workload.get(workload.title), workload.blocked_by
@@ -228,32 +216,20 @@ def pending_groups(tracked_pods: Iterable[TrackedPod]) -> list[PendingGroup]:
 
     Workloads of the same kind and namespace share a group if their reasons are identical.
     """
-    pods_by_group: dict[tuple[WorkloadKey, str, str, bool], list[TrackedPod]] = {}
-    for tracked_pod in tracked_pods:
-        if tracked_pod.pending:
-            pods_by_group.setdefault(
-                (tracked_pod.workload, str(tracked_pod.outcome), tracked_pod.message, tracked_pod.was_pending), []
-            ).append(tracked_pod)
+    pending_pods = (pod for pod in tracked_pods if pod.pending)
     merged_groups: list[tuple[list[ReasonGroup], list[TrackedPod]]] = []
-    groups_by_signature: dict[tuple[str, str, str, str, bool], list[tuple[list[ReasonGroup], list[TrackedPod]]]] = {}
-    for (workload_key, outcome, message, was_pending), group_pods in pods_by_group.items():
+    groups_by_signature: dict[tuple[object, ...], list[tuple[list[ReasonGroup], list[TrackedPod]]]] = {}
+    for group_pods in grouped(pending_pods, lambda pod: (pod.workload, pod.outcome, pod.message, pod.was_pending)):
+        first = group_pods[0]
         reasons = _filter_reasons(group_pods)
-        same_signature_groups = groups_by_signature.setdefault(
-            (workload_key.kind, workload_key.namespace, outcome, message, was_pending), []
-        )
-        matching_group = next(
-            (
-                tracked_pods
-                for other_reasons, tracked_pods in same_signature_groups
-                if _printed_form(other_reasons) == _printed_form(reasons)
-                and _traced(tracked_pods[0]) == _traced(group_pods[0])
-            ),
-            None,
-        )
-        if matching_group is not None:
-            matching_group += group_pods
+        signature = (first.workload.kind, first.workload.namespace, first.outcome, first.message, first.was_pending)
+        similar_groups = groups_by_signature.setdefault(signature, [])
+        for other_reasons, other_pods in similar_groups:
+            if _printed_form(other_reasons) == _printed_form(reasons) and _traced(other_pods[0]) == _traced(first):
+                other_pods.extend(group_pods)
+                break
         else:
-            same_signature_groups.append((reasons, group_pods))
+            similar_groups.append((reasons, group_pods))
             merged_groups.append((reasons, group_pods))
     return [
         PendingGroup(
@@ -335,9 +311,8 @@ def kubelet_rejected_groups(tracked_pods: Iterable[TrackedPod]) -> list[RefusedG
     pods_by_group: dict[tuple[WorkloadKey, str, KubeletRejection], list[TrackedPod]] = {}
     for tracked_pod in tracked_pods:
         if tracked_pod.kubelet_rejection is not None:
-            pods_by_group.setdefault(
-                (tracked_pod.workload, tracked_pod.pod.spec.node_name, tracked_pod.kubelet_rejection), []
-            ).append(tracked_pod)
+            key = (tracked_pod.workload, tracked_pod.pod.spec.node_name, tracked_pod.kubelet_rejection)
+            pods_by_group.setdefault(key, []).append(tracked_pod)
     return [
         RefusedGroup(
             workload=str(workload_key),
@@ -354,14 +329,10 @@ def kubelet_rejected_groups(tracked_pods: Iterable[TrackedPod]) -> list[RefusedG
 
 def node_name_notes(tracked_pods: Iterable[TrackedPod]) -> list[str]:
     """Describe the pods that bypass the scheduler through `spec.nodeName`."""
-    count_by_workload_node = Counter(
-        (tracked_pod.workload, tracked_pod.node)
-        for tracked_pod in tracked_pods
-        if tracked_pod.placed and tracked_pod.pod.spec.node_name
-    )
+    pod_counts = Counter((pod.workload, pod.node) for pod in tracked_pods if pod.placed and pod.pod.spec.node_name)
     return [
-        f"{workload_key}: {plural(grouped_pod_count, 'pod')} bound to {node} by spec.nodeName, bypassing the scheduler"
-        for (workload_key, node), grouped_pod_count in count_by_workload_node.items()
+        f"{workload_key}: {plural(count, 'pod')} bound to {node} by spec.nodeName, bypassing the scheduler"
+        for (workload_key, node), count in pod_counts.items()
     ]
 
 
@@ -390,16 +361,12 @@ def _explanation(pod: TrackedPod) -> Explanation | None:
     inspection = pod.inspected
     if not isinstance(inspection, Inspection) or inspection.explanation is None:
         return inspection if isinstance(inspection, Explanation) else None
-    explanation = (
-        replace(inspection.explanation, cause=cause_report(inspection.cause))
-        if inspection.cause
-        else inspection.explanation
-    )
-    return (
-        replace(explanation, suggestions=inspection.suggestions, searched="briefly")
-        if inspection.suggestions
-        else explanation
-    )
+    explanation = inspection.explanation
+    if inspection.cause:
+        explanation = replace(explanation, cause=cause_report(inspection.cause))
+    if inspection.suggestions:
+        explanation = replace(explanation, suggestions=inspection.suggestions, searched="briefly")
+    return explanation
 
 
 def _workload_placement(
@@ -461,15 +428,10 @@ def _outcome_name(tracked_pod: TrackedPod) -> OutcomeName:
 
 
 def _first_suggestions(tracked_pods: Sequence[TrackedPod]) -> list[SuggestionReport]:
-    inspections = (tracked_pod.inspected for tracked_pod in tracked_pods)
-    return next(
-        (
-            list(inspection.suggestions)
-            for inspection in inspections
-            if isinstance(inspection, Explanation | Inspection) and inspection.suggestions
-        ),
-        [],
-    )
+    for pod in tracked_pods:
+        if isinstance(pod.inspected, Explanation | Inspection) and pod.inspected.suggestions:
+            return list(pod.inspected.suggestions)
+    return []
 
 
 def _filter_reasons(tracked_pods: Sequence[TrackedPod]) -> list[ReasonGroup]:

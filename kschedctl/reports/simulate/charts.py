@@ -28,40 +28,26 @@ def build_charts(report: Simulation) -> list[Chart]:
         charts += queue_length_charts(report.queue)
     elif report.timeline is not None:
         charts += timeline_charts(report.timeline, report.seconds)
-    allocatable = {
-        resource_load.resource: resource_load.after.allocatable
-        for resource_load in report.load
-        if resource_load.after is not None
-    }
+    allocatable = {load.resource: load.after.allocatable for load in report.load if load.after is not None}
     charts += allocation_charts(report.allocation, allocatable)
     pods_by_node: dict[str, list[str]] = {}
     for pod in report.pods:
         if pod.node is not None:
             pods_by_node.setdefault(pod.node, []).append(f"{pod.namespace}/{pod.name}")
-    node_groups = [
-        ("receives pods", {node_name: f"receives {', '.join(pods)}" for node_name, pods in pods_by_node.items()})
-    ]
-    return [
-        *charts,
-        *capacity_charts("Nodes by result", node_groups, report.rooms, eligible=eligible_for_any_pod(report.pending)),
-    ]
+    node_groups = [("receives pods", {node: f"receives {', '.join(pods)}" for node, pods in pods_by_node.items()})]
+    eligible = eligible_for_any_pod(report.pending)
+    return [*charts, *capacity_charts("Nodes by result", node_groups, report.rooms, eligible=eligible)]
 
 
 def _workloads_chart(workloads: Sequence[WorkloadPlacement]) -> StackedBars:
     """Chart pod outcomes per workload. If there are too many, keep those with the most unscheduled pods."""
-    shown_workloads = list(workloads)
-    if omitted_count := max(0, len(shown_workloads) - _MAX_BARS):
-        shown_workloads = sorted(
-            shown_workloads, key=lambda workload: (workload.placed - workload.wanted, -workload.wanted)
-        )[:_MAX_BARS]
+    title = "Pods by workload"
+    if (omitted_count := len(workloads) - _MAX_BARS) > 0:
+        workloads = sorted(workloads, key=lambda each: (each.placed - each.wanted, -each.wanted))[:_MAX_BARS]
+        title += f"; {plural(omitted_count, 'more workload')} not shown"
     return StackedBars(
-        f"Pods by workload; {plural(omitted_count, 'more workload')} not shown"
-        if omitted_count
-        else "Pods by workload",
+        title,
         ["scheduled", "pending", "rejected", "not created"],
-        [
-            (workload.title, [workload.placed, workload.pending, workload.refused, workload.not_created])
-            for workload in shown_workloads
-        ],
+        [(each.title, [each.placed, each.pending, each.refused, each.not_created]) for each in workloads],
         [Tone.YES, Tone.NO, Tone.NO, Tone.MIXED],
     )

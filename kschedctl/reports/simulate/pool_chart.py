@@ -61,14 +61,12 @@ def pool_charts(loads: PoolLoads, uncounted_pods: str = "", title: str = "") -> 
 
 def _pressure(resource: str, changes: Mapping[str, LoadChange]) -> float:
     """Return the share of the fullest pool, counting only those that are nearly full or whose devices change."""
-    return max(
-        (
-            change.after.share
-            for change in changes.values()
-            if change.after and (change.after.share >= _NEARLY_FULL or ("/" in resource and _shift(change)))
-        ),
-        default=0.0,
+    loads = (
+        change.after
+        for change in changes.values()
+        if change.after and (change.after.share >= _NEARLY_FULL or ("/" in resource and _shift(change)))
     )
+    return max((load.share for load in loads), default=0.0)
 
 
 def _shift(change: LoadChange | None) -> float:

@@ -139,12 +139,8 @@ def stuck_rollouts(
 
     It is a cause, unless it only follows from that of a new pod.
     """
-    unscheduled = (pod for pod in reversed(report.pods) if pod.outcome in _NEW_POD_STATES)
-    clauses = {
-        pod.workload: f": new pod {pod.name} {_NEW_POD_STATES[pod.outcome]}"
-        for pod in unscheduled
-        if pod.origin == "new"
-    }
+    unscheduled = (pod for pod in reversed(report.pods) if pod.outcome in _NEW_POD_STATES and pod.origin == "new")
+    clauses = {pod.workload: f": new pod {pod.name} {_NEW_POD_STATES[pod.outcome]}" for pod in unscheduled}
     clauses |= {
         name: f". {SHARED_VOLUME_ROLLOUT}" for blocker in volume_conflicts(report) for name in blocker.workloads
     }
@@ -163,15 +159,13 @@ def stuck_rollouts(
 def stranded_victims(report: Simulation) -> Iterator[tuple[str, str]]:
     """Say that preemption is why pods that run now are pending afterward."""
     pending_workloads = {group.workload for group in report.pending if group.outcome == "Unschedulable"}
-    victim_workloads = [
+    workloads = [
         victim.workload
         for victim in report.evictions
         if victim.recreated and not victim.placed_on and victim.workload in pending_workloads
     ]
-    if victim_workloads:
-        pods_text = (
-            f"{plural(len(victim_workloads), 'running pod')} of {join_names(list(dict.fromkeys(victim_workloads)), 2)}"
-        )
+    if workloads:
+        pods_text = f"{plural(len(workloads), 'running pod')} of {join_names(list(dict.fromkeys(workloads)), 2)}"
         yield CAUSE_LABEL, f"{pods_text} would be evicted by higher-priority pods and then stay pending"
 
 

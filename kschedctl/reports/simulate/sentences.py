@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from kschedctl.objects.phrases import lower_first, plural
 from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.reports.grouping import grouped
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.model import (
     ClosedNode,
@@ -41,32 +42,24 @@ def _unscheduled_phrases(report: Simulation) -> list[str]:
 def verdict(report: Simulation) -> str:
     """Summarize the result in one sentence."""
     if not report.wanted:
-        count_phrases = [] if report.removed else [_text_without_pods(report)]
+        phrases = [] if report.removed else [_text_without_pods(report)]
     elif report.left:
-        count_phrases = [
-            f"{report.placed:,} of {plural(report.wanted, 'pod')} scheduled",
-            *_unscheduled_phrases(report),
-        ]
+        phrases = [f"{report.placed:,} of {plural(report.wanted, 'pod')} scheduled", *_unscheduled_phrases(report)]
     else:
-        count_phrases = ["1 pod scheduled" if report.wanted == 1 else f"All {report.wanted:,} pods scheduled"]
-        if any(rollout.stuck for rollout in report.rollouts) and any(
-            caveat.blocks and caveat.stage == "start" for caveat in report.cluster.caveats
-        ):
-            count_phrases.append("but it cannot start" if report.wanted == 1 else "but not all can start")
+        phrases = ["1 pod scheduled" if report.wanted == 1 else f"All {report.wanted:,} pods scheduled"]
+        cannot_start = any(caveat.blocks and caveat.stage == "start" for caveat in report.cluster.caveats)
+        if cannot_start and any(rollout.stuck for rollout in report.rollouts):
+            phrases.append("but it cannot start" if report.wanted == 1 else "but not all can start")
     if report.removed:
-        count_phrases.append(f"{plural(len(report.removed), 'pod')} deleted")
+        phrases.append(f"{plural(len(report.removed), 'pod')} deleted")
     if report.evictions:
-        count_phrases.append(f"{plural(len(report.evictions), 'running pod')} preempted")
+        phrases.append(f"{plural(len(report.evictions), 'running pod')} preempted")
     if report.lost:
-        count_phrases.append(f"{plural(len(report.lost), 'pod')} not recreated")
-    counts_text = ", ".join(count_phrases)
-    if stuck_workloads := [rollout_update.workload for rollout_update in report.rollouts if rollout_update.stuck]:
-        rollout_subject = (
-            f"Rollout of {stuck_workloads[0]} is"
-            if len(stuck_workloads) == 1
-            else f"{len(stuck_workloads)} rollouts are"
-        )
-        return f"{rollout_subject} {rollout_state(report)}: {lower_first(counts_text)}"
+        phrases.append(f"{plural(len(report.lost), 'pod')} not recreated")
+    counts_text = ", ".join(phrases)
+    if stuck := [rollout.workload for rollout in report.rollouts if rollout.stuck]:
+        subject = f"Rollout of {stuck[0]} is" if len(stuck) == 1 else f"{len(stuck)} rollouts are"
+        return f"{subject} {rollout_state(report)}: {lower_first(counts_text)}"
     return counts_text
 
 
@@ -80,26 +73,16 @@ def _text_without_pods(report: Simulation) -> str:
 def rollout_state(report: Simulation) -> str:
     """Describe the rollouts that cannot continue on the simulated nodes."""
     scale_up = report.cluster.scale_up
-    resumes_with_new_nodes = (
-        scale_up is not None and not scale_up.counted and scale_up.verdict == "fits-with-new-nodes"
-    )
-    return "waiting for new nodes" if resumes_with_new_nodes else "stuck"
+    resumes = scale_up is not None and not scale_up.counted and scale_up.verdict == "fits-with-new-nodes"
+    return "waiting for new nodes" if resumes else "stuck"
 
 
 def _already_pending_text(report: Simulation, pending_count: int) -> str:
     """Count the pending pods that predate the change, if there is a change."""
-    already_pending_count = sum(
-        pending_group.count
-        for pending_group in report.pending
-        if pending_group.already_pending and pending_group.outcome != "NoProfile"
-    )
-    if (
-        not already_pending_count
-        or report.not_judged
-        or not (report.changes or any(pod.origin == "new" for pod in report.pods))
-    ):
+    count = sum(group.count for group in report.pending if group.already_pending and group.outcome != "NoProfile")
+    if not count or report.not_judged or not (report.changes or any(pod.origin == "new" for pod in report.pods)):
         return ""
-    return " from before" if already_pending_count == pending_count else f" ({already_pending_count:,} from before)"
+    return " from before" if count == pending_count else f" ({count:,} from before)"
 
 
 def replacement_outcome_text(victim: EvictedVictim) -> str:
@@ -123,22 +106,18 @@ def pending_group_title(group: PendingGroup, max_width: int | None = None) -> st
         return group.workload
     pod_names = [full_pod_name.partition("/")[2] for full_pod_name in group.pods]
     title_text = f"{group.workload}: {join_names(pod_names, len(pod_names) + 1, group.counted)}"
-    return (
-        title_text
-        if max_width is None or len(title_text) <= max_width
-        else f"{group.workload}: {plural(group.count, 'pod')}"
-    )
+    if max_width is None or len(title_text) <= max_width:
+        return title_text
+    return f"{group.workload}: {plural(group.count, 'pod')}"
 
 
 def notes(report: Simulation) -> list[tuple[str, str]]:
     """Return the rows below the fixes: rollouts that keep old pods, and deleted pods."""
-    fact_rows = [
-        ("rollout", _rollout_text(rollout)) for rollout in report.rollouts if rollout.old and not rollout.stuck
-    ]
-    fact_rows += [("deleted", deletion_text) for deletion_text in _removed_pod_texts(report.removed)]
+    rows = [("rollout", _rollout_text(rollout)) for rollout in report.rollouts if rollout.old and not rollout.stuck]
+    rows += [("deleted", deletion_text) for deletion_text in _removed_pod_texts(report.removed)]
     if report.lost:
-        fact_rows.append(("lost", f"{join_names(report.lost, 6)}: not recreated by any controller"))
-    return fact_rows
+        rows.append(("lost", f"{join_names(report.lost, 6)}: not recreated by any controller"))
+    return rows
 
 
 def completed_rollouts(report: Simulation, *, is_brief: bool) -> list[tuple[str, str]]:
@@ -151,10 +130,10 @@ def completed_rollouts(report: Simulation, *, is_brief: bool) -> list[tuple[str,
 
 def background_notes(report: Simulation) -> list[tuple[str, str]]:
     """Return the rows that need no action."""
-    fact_rows = [("note", note) for note in report.background_notes]
+    rows = [("note", note) for note in report.background_notes]
     if report.effects == "immediate":
-        fact_rows.append(("effects", "immediate: preempted pods free their resources without a grace period"))
-    return fact_rows
+        rows.append(("effects", "immediate: preempted pods free their resources without a grace period"))
+    return rows
 
 
 def _rollout_text(rollout: Rollout) -> str:
@@ -168,12 +147,9 @@ def _rollout_text(rollout: Rollout) -> str:
 
 def _removed_pod_texts(pods: Sequence[RemovedPod]) -> Iterator[str]:
     """Describe deleted pods and their nodes, by workload."""
-    pods_by_workload: dict[str, list[RemovedPod]] = {}
-    for pod in pods:
-        pods_by_workload.setdefault(pod.workload, []).append(pod)
-    for workload, workload_pods in pods_by_workload.items():
+    for workload_pods in grouped(pods, lambda pod: pod.workload):
         pod_names = [f"{pod.pod.partition('/')[2]} ({pod.node or 'pending'})" for pod in workload_pods]
-        yield f"{workload}: {join_names(pod_names, 6)}"
+        yield f"{workload_pods[0].workload}: {join_names(pod_names, 6)}"
 
 
 def kubelet_rejection_facts(group: RefusedGroup) -> list[str]:
@@ -213,9 +189,7 @@ def excluded_nodes_text(nodes: Sequence[ClosedNode]) -> str:
     if excluded_before == excluded_after:
         return f"Figures exclude {excluded_after}." if excluded_after else ""
     exclusions_by_side = (("Before", excluded_before), ("After", excluded_after))
-    return " ".join(
-        f'"{side}" excludes {excluded_text}.' for side, excluded_text in exclusions_by_side if excluded_text
-    )
+    return " ".join(f'"{side}" excludes {text}.' for side, text in exclusions_by_side if text)
 
 
 def _node_counts_by_reason(reasons: Iterable[str | None]) -> str:

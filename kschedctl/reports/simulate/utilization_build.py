@@ -18,7 +18,7 @@ def utilization_changes(usage_before: Utilization, usage_after: Utilization) -> 
     pool_usage_pair = (usage_before.by_pool(), usage_after.by_pool())
     resource_names = [
         *usage_after.resources,
-        *(resource_name for resource_name in usage_before.resources if resource_name not in usage_after.resources),
+        *(name for name in usage_before.resources if name not in usage_after.resources),
     ]
     return [
         ResourceLoad(
@@ -35,14 +35,10 @@ def utilization_changes(usage_before: Utilization, usage_after: Utilization) -> 
 
 def unschedulable_node_reports(usage_before: Utilization, usage_after: Utilization) -> list[ClosedNode]:
     """Return the nodes that are cordoned or NotReady before or after, sorted by name."""
-    reasons_before, reasons_after = usage_before.unschedulable_nodes, usage_after.unschedulable_nodes
+    before, after = usage_before.unschedulable_nodes, usage_after.unschedulable_nodes
     return [
-        ClosedNode(
-            name=node_name,
-            before=_reason_value(reasons_before.get(node_name)),
-            after=_reason_value(reasons_after.get(node_name)),
-        )
-        for node_name in sorted({*reasons_before, *reasons_after})
+        ClosedNode(name=name, before=_reason_value(before.get(name)), after=_reason_value(after.get(name)))
+        for name in sorted({*before, *after})
     ]
 
 
@@ -70,11 +66,5 @@ def _changes_by_group(
 
 
 def _fullest_nodes(usage_after: Utilization, resource: str) -> list[FullestNode]:
-    node_fractions = sorted(
-        usage_after.requested_fractions(resource).items(),
-        key=lambda node_and_fraction: (-node_and_fraction[1], node_and_fraction[0]),
-    )
-    return [
-        FullestNode(node=node, share=round(requested_fraction, 4))
-        for node, requested_fraction in node_fractions[:MAX_FULLEST_NODES]
-    ]
+    shares = sorted(usage_after.requested_fractions(resource).items(), key=lambda item: (-item[1], item[0]))
+    return [FullestNode(node=node, share=round(share, 4)) for node, share in shares[:MAX_FULLEST_NODES]]

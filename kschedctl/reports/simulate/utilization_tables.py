@@ -30,44 +30,31 @@ _ALWAYS_SHOWN: Final = ("cpu", "memory")
 def utilization_blocks(report: Simulation | Drain | Capacity | NodePlan | Consolidation) -> Iterator[Block]:
     """Yield utilization before and after. If nothing changed, there are no bars."""
     used_resources = [
-        resource_load
-        for resource_load in report.load
-        if resource_load.resource in _ALWAYS_SHOWN or (resource_load.after and resource_load.after.requested)
+        load for load in report.load if load.resource in _ALWAYS_SHOWN or (load.after and load.after.requested)
     ]
     if not used_resources:
         return
     exclusion_note = sentences.excluded_nodes_text(report.not_counted)
     is_unchanged = not any(map(_has_changed, used_resources))
     yield _totals_table(used_resources, [exclusion_note] if exclusion_note else [], draw_bars=not is_unchanged)
-    main_resources = [resource_load for resource_load in used_resources if resource_load.resource in _ALWAYS_SHOWN]
-    grouped_resources = [
-        resource_load
-        for resource_load in used_resources
-        if resource_load.resource in _ALWAYS_SHOWN or "/" in resource_load.resource
-    ]  # extended resources
+    main_resources = [load for load in used_resources if load.resource in _ALWAYS_SHOWN]
+    # A name with a slash is an extended resource.
+    grouped_resources = [load for load in used_resources if load.resource in _ALWAYS_SHOWN or "/" in load.resource]
     unschedulable_nodes = {node.name: node.after for node in report.not_counted if node.after}
     for media, shown_loads in ((BRIEF_MEDIA, [] if is_unchanged else grouped_resources), (FULL_MEDIA, used_resources)):
-        for title, changes_per_resource in (
-            ("zone", [resource_load.zones for resource_load in shown_loads]),
-            ("node pool", [resource_load.pools for resource_load in shown_loads]),
-        ):
-            if len({group_name for change_by_group in changes_per_resource for group_name in change_by_group}) > 1:
-                yield MediaSpecificBlock(
-                    media,
-                    partial(
-                        _groups_table,
-                        title,
-                        [resource_load.resource for resource_load in shown_loads],
-                        changes_per_resource,
-                    ),
-                )
+        resources = [load.resource for load in shown_loads]
+        zones = [load.zones for load in shown_loads]
+        pools = [load.pools for load in shown_loads]
+        for title, changes_per_resource in (("zone", zones), ("node pool", pools)):
+            if len({group for changes in changes_per_resource for group in changes}) > 1:
+                yield MediaSpecificBlock(media, partial(_groups_table, title, resources, changes_per_resource))
     yield from histogram_blocks(report.rooms)
     yield from fragmentation_blocks(report.fragmentation)
     for media, shown_loads, max_nodes in (
         (_COMPACT_MEDIA, [] if is_unchanged else main_resources, _MAX_FULLEST_NODES),
         (_WIDE_MEDIA, used_resources, None),
     ):
-        if any(resource_load.fullest for resource_load in shown_loads):
+        if any(load.fullest for load in shown_loads):
             yield MediaSpecificBlock(media, partial(_fullest_nodes_table, shown_loads, unschedulable_nodes, max_nodes))
 
 
@@ -84,32 +71,19 @@ def _totals_table(resource_loads: Sequence[ResourceLoad], notes: Sequence[str], 
         Column("REQUESTED/ALLOCATABLE", CellKind.NAME, long_title="requested/allocatable"),
     ]
     rows = []
-    for resource_load in resource_loads:
-        share_cells = [
-            _share_cell(side_load, draw_bars=draw_bars) for side_load in (resource_load.before, resource_load.after)
-        ]
-        rows.append(
-            Row(
-                [
-                    resource_load.resource,
-                    *share_cells,
-                    sentences.usage_text(resource_load.resource, resource_load.after),
-                ]
-            )
-        )
+    for load in resource_loads:
+        share_cells = [_share_cell(side, draw_bars=draw_bars) for side in (load.before, load.after)]
+        rows.append(Row([load.resource, *share_cells, sentences.usage_text(load.resource, load.after)]))
     return Table(columns, rows, limits=UNLIMITED, notes=notes)
 
 
 def _groups_table(
     title: str, resources: Sequence[str], changes_per_resource: Sequence[Mapping[str, LoadChange]]
 ) -> Table:
-    group_names = dict.fromkeys(
-        group_name for change_by_group in changes_per_resource for group_name in change_by_group
-    )
+    group_names = dict.fromkeys(group for changes in changes_per_resource for group in changes)
     columns = [Column(title, CellKind.NAME_CUT), *(Column(resource, CellKind.NAME) for resource in resources)]
     rows = [
-        Row([group_name, *(_change_text(change_by_group.get(group_name)) for change_by_group in changes_per_resource)])
-        for group_name in group_names
+        Row([group, *(_change_text(changes.get(group)) for changes in changes_per_resource)]) for group in group_names
     ]
     return Table(columns, rows, limits=UNLIMITED)
 
@@ -131,11 +105,11 @@ def _fullest_nodes_table(
         Column("fullest nodes", CellKind.NAMES),
     ]
     rows = []
-    for resource_load in resource_loads:
-        for node in resource_load.fullest[:max_nodes]:
+    for load in resource_loads:
+        for node in load.fullest[:max_nodes]:
             share_cell = _share_cell(Load(requested=round(node.share * 1000), allocatable=1000))
             node_state_suffix = f" ({unschedulable_nodes[node.node]})" if node.node in unschedulable_nodes else ""
-            rows.append(Row([resource_load.resource, share_cell, NodeNames([(node.node, node_state_suffix)])]))
+            rows.append(Row([load.resource, share_cell, NodeNames([(node.node, node_state_suffix)])]))
     return Table(columns, rows, limits=UNLIMITED)
 
 
