@@ -33,21 +33,16 @@ def capacity_report(
     """
     fill_result = capacity_result.fill_result
     blocking_source = None if fill_result.blocking_supply is None else request.wanted[fill_result.blocking_supply]
-    node_capacities = node_capacities_before_after(
-        capacity_result.utilization_before, capacity_result.utilization_after, capacity_result.session.cluster
-    )
+    before, after = capacity_result.utilization_before, capacity_result.utilization_after
+    node_capacities = node_capacities_before_after(before, after, capacity_result.session.cluster)
     return Capacity(
         scheduler=header.scheduler,
         cluster=header.cluster,
         changes=list(changes),
         headroom=[str(reservation) for reservation in request.headroom],
         pods=[
-            AskedPod(
-                source=str(replica_source.key),
-                share=replica_source.pods_per_set,
-                fits=fill_result.sets * replica_source.pods_per_set,
-            )
-            for replica_source in request.wanted
+            AskedPod(source=str(source.key), share=source.pods_per_set, fits=fill_result.sets * source.pods_per_set)
+            for source in request.wanted
         ],
         sets=fill_result.sets,
         limit=capacity_result.max_sets if blocking_source is None else None,
@@ -65,8 +60,8 @@ def capacity_report(
         left_out=capacity_result.pending,
         target=target,
         group=group,
-        load=utilization_changes(capacity_result.utilization_before, capacity_result.utilization_after),
-        not_counted=unschedulable_node_reports(capacity_result.utilization_before, capacity_result.utilization_after),
+        load=utilization_changes(before, after),
+        not_counted=unschedulable_node_reports(before, after),
         rooms=node_capacities,
         fragmentation=measure_fragmentation(node_capacities, capacity_result.session.cluster),
     )
@@ -94,20 +89,12 @@ def blocking_reasons(capacity_result: whatif.CapacityResult) -> list[ReasonGroup
 
 
 def _node_capacities(request: FillRequest, capacity_result: whatif.CapacityResult) -> list[NodeCapacity]:
-    next_pod_explanation = capacity_result.fill_result.inspected
-    limiting_reasons: dict[str, list[str]] = {}
-    if isinstance(next_pod_explanation, Explanation):
-        limiting_reasons = {
-            node.name: [reason_group.text for reason_group in group_reasons([node])]
-            for node in next_pod_explanation.nodes
-        }
+    fill_result = capacity_result.fill_result
+    explained_nodes = fill_result.inspected.nodes if isinstance(fill_result.inspected, Explanation) else []
+    limits = {node.name: [reason.text for reason in group_reasons([node])] for node in explained_nodes}
     zero_counts = [0] * len(request.wanted)
     nodes = [
-        NodeCapacity(
-            name=node_name,
-            fits=capacity_result.fill_result.by_node.get(node_name, zero_counts),
-            limits=limiting_reasons.get(node_name, []),
-        )
-        for node_name in capacity_result.session.cluster.nodes.names
+        NodeCapacity(name=name, fits=fill_result.by_node.get(name, zero_counts), limits=limits.get(name, []))
+        for name in capacity_result.session.cluster.nodes.names
     ]
     return sorted(nodes, key=lambda node: -node.total)

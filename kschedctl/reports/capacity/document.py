@@ -99,15 +99,11 @@ def _node_grid(report: Capacity) -> NodeGrid:
     for node in report.nodes:
         limits_text = f", then {'; '.join(node.limits)}" if node.limits else ""
         nodes_by_fit_count.setdefault(node.total, []).append((node.name, f"{node.total} more{limits_text}"))
-    return capacity_grid(
-        "nodes by additional pods that fit",
-        [
-            NodeGroup(f"{fit_count} more" if fit_count else "none", fit_count > 0, nodes)
-            for fit_count, nodes in nodes_by_fit_count.items()
-        ],
-        "additional pods",
-        report.rooms,
-    )
+    groups = [
+        NodeGroup(f"{count} more" if count else "none", count > 0, nodes)
+        for count, nodes in nodes_by_fit_count.items()
+    ]
+    return capacity_grid("nodes by additional pods that fit", groups, "additional pods", report.rooms)
 
 
 def _workloads_table(report: Capacity) -> Table:

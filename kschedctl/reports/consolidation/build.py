@@ -74,9 +74,7 @@ def consolidation_report(
         fail_mode=requirements.survival.mode.value,
         lacking=pending_groups(consolidation.unscheduled_pods),
         not_created=not_created_groups(consolidation.unscheduled_pods),
-        pending=pending_groups(
-            tracked_pod for tracked_pod in simulation.tasks if tracked_pod not in consolidation.unscheduled_pods
-        ),
+        pending=pending_groups(pod for pod in simulation.tasks if pod not in consolidation.unscheduled_pods),
         load=utilization_changes(consolidation.utilization_before, final_utilization),
         not_counted=unschedulable_node_reports(consolidation.utilization_before, final_utilization),
         rooms=node_capacities,
@@ -88,11 +86,7 @@ def consolidation_report(
 
 def _removed_node_report(removal: NodeRemoval, cumulative_savings: float) -> RemovedNode:
     evicted_pods = removal.evicted_pods
-    pod_count_by_destination = Counter(
-        drained_pod.task.node
-        for drained_pod in evicted_pods
-        if drained_pod.task is not None and drained_pod.task.node is not None
-    )
+    destinations = Counter(pod.task.node for pod in evicted_pods if pod.task is not None and pod.task.node is not None)
     return RemovedNode(
         name=removal.node.name,
         shape=None if removal.node_type is None else removal.node_type.name,
@@ -102,14 +96,9 @@ def _removed_node_report(removal: NodeRemoval, cumulative_savings: float) -> Rem
         price_per_hour=removal.price,
         saved=round(cumulative_savings, 6),
         pods=len(evicted_pods),
-        waves=len({drained_pod.wave for drained_pod in evicted_pods}),
-        waited_for=list(dict.fromkeys(pdb.name for drained_pod in evicted_pods for pdb in drained_pod.blocking_pdbs)),
-        destinations=dict(
-            sorted(
-                pod_count_by_destination.items(),
-                key=lambda node_and_count: (-node_and_count[1], natural_key(node_and_count[0])),
-            )
-        ),
+        waves=len({pod.wave for pod in evicted_pods}),
+        waited_for=list(dict.fromkeys(pdb.name for pod in evicted_pods for pdb in pod.blocking_pdbs)),
+        destinations=dict(sorted(destinations.items(), key=lambda item: (-item[1], natural_key(item[0])))),
     )
 
 

@@ -76,19 +76,12 @@ def document(report: Consolidation, context: DocumentContext) -> ReportDocument:
 
 def _build_charts(report: Consolidation) -> list[Chart]:
     """Chart removed nodes by round and kept nodes by reason."""
-    removed_nodes_by_round: dict[str, dict[str, str]] = {}
+    removed: dict[str, dict[str, str]] = {}
     for node in report.nodes:
-        round_label = f"removed in round {node.round}" if report.rounds > 1 else "removed"
-        removed_nodes_by_round.setdefault(round_label, {})[node.name] = (
-            f"{round_label}, {plural(node.pods, 'pod')} to move"
-        )
-    kept_groups = {f"kept: {group.text}": dict.fromkeys(group.nodes, group.text) for group in report.stays}
-    return capacity_charts(
-        "removed and kept nodes",
-        [*removed_nodes_by_round.items(), *kept_groups.items()],
-        report.rooms,
-        bad_labels=kept_groups,
-    )
+        label = f"removed in round {node.round}" if report.rounds > 1 else "removed"
+        removed.setdefault(label, {})[node.name] = f"{label}, {plural(node.pods, 'pod')} to move"
+    kept = {f"kept: {group.text}": dict.fromkeys(group.nodes, group.text) for group in report.stays}
+    return capacity_charts("removed and kept nodes", [*removed.items(), *kept.items()], report.rooms, bad_labels=kept)
 
 
 def _verdict_text(report: Consolidation) -> str:
@@ -109,9 +102,8 @@ def _verdict_text(report: Consolidation) -> str:
     if is_protected:
         verdict_text += f" ({report.drainable} without scale-down rules)"
     if report.priced:
-        verdict_text += (
-            f", saving {format_price(report.cost - report.cost_after)} of {format_price(report.cost)} per hour"
-        )
+        saving = format_price(report.cost - report.cost_after)
+        verdict_text += f", saving {saving} of {format_price(report.cost)} per hour"
     verdict_text += f"; {plural(report.moved, 'pod')} move{'s' * (report.moved == 1)}"
     if report.moves > report.moved:
         return f"{verdict_text} ({report.moves} evictions)"
@@ -141,13 +133,10 @@ def _blocks(report: Consolidation) -> Iterator[Block]:
         yield FactList.from_pairs([(CAUSE_LABEL, report.blocker)])
     if report.failed:
         cause_text = f"The loss of {failure_phrase(report.failed, report.rooms)} leaves pods unscheduled"
-        simulate_command = failure_command(
-            report.failed, {node_capacity.zone for node_capacity in report.rooms}, report.fail_mode
-        )
+        simulate_command = failure_command(report.failed, {node.zone for node in report.rooms}, report.fail_mode)
         yield FactList.from_pairs([(CAUSE_LABEL, cause_text), ("next step", simulate_command)])
-    if report.stays and not (
-        autoscaler_causes or report.possible or report.lacking or report.blocker or report.failed
-    ):
+    is_explained = autoscaler_causes or report.possible or report.lacking or report.blocker or report.failed
+    if report.stays and not is_explained:
         yield FactList.from_pairs(
             (CAUSE_LABEL, f"{plural(len(group.nodes), 'node')}: {group.text}") for group in report.stays
         )
@@ -198,18 +187,12 @@ def _removals_table(report: Consolidation, *, is_wide: bool) -> Table:
         cells += [node.zone or ""] if has_zones else []
         cells += [format_price(node.price_per_hour)] if report.priced else []
         cells += [format_price(node.saved)] if report.priced and is_wide else []
-        destinations = NodeNames(
-            [(destination_node, f":{pod_count}") for destination_node, pod_count in node.destinations.items()]
-        )
+        destinations = NodeNames([(name, f":{count}") for name, count in node.destinations.items()])
         cells += [node.pods, node.waves, destinations] if is_wide else [node.pods]
         return Row(cells)
 
-    return Table(
-        columns,
-        [removal_row(step_number, node) for step_number, node in enumerate(report.nodes, 1)],
-        row_noun="node",
-        is_essential=True,
-    )
+    rows = [removal_row(step_number, node) for step_number, node in enumerate(report.nodes, 1)]
+    return Table(columns, rows, row_noun="node", is_essential=True)
 
 
 def _margin_text(report: Consolidation) -> str:
@@ -240,11 +223,8 @@ def _note_rows(report: Consolidation) -> Iterator[tuple[str, str]]:
             step += f". This leaves all replicas of {join_names(report.on_one_node, 2)} on one node (see --survive)"
         yield "next step", step
         yield "gives up", _margin_text(report)
-        freed_amount_texts = (
-            f"{format_resource_amount(resource_name, amount)} {resource_name}"
-            for resource_name, amount in report.given_back.items()
-        )
-        yield "frees", ", ".join(freed_amount_texts)
+        freed_texts = (f"{format_resource_amount(name, amount)} {name}" for name, amount in report.given_back.items())
+        yield "frees", ", ".join(freed_texts)
         delaying_pdbs = {pdb_name for node in report.nodes for pdb_name in node.waited_for}
         if delaying_pdbs:
             yield "PDBs", f"Some evictions wait for {join_names(sorted(delaying_pdbs), 4)}"

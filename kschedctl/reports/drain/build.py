@@ -48,10 +48,13 @@ def drain_report(
     after_removal: Sequence[PendingUntilNodeRemoval] = (),
 ) -> Drain:
     """Build the report. Failures must have been inspected with an `Inspector`."""
-    node_capacities = node_capacities_before_after(
-        drain_result.utilization_before, drain_result.utilization_after, drain_result.session.cluster
-    )
+    before, after = drain_result.utilization_before, drain_result.utilization_after
+    node_capacities = node_capacities_before_after(before, after, drain_result.session.cluster)
     blocked_pods = {drained_pod.pod.full_name: drained_pod for drained_pod in drain_result.pdb_blocked_pods}
+    deadlocks = [
+        _blocking_pdb_report(drain_result, pdb, [blocked_pods[name] for name in pdb.pods])
+        for pdb in drain_result.blocking_pdbs
+    ]
     awaited_pods = drain_result.awaited_pods
     return Drain(
         scheduler=header.scheduler,
@@ -65,15 +68,7 @@ def drain_report(
         workloads=with_blockers(
             workload_placements(_tasks(drain_result), {}, _other_reasons(drain_result)), header.cluster
         ),
-        deadlocks=[
-            _with_awaited_cause(
-                _blocking_pdb_report(
-                    drain_result, blocking_pdb, [blocked_pods[pod_name] for pod_name in blocking_pdb.pods]
-                ),
-                awaited_pods,
-            )
-            for blocking_pdb in drain_result.blocking_pdbs
-        ],
+        deadlocks=[_with_awaited_cause(pdb, awaited_pods) for pdb in deadlocks],
         groups=pod_group_reports(drain_result.tasks, drain_result.session.cluster, drain_result.group_messages),
         pending=pending_groups(drain_result.unscheduled),
         waits_for_removal=[
@@ -91,8 +86,8 @@ def drain_report(
         returning=[tracked_pod.name for tracked_pod in drain_result.returning_pods],
         return_settings={pod.name: return_setting(pod) for pod in drain_result.returning_pods},
         evictions=[victim_report(eviction) for eviction in drain_result.evictions],
-        load=utilization_changes(drain_result.utilization_before, drain_result.utilization_after),
-        not_counted=unschedulable_node_reports(drain_result.utilization_before, drain_result.utilization_after),
+        load=utilization_changes(before, after),
+        not_counted=unschedulable_node_reports(before, after),
         rooms=node_capacities,
         fragmentation=measure_fragmentation(node_capacities, drain_result.session.cluster, drain_result.tasks),
         seconds=drain_result.seconds,
@@ -188,11 +183,9 @@ def _blocking_pdb_report(
     if pdb_state.needs_scale and not pdb_state.expected_pods:
         facts += _uncounted_cause(store, pdb_state)
     if unready := [drained_pod.pod.name for drained_pod in blocked_pods if not is_ready(drained_pod.pod)]:
-        rule = (
-            ""
-            if pdb_state.desired_healthy
-            else ": if a PDB needs 0 healthy pods, even an unready pod needs an allowed disruption"
-        )
+        rule = ""
+        if not pdb_state.desired_healthy:
+            rule = ": if a PDB needs 0 healthy pods, even an unready pod needs an allowed disruption"
         facts.append(f"{format_names(unready)} {'are' if unready[1:] else 'is'} not ready, but still protected{rule}")
     elif not blocking_pdb.pending_pods and (unhealthy_text := _unhealthy_pods_text(store, pdb_state)):
         facts.append(f"not ready: {unhealthy_text}")

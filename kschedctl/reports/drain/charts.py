@@ -29,43 +29,27 @@ def build_charts(report: Drain) -> list[Chart]:
     """Build the charts. Nodes are labeled as drained only if the whole drain succeeds."""
     uncounted_pods = "" if report.possible else "pods that are pending or stay on a cordoned node"
     pools = pool_charts(pool_loads(report.load), uncounted_pods)
+    timeline = timeline_charts(report.timeline or [], report.seconds)
     if report.upgrade:
-        return [
-            *pools,
-            *upgrade_charts(report, report.upgrade),
-            *timeline_charts(report.timeline or [], report.seconds),
-        ]
-    arriving_pods_by_node = _pods_by_node((pod.placed_on, pod.full_name) for pod in report.evicted)
+        return [*pools, *upgrade_charts(report, report.upgrade), *timeline]
+    arriving = _pods_by_node((pod.placed_on, pod.full_name) for pod in report.evicted)
     nodes_by_problem = _problem_nodes(report)
-    evicted_pods_by_node = _pods_by_node((pod.node, pod.full_name) for pod in report.evicted)
+    evicted = _pods_by_node((pod.node, pod.full_name) for pod in report.evicted)
     drained_nodes = set(report.nodes)
     unblocked_nodes = drained_nodes.difference(*nodes_by_problem.values())
+    evicting = {node: f"evicts {_pod_names_text(evicted, node)}" for node in unblocked_nodes}
+    receiving = {node: f"receives {_pod_names_text(arriving, node)}" for node in arriving.keys() - drained_nodes}
     node_groups = [
         *nodes_by_problem.items(),
-        (
-            "drained" if report.possible else "no blocker on this node",
-            {node_name: f"evicts {_pod_names_text(evicted_pods_by_node, node_name)}" for node_name in unblocked_nodes},
-        ),
-        (
-            "receives pods",
-            {
-                node_name: f"receives {_pod_names_text(arriving_pods_by_node, node_name)}"
-                for node_name in arriving_pods_by_node.keys() - drained_nodes
-            },
-        ),
+        ("drained" if report.possible else "no blocker on this node", evicting),
+        ("receives pods", receiving),
     ]
-    eligible_node_names = eligible_for_any_pod(report.pending)
+    eligible = eligible_for_any_pod(report.pending)
     return [
         *pools,
-        *capacity_charts(
-            "Nodes by drain result",
-            node_groups,
-            report.rooms,
-            bad_labels=nodes_by_problem,
-            eligible=eligible_node_names,
-        ),
+        *capacity_charts("Nodes by drain result", node_groups, report.rooms, nodes_by_problem, eligible=eligible),
         *([_waves_chart(report)] if report.evicted else []),
-        *timeline_charts(report.timeline or [], report.seconds),
+        *timeline,
         *([_eviction_tree(report)] if report.evicted else []),
     ]
 
@@ -79,27 +63,23 @@ def _problem_nodes(report: Drain) -> dict[str, dict[str, str]]:
     for victim in reversed(report.evictions):
         if victim.pod in preemptors:
             preemptors.add(victim.by)
-    evictable_pods = [*report.treated("evict"), *report.treated("delete")]
+    evictable = [*report.treated("evict"), *report.treated("delete")]
     pods_by_problem = {
-        "blocked by a PodDisruptionBudget": [pod for pod in evictable_pods if pod.full_name in blocked_pods],
+        "blocked by a PodDisruptionBudget": [pod for pod in evictable if pod.full_name in blocked_pods],
         "blocked by a pod that kubectl drain refuses to evict": report.treated("refuse"),
-        "pods are not evicted": [pod for pod in evictable_pods if pod.wave is None],
+        "pods are not evicted": [pod for pod in evictable if pod.wave is None],
         "replacement pods are not scheduled": [pod for pod in report.treated("evict") if not pod.placed_on],
-        "replacement pods return to a cordoned node": [
-            pod for pod in evictable_pods if pod.placed_on in drained_nodes
-        ],
-        "preempted pods are not rescheduled": [pod for pod in evictable_pods if pod.full_name in preemptors],
+        "replacement pods return to a cordoned node": [pod for pod in evictable if pod.placed_on in drained_nodes],
+        "preempted pods are not rescheduled": [pod for pod in evictable if pod.full_name in preemptors],
     }
     nodes_by_problem: dict[str, dict[str, str]] = {}
     grouped_nodes: set[str] = set()
-    for problem_label, pods in () if report.possible else pods_by_problem.items():
-        problem_pods_by_node = _pods_by_node(
-            (pod.node, pod.full_name) for pod in pods if pod.node not in grouped_nodes
-        )
-        nodes_by_problem[problem_label] = {
-            node: f"{problem_label}: {_pod_names_text(problem_pods_by_node, node)}" for node in problem_pods_by_node
+    for problem, pods in () if report.possible else pods_by_problem.items():
+        pods_by_node = _pods_by_node((pod.node, pod.full_name) for pod in pods if pod.node not in grouped_nodes)
+        nodes_by_problem[problem] = {
+            node: f"{problem}: {_pod_names_text(pods_by_node, node)}" for node in pods_by_node
         }
-        grouped_nodes.update(problem_pods_by_node)
+        grouped_nodes.update(pods_by_node)
     return nodes_by_problem
 
 
@@ -124,7 +104,7 @@ def _waves_chart(report: Drain) -> StackedBars:
         else set(evictions_by_workload)
     )
     others_label = plural(len(evictions_by_workload) - len(named_workloads), "other workload")
-    count_by_wave_workload = Counter(
+    counts = Counter(
         (pod.wave, pod.workload if pod.workload in named_workloads else others_label) for pod in report.evicted
     )
     workload_labels = [
@@ -132,10 +112,7 @@ def _waves_chart(report: Drain) -> StackedBars:
         *([others_label] if len(evictions_by_workload) > len(named_workloads) else []),
     ]
     waves = sorted({pod.wave for pod in report.evicted if pod.wave is not None})
-    wave_bars = [
-        (f"wave {wave}", [count_by_wave_workload[wave, workload_label] for workload_label in workload_labels])
-        for wave in waves
-    ]
+    wave_bars = [(f"wave {wave}", [counts[wave, label] for label in workload_labels]) for wave in waves]
     return StackedBars("Evicted pods by wave", workload_labels, wave_bars)
 
 
@@ -164,12 +141,8 @@ def _pod_branch(
 ) -> TreeBranch:
     delay_text = f", after waiting for {', '.join(pod.waited_for)}" if pod.waited_for else ""
     description = f"wave {pod.wave}{delay_text}: {sentences.destination_text(pod, other_scheduler_pod_names)}"
-    return TreeBranch(
-        pod.full_name,
-        description,
-        Tone.YES if pod.placed_on else Tone.NO,
-        _victim_branches(pod.full_name, victims_by_preemptor, {pod.full_name}),
-    )
+    victims = _victim_branches(pod.full_name, victims_by_preemptor, {pod.full_name})
+    return TreeBranch(pod.full_name, description, Tone.YES if pod.placed_on else Tone.NO, victims)
 
 
 def _victim_branches(

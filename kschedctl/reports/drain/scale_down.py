@@ -191,8 +191,5 @@ def _recorded_lines(report: ScaleDownReport) -> list[str]:
 
 
 def _blocker_line(blocker: ScaleDownReason) -> str:
-    return (
-        f"- {blocker.message}; see {format_names(blocker.pods, _MAX_NAMES)}"
-        if blocker.pods
-        else f"- {blocker.message}"
-    )
+    pods_text = f"; see {format_names(blocker.pods, _MAX_NAMES)}" if blocker.pods else ""
+    return f"- {blocker.message}{pods_text}"

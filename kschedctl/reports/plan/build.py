@@ -38,11 +38,10 @@ def plan_report(
     changes: Sequence[str],
 ) -> NodePlan:
     """Build the report. `requirements` holds the fleet's requirements, and `catalog_path` is the catalog file."""
-    simulation, unusable_node_names = node_plan.simulation, set(node_plan.unusable_nodes)
-    unplaceable_names = {tracked_pod.name for tracked_pod in node_plan.unplaceable_pods}
-    node_capacities = node_capacities_before_after(
-        simulation.utilization_before, simulation.utilization_after, simulation.session.cluster
-    )
+    simulation, unusable_names = node_plan.simulation, set(node_plan.unusable_nodes)
+    unplaceable_names = {pod.name for pod in node_plan.unplaceable_pods}
+    before, after = simulation.utilization_before, simulation.utilization_after
+    node_capacities = node_capacities_before_after(before, after, simulation.session.cluster)
     return NodePlan(
         scheduler=header.scheduler,
         cluster=header.cluster,
@@ -66,7 +65,7 @@ def plan_report(
             if not node_count
         ],
         pods=len(simulation.pods_in_verdict),
-        placed=sum(tracked_pod.placed for tracked_pod in simulation.pods_in_verdict),
+        placed=sum(pod.placed for pod in simulation.pods_in_verdict),
         failed=list(node_plan.failed),
         blocker=node_plan.blocker,
         fail_mode=requirements.fail_mode.value,
@@ -77,22 +76,15 @@ def plan_report(
         ),
         failed_without=list(node_plan.failed_domains_without_new_nodes),
         homeless=pending_groups(node_plan.unplaceable_pods),
-        pending=pending_groups(
-            tracked_pod for tracked_pod in node_plan.unscheduled_pods if tracked_pod.name not in unplaceable_names
-        ),
+        pending=pending_groups(pod for pod in node_plan.unscheduled_pods if pod.name not in unplaceable_names),
         workloads=with_blockers(workload_placements(simulation.pods_in_verdict, {}), header.cluster),
         evictions=[victim_report(eviction) for eviction in simulation.evictions],
-        load=utilization_changes(
-            *(
-                _without_nodes(usage, unusable_node_names)
-                for usage in (simulation.utilization_before, simulation.utilization_after)
-            )
-        ),
+        load=utilization_changes(_without_nodes(before, unusable_names), _without_nodes(after, unusable_names)),
         unusable_nodes=list(node_plan.unusable_nodes),
-        not_counted=unschedulable_node_reports(simulation.utilization_before, simulation.utilization_after),
+        not_counted=unschedulable_node_reports(before, after),
         rooms=node_capacities,
         fragmentation=measure_fragmentation(
-            [node_capacity for node_capacity in node_capacities if node_capacity.name not in unusable_node_names],
+            [node for node in node_capacities if node.name not in unusable_names],
             simulation.session.cluster,
             simulation.pods_in_verdict,
         ),
@@ -125,19 +117,13 @@ def _added_node_reports(node_plan: NodePlanResult, catalog: NodeTypeCatalog) -> 
         if not node_count:
             continue
         node_type = catalog.shapes[purchase_option.node_type_index]
-        name_prefix = node_type.add_nodes_change(purchase_option.zone, node_count).name
+        prefix = node_type.add_nodes_change(purchase_option.zone, node_count).name
         node_usages = [
-            usage
-            for name, usage in usage_by_new_node.items()
-            if name == name_prefix or name.startswith(f"{name_prefix}-new-")
+            usage for name, usage in usage_by_new_node.items() if name == prefix or name.startswith(f"{prefix}-new-")
         ]
-        fraction_by_resource = _combined_utilization(node_usages)
-        max_utilization = max(fraction_by_resource.values(), default=0.0)
-        limiting_resources = [
-            name
-            for name, requested_fraction in fraction_by_resource.items()
-            if requested_fraction >= max_utilization - _LIMITING_MARGIN
-        ]
+        shares = _combined_utilization(node_usages)
+        max_share = max(shares.values(), default=0.0)
+        limiting = [name for name, share in shares.items() if share >= max_share - _LIMITING_MARGIN]
         added_node_reports.append(
             BoughtNodes(
                 shape=node_type.name,
@@ -146,12 +132,8 @@ def _added_node_reports(node_plan: NodePlanResult, catalog: NodeTypeCatalog) -> 
                 price_per_hour=node_type.price,
                 cost=round(node_type.price * node_count, 6),
                 pods=sum(usage["pods"].requested for usage in node_usages),
-                full=limiting_resources,
-                stranded={
-                    name: round(1 - requested_fraction, 4)
-                    for name, requested_fraction in fraction_by_resource.items()
-                    if name not in limiting_resources
-                },
+                full=limiting,
+                stranded={name: round(1 - share, 4) for name, share in shares.items() if name not in limiting},
             )
         )
     return added_node_reports
@@ -159,15 +141,10 @@ def _added_node_reports(node_plan: NodePlanResult, catalog: NodeTypeCatalog) -> 
 
 def _combined_utilization(node_usages: Sequence[Mapping[str, ResourceUsage]]) -> dict[str, float]:
     """Return the nodes' combined utilization for each resource that they have."""
-    resource_names = [
-        resource_name
-        for resource_name in (node_usages[0] if node_usages else ())
-        if any(usage[resource_name].allocatable for usage in node_usages)
-    ]
     return {
-        resource_name: ResourceUsage(
-            sum(usage[resource_name].requested for usage in node_usages),
-            sum(usage[resource_name].allocatable for usage in node_usages),
+        name: ResourceUsage(
+            sum(usage[name].requested for usage in node_usages), sum(usage[name].allocatable for usage in node_usages)
         ).requested_fraction
-        for resource_name in resource_names
+        for name in (node_usages[0] if node_usages else ())
+        if any(usage[name].allocatable for usage in node_usages)
     }

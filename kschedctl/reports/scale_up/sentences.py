@@ -24,18 +24,14 @@ def scale_up_clause(report: ScaleUpReport) -> str:
     autoscaler_names = {group.autoscaler for group in report.new_nodes}
     autoscaler_names = autoscaler_names or {reason.autoscaler for group in report.no_node for reason in group.reasons}
     autoscaler_name = min(autoscaler_names) if len(autoscaler_names) == 1 else "autoscaling"
-    node_count_text = (
-        "{} to {} nodes".format(*report.count_range) if report.count_range else plural(report.count, "node")
-    )
+    nodes_text = "{} to {} nodes".format(*report.count_range) if report.count_range else plural(report.count, "node")
+    if not report.count and report.verdict == "unknown":
+        return f"unknown whether {autoscaler_name} adds a node"
     if not report.count:
-        return (
-            f"unknown whether {autoscaler_name} adds a node"
-            if report.verdict == "unknown"
-            else f"{autoscaler_name} adds no node"
-        )
+        return f"{autoscaler_name} adds no node"
     if not report.counted and report.verdict == "fits-with-new-nodes":
-        return f"fits after {autoscaler_name} adds {node_count_text}"
-    adds_text = f"{autoscaler_name} {'adds' if report.counted else 'would add'} {node_count_text}"
+        return f"fits after {autoscaler_name} adds {nodes_text}"
+    adds_text = f"{autoscaler_name} {'adds' if report.counted else 'would add'} {nodes_text}"
     if report.verdict == "unknown":
         return f"{adds_text}, and possibly more"
     return adds_text if report.counted else f"{adds_text}, which is not enough"
@@ -45,23 +41,17 @@ def scale_up_facts(cluster: ClusterSummary, *, name_pods: bool = True) -> Iterat
     """Yield labeled rows: the new nodes, then why each pool adds none for the remaining pods."""
     if (report := cluster.scale_up) is None:
         return
-    new_node_lines = _truncate_lines(list(_node_lines(report.new_nodes)))
+    node_lines = _truncate_lines(list(_node_lines(report.new_nodes)))
     if report.cost_per_hour is not None:
-        new_node_lines.append(f"{format_price(report.cost_per_hour)} per hour in total")
+        node_lines.append(f"{format_price(report.cost_per_hour)} per hour in total")
     if report.count_range:
-        new_node_lines.append("The count depends on random choices, and on how long new nodes take to boot")
-    yield from _label_first_line(
-        "new nodes", [*new_node_lines, *(note[:1].upper() + note[1:] for note in report.notes)]
-    )
+        node_lines.append("The count depends on random choices, and on how long new nodes take to boot")
+    yield from _label_first_line("new nodes", [*node_lines, *(note[:1].upper() + note[1:] for note in report.notes)])
     for group in report.no_node[:_MAX_LINES]:
         is_uncertain = any(reason.code == "unknown" for reason in group.reasons)
-        pod_count_lines = (
-            [f"{plural(len(group.pods), 'pod')} of {format_names(group.workloads, 3)}"] if name_pods else []
-        )
-        yield from _label_first_line(
-            "uncertain" if is_uncertain else "no scale-up",
-            [*pod_count_lines, *_truncate_lines(list(_reason_lines(group)))],
-        )
+        pod_lines = [f"{plural(len(group.pods), 'pod')} of {format_names(group.workloads, 3)}"] if name_pods else []
+        label = "uncertain" if is_uncertain else "no scale-up"
+        yield from _label_first_line(label, [*pod_lines, *_truncate_lines(list(_reason_lines(group)))])
     if omitted_pods := sum(len(group.pods) for group in report.no_node[_MAX_LINES:]):
         yield "no scale-up", f"{plural(omitted_pods, 'more pod')}; see -o json"
 
@@ -77,10 +67,8 @@ def _node_lines(groups: Sequence[NewNodeGroup]) -> Iterator[str]:
             for zone_group in zone_groups
             if zone_group.zone
         )
-        yield (
-            f"{plural(sum(len(zone_group.nodes) for zone_group in zone_groups), node_type_text)} in {pool}"
-            + (f" ({zones_text})" if zones_text not in pool else "")
-        )
+        count_text = plural(sum(len(zone_group.nodes) for zone_group in zone_groups), node_type_text)
+        yield f"{count_text} in {pool}" + (f" ({zones_text})" if zones_text not in pool else "")
 
 
 def _reason_lines(group: NoNodeGroup) -> Iterator[str]:

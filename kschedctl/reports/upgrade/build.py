@@ -41,7 +41,7 @@ def with_upgrade(report: Drain, simulation: UpgradeSimulation, smallest_surge: i
         smallest_surge=smallest_surge,
         other_blocking_pdbs=[]
         if report.possible
-        else [pdb_name for pdb_name in simulation.exhausted_pdbs if pdb_name not in reported_pdbs],
+        else [pdb for pdb in simulation.exhausted_pdbs if pdb not in reported_pdbs],
         karpenter_blockers=simulation.karpenter_blockers,
     )
     return replace(
@@ -76,9 +76,7 @@ def _consequence_text(simulation: UpgradeSimulation) -> str:
         return _BLOCKED_DRAIN_BEHAVIOR.get(last_step.pool.strategy.name, "The drain keeps retrying the evictions.")
     if simulation.unmanaged_pods or simulation.returning_pods or not simulation.unscheduled:
         return ""
-    nodes_are_text = "the node is" if len(last_step.nodes) == 1 else "the nodes are"
-    duration_text = (
-        f"{'until' if simulation.recovers_after_step else 'even after'} {nodes_are_text} "
-        f"{'deleted' if last_step.removes_surge else 'upgraded'}"
-    )
-    return f"The drain does not wait for replacement pods. They stay down {duration_text}."
+    nodes_are = "the node is" if len(last_step.nodes) == 1 else "the nodes are"
+    until = "until" if simulation.recovers_after_step else "even after"
+    done = "deleted" if last_step.removes_surge else "upgraded"
+    return f"The drain does not wait for replacement pods. They stay down {until} {nodes_are} {done}."

@@ -36,9 +36,7 @@ def upgrade_verdict(report: Drain, upgrade: UpgradeReport) -> str:
     other_scheduler_count = len(other_scheduler_pods(report.pending))
     pod_count_by_problem = {
         "without a controller": len(report.treated("refuse")),
-        "blocked by a PodDisruptionBudget": len(
-            {pod for blocking_pdb in report.deadlocks for pod in blocking_pdb.pods}
-        ),
+        "blocked by a PodDisruptionBudget": len({pod for pdb in report.deadlocks for pod in pdb.pods}),
         "would be pending": report.without_node - len(report.not_judged) - other_scheduler_count,
         "left to another scheduler": other_scheduler_count,
         "would not be recreated": sum(group.count for group in report.not_created),
@@ -47,9 +45,7 @@ def upgrade_verdict(report: Drain, upgrade: UpgradeReport) -> str:
         "not evaluated": len(report.not_judged),
     }
     problems_text = ", ".join(
-        f"{plural(pod_count, 'pod')} {problem_text}"
-        for problem_text, pod_count in pod_count_by_problem.items()
-        if pod_count
+        f"{plural(count, 'pod')} {problem}" for problem, count in pod_count_by_problem.items() if count
     )
     if upgrade.karpenter_blockers:
         problems_text = "Karpenter is blocked"
@@ -68,10 +64,8 @@ def upgrade_facts(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
     for pool in upgrade.pools:
         procedure = _PROCEDURES.get(pool.strategy, "Rolling replacement")
         pool_clause = f" of {pool.name}" if pool.name else ""
-        yield (
-            "upgrade",
-            f"{procedure}{pool_clause}, max surge {pool.max_surge}, max unavailable {pool.max_unavailable}",
-        )
+        limits = f"max surge {pool.max_surge}, max unavailable {pool.max_unavailable}"
+        yield "upgrade", f"{procedure}{pool_clause}, {limits}"
     yield from ((CAUSE_LABEL, blocker) for blocker in upgrade.karpenter_blockers)
 
 
@@ -106,13 +100,13 @@ def upgrade_outlook(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
     elif smallest_surge is None:
         yield "surge", "Found no --max-surge that completes the upgrade"
     else:
-        advice_text = f"Use --max-surge {smallest_surge}, the smallest that works"
+        advice = f"Use --max-surge {smallest_surge}, the smallest that works"
         pool = next(pool for pool in upgrade.pools if pool.name == upgrade.steps[-1].pool)
         if smallest_surge and (platform := WITHOUT_SURGE_SETTING.get(pool.strategy)):
-            advice_text += (
+            advice += (
                 f". {platform} has no such setting: add temporary nodes in another pool, and test with --add-node"
             )
-        yield "next step", advice_text
+        yield "next step", advice
 
 
 def step_table(upgrade: UpgradeReport) -> Table:
@@ -123,18 +117,10 @@ def step_table(upgrade: UpgradeReport) -> Table:
         *(Column(title, CellKind.NUMBER) for title in ("evicted", "waves")),
         Column("result", CellKind.NAME),
     ]
-    rows = [
-        Row(
-            [
-                step_number,
-                NodeNames([(node.name, "") for node in step.drained]),
-                step.evicted,
-                step.waves,
-                _step_result_text(upgrade, step_number),
-            ]
-        )
-        for step_number, step in enumerate(upgrade.steps, 1)
-    ]
+    rows = []
+    for number, step in enumerate(upgrade.steps, 1):
+        drained = NodeNames([(node.name, "") for node in step.drained])
+        rows.append(Row([number, drained, step.evicted, step.waves, _step_result_text(upgrade, number)]))
     return Table(columns, rows, row_noun="step", limits=_ROW_LIMITS)
 
 
@@ -142,14 +128,10 @@ def upgrade_charts(report: Drain, upgrade: UpgradeReport) -> list[Chart]:
     """Chart the nodes by how far the upgrade got."""
     nodes_by_result: dict[str, dict[str, str]] = {"fails": {}, "upgraded": {}}
     for step_number, step in enumerate(upgrade.steps, 1):
-        if (step_result := _step_result_text(upgrade, step_number)) in nodes_by_result:
-            nodes_by_result[step_result].update(
-                {node.name: f"step {step_number}: {step_result}" for node in step.drained}
-            )
-    drained_node_names = {node.name for step in upgrade.steps for node in step.drained}
-    nodes_by_result["not reached"] = {
-        node_name: "not reached" for node_name in report.nodes if node_name not in drained_node_names
-    }
+        if (result := _step_result_text(upgrade, step_number)) in nodes_by_result:
+            nodes_by_result[result].update({node.name: f"step {step_number}: {result}" for node in step.drained})
+    drained_names = {node.name for step in upgrade.steps for node in step.drained}
+    nodes_by_result["not reached"] = {name: "not reached" for name in report.nodes if name not in drained_names}
     return capacity_charts(
         "Nodes by upgrade result", list(nodes_by_result.items()), report.rooms, bad_labels=("fails", "not reached")
     )
