@@ -39,11 +39,7 @@ class ComparedSide(Struct, frozen=True):
     @property
     def counted_pod_outcomes(self) -> dict[WorkloadKey, tuple[int, str]]:
         """The number and outcome of the pods that were only counted, by workload."""
-        return {
-            tracked_pod.workload: (tracked_pod.extra_copies, _outcome_name(tracked_pod))
-            for tracked_pod in self.result.tasks
-            if tracked_pod.extra_copies
-        }
+        return {pod.workload: (pod.extra_copies, _outcome_name(pod)) for pod in self.result.tasks if pod.extra_copies}
 
 
 def comparison_report(
@@ -56,9 +52,8 @@ def comparison_report(
 ) -> SideBySide:
     """Build the report. Pods whose results differ should already be explained."""
     moved_pod_reports = list(moved_pods(first_side, second_side))
-    already_pending_pods = dict.fromkeys(
-        pod for side in (first_side, second_side) for pod in side.head.cluster.already_pending
-    )
+    sides = (first_side, second_side)
+    already_pending_pods = dict.fromkeys(pod for side in sides for pod in side.head.cluster.already_pending)
     return SideBySide(
         cluster=with_caveats(
             replace(first_side.head.cluster, already_pending=list(already_pending_pods), scale_up=None),
@@ -66,10 +61,7 @@ def comparison_report(
         ),
         changes=list(changes),
         anew=reschedule_running,
-        sides=[
-            _side_report(side, side_label)
-            for side, side_label in zip((first_side, second_side), side_labels, strict=True)
-        ],
+        sides=[_side_report(side, label) for side, label in zip(sides, side_labels, strict=True)],
         same=not moved_pod_reports,
         moved=moved_pod_reports,
     )
@@ -77,35 +69,25 @@ def comparison_report(
 
 def moved_pods(first_side: ComparedSide, second_side: ComparedSide) -> Iterator[MovedPod]:
     """Yield the pods whose results differ, in order of arrival."""
-    tracked_pods = [
-        {tracked_pod.name: tracked_pod for tracked_pod in side.result.tasks} for side in (first_side, second_side)
-    ]
-    victims = {eviction.victim for side in (first_side, second_side) for eviction in side.result.evictions}
-    for pod_name in dict.fromkeys((*tracked_pods[0], *tracked_pods[1])):
-        tracked_pod_pair = [tracked_pods_by_name.get(pod_name) for tracked_pods_by_name in tracked_pods]
-        outcome_node_pairs = [
-            (_outcome_name(tracked_pod), tracked_pod.node if tracked_pod else None) for tracked_pod in tracked_pod_pair
-        ]
-        for side_index, side in enumerate((first_side, second_side)):
-            if (
-                tracked_pod_pair[side_index] is None
-                and pod_name in victims
-                and (node := _current_node(side, pod_name))
-            ):
-                outcome_node_pairs[side_index] = ("Scheduled", node)
-        if outcome_node_pairs[0] == outcome_node_pairs[1]:
+    sides = (first_side, second_side)
+    pods_by_side = [{pod.name: pod for pod in side.result.tasks} for side in sides]
+    victims = {eviction.victim for side in sides for eviction in side.result.evictions}
+    for pod_name in dict.fromkeys((*pods_by_side[0], *pods_by_side[1])):
+        pair = [pods.get(pod_name) for pods in pods_by_side]
+        results = [(_outcome_name(pod), pod.node if pod else None) for pod in pair]
+        for index, side in enumerate(sides):
+            if pair[index] is None and pod_name in victims and (node := _current_node(side, pod_name)):
+                results[index] = ("Scheduled", node)
+        if results[0] == results[1]:
             continue
-        any_pod = next(tracked_pod for tracked_pod in tracked_pod_pair if tracked_pod is not None)
+        any_pod = next(pod for pod in pair if pod is not None)
         yield MovedPod(
             pod=pod_name,
             workload=str(any_pod.workload),
-            outcomes=[outcome for outcome, _ in outcome_node_pairs],
-            nodes=[node for _, node in outcome_node_pairs],
-            messages=[
-                "" if tracked_pod is None or tracked_pod.placed else tracked_pod.unbound_reason
-                for tracked_pod in tracked_pod_pair
-            ],
-            why=list(_placement_reasons(tracked_pod_pair)),
+            outcomes=[outcome for outcome, _ in results],
+            nodes=[node for _, node in results],
+            messages=["" if pod is None or pod.placed else pod.unbound_reason for pod in pair],
+            why=list(_placement_reasons(pair)),
         )
 
 
@@ -113,27 +95,23 @@ def _current_node(side: ComparedSide, full_pod_name: str) -> str | None:
     """Return the node of an existing pod that the simulation left running."""
     session = side.result.session
     namespace, _, pod_name = full_pod_name.partition("/")
-    pod_record = session.find(namespace, pod_name)
-    return (
-        pod_record.pod.node_name if pod_record is not None and session.cluster.pods.node[pod_record.id] >= 0 else None
-    )
+    record = session.find(namespace, pod_name)
+    return record.pod.node_name if record is not None and session.cluster.pods.node[record.id] >= 0 else None
 
 
-def _outcome_name(tracked_pod: TrackedPod | None) -> str:
-    if tracked_pod is None:
+def _outcome_name(pod: TrackedPod | None) -> str:
+    if pod is None:
         return ABSENT
-    return "Scheduled" if tracked_pod.placed else (tracked_pod.outcome.value if tracked_pod.outcome else "NotCreated")
+    return "Scheduled" if pod.placed else (pod.outcome.value if pod.outcome else "NotCreated")
 
 
-def _placement_reasons(tracked_pod_pair: Sequence[TrackedPod | None]) -> Iterator[WhyThere]:
-    for side_index, (tracked_pod, other_side_pod) in enumerate(
-        zip(tracked_pod_pair, reversed(tracked_pod_pair), strict=True)
-    ):
-        explanation = tracked_pod.inspected if tracked_pod else None
-        if not isinstance(explanation, Explanation) or tracked_pod is None or tracked_pod.node is None:
+def _placement_reasons(pair: Sequence[TrackedPod | None]) -> Iterator[WhyThere]:
+    for side_index, (pod, other_side_pod) in enumerate(zip(pair, reversed(pair), strict=True)):
+        explanation = pod.inspected if pod else None
+        if not isinstance(explanation, Explanation) or pod is None or pod.node is None:
             continue
         nodes_by_name = {node.name: node for node in explanation.nodes}
-        own_node = nodes_by_name.get(tracked_pod.node)
+        own_node = nodes_by_name.get(pod.node)
         other_node = nodes_by_name.get(other_side_pod.node or "") if other_side_pod else None
         if own_node is None or other_node is None:
             continue
@@ -141,12 +119,8 @@ def _placement_reasons(tracked_pod_pair: Sequence[TrackedPod | None]) -> Iterato
             rejection_texts = [reason_group.text for reason_group in group_reasons([other_node])]
             yield WhyThere(side=side_index, rejected="; ".join(rejection_texts), ahead=None, plugins={})
         elif own_node.total is not None and other_node.total is not None:
-            yield WhyThere(
-                side=side_index,
-                rejected="",
-                ahead=own_node.total - other_node.total,
-                plugins=_score_differences(own_node, other_node),
-            )
+            ahead = own_node.total - other_node.total
+            yield WhyThere(side=side_index, rejected="", ahead=ahead, plugins=_score_differences(own_node, other_node))
 
 
 def _score_differences(own_node: NodeReport, other_node: NodeReport) -> dict[str, int]:
@@ -163,17 +137,16 @@ def _side_report(side: ComparedSide, side_label: str) -> Side:
     simulation_result = side.result
     cluster = simulation_result.session.cluster
     used_node_rows = {
-        int(cluster.pods.node[pod_record.id])
-        for pod_record in cluster.pods.records
-        if cluster.pods.node[pod_record.id] >= 0
-        and not (pod_record.pod.source and is_daemon_set_pod(pod_record.pod.source))
+        int(cluster.pods.node[record.id])
+        for record in cluster.pods.records
+        if cluster.pods.node[record.id] >= 0 and not (record.pod.source and is_daemon_set_pod(record.pod.source))
     }
     return Side(
         label=side_label,
         scheduler=side.head.scheduler,
         cluster=side.head.cluster,
         wanted=pod_count(simulation_result.tasks),
-        placed=sum(tracked_pod.placed for tracked_pod in simulation_result.tasks),
+        placed=sum(pod.placed for pod in simulation_result.tasks),
         evicted=len(simulation_result.evictions),
         scale_up=side.head.cluster.scale_up,
         nodes=cluster.nodes.count,

@@ -54,9 +54,7 @@ def document(report: SideBySide, context: DocumentContext) -> ReportDocument:
         Headline(tone, _verdict_text(report)),
         header_line=_header_line(report),
         changes=report.changes,
-        nodes=[
-            NamedNode(node_name) for node_name in sorted({node for pod in report.moved for node in pod.nodes if node})
-        ],
+        nodes=[NamedNode(name) for name in sorted({node for pod in report.moved for node in pod.nodes if node})],
         build_charts=lambda: build_charts(report),
         key_figures=compare_key_figures(report),
         blocks=list(_blocks(report, context.registry or IN_TREE)),
@@ -98,9 +96,7 @@ def _header_line(report: SideBySide) -> str:
     ]
     if side_headers[0] == side_headers[1]:
         return side_headers[0]
-    return " | ".join(
-        f"{side.label}: {side_header}" for side, side_header in zip(report.sides, side_headers, strict=True)
-    )
+    return " | ".join(f"{side.label}: {header}" for side, header in zip(report.sides, side_headers, strict=True))
 
 
 def _problems(report: SideBySide) -> Iterator[Problem]:
@@ -126,16 +122,10 @@ def _blocks(report: SideBySide, registry: Registry) -> Iterator[Block]:
             *(Column(side_label, CellKind.NAME_CUT, keep_title_case=True) for side_label in side_labels),
             *([Column("reason")] if has_reasons else []),
         ]
-        rows = [
-            Row(
-                [
-                    moved_pod.pod,
-                    *(_node_or_outcome(moved_pod, side_index) for side_index in (0, 1)),
-                    _placement_reasons_text(moved_pod, side_labels, registry),
-                ][: len(columns)]
-            )
-            for moved_pod in report.moved
-        ]
+        rows = []
+        for pod in report.moved:
+            reason_cells = [_placement_reasons_text(pod, side_labels, registry)] if has_reasons else []
+            rows.append(Row([pod.pod, _node_or_outcome(pod, 0), _node_or_outcome(pod, 1), *reason_cells]))
         yield Table(columns, rows, row_noun="pod", limits=_ROW_LIMITS, is_essential=True)
     yield _totals_table(report)
     if report.anew:
@@ -148,11 +138,10 @@ def _node_or_outcome(moved_pod: MovedPod, side_index: int) -> str:
 
 
 def _placement_reasons_text(moved_pod: MovedPod, side_labels: list[str], registry: Registry) -> str:
-    reason_texts = [
+    return "; ".join(
         f"{side_labels[reason.side]}: {_placement_reason_text(reason, moved_pod, registry)}"
         for reason in moved_pod.why
-    ]
-    return "; ".join(reason_texts)
+    )
 
 
 def _placement_reason_text(reason: WhyThere, moved_pod: MovedPod, registry: Registry) -> str:
@@ -160,9 +149,7 @@ def _placement_reason_text(reason: WhyThere, moved_pod: MovedPod, registry: Regi
     if reason.rejected:
         return f"{other_node} is filtered out: {reason.rejected}"
     top_plugins = list(reason.plugins.items())[:_MAX_PLUGINS]
-    scores_text = ", ".join(
-        f"{registry.score_title(plugin)} {score_difference:+}" for plugin, score_difference in top_plugins
-    )
+    scores_text = ", ".join(f"{registry.score_title(plugin)} {difference:+}" for plugin, difference in top_plugins)
     lead_text = f"scores {reason.ahead:+} over {other_node}" if reason.ahead else f"tied with {other_node}"
     return f"{lead_text} ({scores_text})" if scores_text else lead_text
 

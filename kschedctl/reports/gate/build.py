@@ -69,14 +69,11 @@ def scenario_result(
         name=scenario.name,
         description=scenario.description,
         source=SourcePlace.of(scenario.locate_field()),
-        passed=all(expectation_result.passed for expectation_result in expectation_results)
+        passed=all(result.passed for result in expectation_results)
         and not any(caveat.blocks for caveat in simulation.cluster.caveats),
         error=None,
         allowed_caveats=list(scenario.allow_caveats),
-        expectations=[
-            _expectation_report(scenario, expectation_result, manifest_set)
-            for expectation_result in expectation_results
-        ],
+        expectations=[_expectation_report(scenario, result, manifest_set) for result in expectation_results],
         simulation=simulation.brief(),
         nodes=[node.name for node in simulation.rooms],
         unchanged=not (scenario.manifests or simulation.changes),
@@ -134,43 +131,30 @@ def scenario_error_result(scenario: Scenario, error: KschedError) -> ScenarioRes
     )
 
 
-def _expectation_report(
-    scenario: Scenario,
-    expectation_result: ExpectationResult,
-    manifest_set: ManifestSet,
-) -> Expectation:
-    expectation_source = SourcePlace.of(scenario.locate_field("expectations", *expectation_result.field))
+def _expectation_report(scenario: Scenario, result: ExpectationResult, manifest_set: ManifestSet) -> Expectation:
+    source = SourcePlace.of(scenario.locate_field("expectations", *result.field))
     return Expectation(
-        rule=expectation_result.rule.value,
-        title=expectation_result.title,
-        passed=expectation_result.passed,
-        source=expectation_source,
-        findings=[
-            _finding_report(finding, expectation_result, expectation_source, manifest_set)
-            for finding in expectation_result.findings
-        ],
+        rule=result.rule.value,
+        title=result.title,
+        passed=result.passed,
+        source=source,
+        findings=[_finding_report(finding, result, source, manifest_set) for finding in result.findings],
         excused=[
-            replace(
-                _finding_report(replace(finding, change=None), expectation_result, expectation_source, manifest_set),
-                change="existing",
-            )
-            for finding in expectation_result.excused
+            replace(_finding_report(replace(finding, change=None), result, source, manifest_set), change="existing")
+            for finding in result.excused
         ],
-        next_steps=[*expectation_result.next_steps, *_failure_commands(scenario, expectation_result)],
+        next_steps=[*result.next_steps, *_failure_commands(scenario, result)],
     )
 
 
-def _failure_commands(scenario: Scenario, expectation_result: ExpectationResult) -> list[str]:
-    failed_domains = expectation_result.findings[0].failed if expectation_result.findings else ()
-    zones = failed_domains if expectation_result.field == ("survives", "zones") else ()
+def _failure_commands(scenario: Scenario, result: ExpectationResult) -> list[str]:
+    failed_domains = result.findings[0].failed if result.findings else ()
+    zones = failed_domains if result.field == ("survives", "zones") else ()
     return [failure_command(failed_domains, zones, scenario.expectations.fail_mode.value)] if failed_domains else []
 
 
 def _finding_report(
-    finding: Violation,
-    expectation_result: ExpectationResult,
-    expectation_source: SourcePlace,
-    manifest_set: ManifestSet,
+    finding: Violation, result: ExpectationResult, source: SourcePlace, manifest_set: ManifestSet
 ) -> GateFinding:
     location, facts = _finding_location(finding, manifest_set), _finding_facts(finding)
     is_obvious = finding.change == "new" and not (finding.drained or finding.failed)
@@ -183,7 +167,7 @@ def _finding_report(
         facts=[facts[0] + origin_text, *facts[1:]] if facts else [],
         pods=finding.pods,
         parts=[
-            _finding_report(replace(part, change=finding.change), expectation_result, expectation_source, manifest_set)
+            _finding_report(replace(part, change=finding.change), result, source, manifest_set)
             for part in finding.parts
         ],
         cause=(root_cause.summary() if finding.failed or finding.drained else root_cause.key())
@@ -191,17 +175,17 @@ def _finding_report(
         else finding.cause,
         change=finding.change,
         workload=None if finding.workload is None else str(finding.workload),
-        source=expectation_source if location is None else SourcePlace.of(location),
+        source=source if location is None else SourcePlace.of(location),
         already_pending=finding.already_pending,
-        next_step=_next_step(finding, expectation_result),
+        next_step=_next_step(finding, result),
         failed=list(finding.failed),
     )
 
 
-def _next_step(finding: Violation, expectation_result: ExpectationResult) -> str:
+def _next_step(finding: Violation, result: ExpectationResult) -> str:
     if (tracked_pod := finding.task) is None or (cause := cause_of_pod(tracked_pod)) is None:
         return ""
-    failed_keys = _FAILED_TOPOLOGY_KEYS.get(expectation_result.field, ())
+    failed_keys = _FAILED_TOPOLOGY_KEYS.get(result.field, ())
     next_step_text = _failed_domain_step(tracked_pod, failed_keys) or cause.advice()
     return next_step_text and f"{tracked_pod.workload}: {next_step_text}"
 
@@ -253,16 +237,12 @@ def _finding_location(finding: Violation, manifest_set: ManifestSet) -> Place | 
     """Locate a finding in the manifests. Return None if its object is only in the cluster."""
     if finding.place is not None:
         return finding.place
-    candidate_fields = (
-        [] if finding.task is None or finding.workload is None else [responsible_field(finding.task, manifest_set)]
-    )
-    if finding.task is not None:
-        candidate_fields[:0] = _pool_requirements(finding.task, manifest_set)
+    candidate_fields = [] if finding.task is None else _pool_requirements(finding.task, manifest_set)
+    if finding.task is not None and finding.workload is not None:
+        candidate_fields.append(responsible_field(finding.task, manifest_set))
     if finding.about is not None:
         candidate_fields.append(ManifestField(finding.about, finding.field))
     if finding.workload is not None:
         candidate_fields.append(ManifestField(finding.workload, () if finding.about else finding.field))
-    locations = (
-        manifest_set.locate_field(candidate_field.key, candidate_field.field) for candidate_field in candidate_fields
-    )
+    locations = (manifest_set.locate_field(candidate.key, candidate.field) for candidate in candidate_fields)
     return next((location for location in locations if location is not None), None)

@@ -16,11 +16,9 @@ def build_charts(report: Gate) -> list[PoolChart]:
             continue
         loads = pool_loads(simulation.load)
         if scenario.impact:  # its "before" is the base revision, which the cluster may not be running
-            changed_pools = {pool.name: pool for pool in scenario.impact.pools}
+            pools = {pool.name: pool for pool in scenario.impact.pools}
             loads = {
-                resource: {
-                    pool: _change(changed_pools.get(pool), resource, change) for pool, change in changes.items()
-                }
+                resource: {pool: _change(pools.get(pool), resource, change) for pool, change in changes.items()}
                 for resource, changes in loads.items()
             }
         unscheduled_count = simulation.wanted - simulation.placed

@@ -66,9 +66,8 @@ def frame(report: Gate, context: DocumentContext) -> ReportDocument:
     headers = {header_line(scenario.simulation, context.now) for scenario in report.scenarios if scenario.simulation}
     scenarios = sorted(report.scenarios, key=lambda scenario: scenario.passed)
     is_release = len(scenarios) == 1 and scenarios[0].is_default  # its headline has the first failure
-    kinds = list(filter(None, dict.fromkeys(each for scenario in scenarios for each in failures(scenario))))[
-        is_release:
-    ]
+    all_kinds = dict.fromkeys(each for scenario in scenarios for each in failures(scenario))
+    kinds = list(filter(None, all_kinds))[is_release:]
     return ReportDocument(
         sentences.headline(report),
         lead_lines=[f"{'Also: ' * is_release}{'. '.join(kinds)}."] if kinds else [],
@@ -131,16 +130,11 @@ def _brief_checklist(scenario: ScenarioResult) -> Checklist:
 
 
 def _results_table(scenarios: Sequence[ScenarioResult]) -> Table:
-    rows = [
-        Row(
-            [
-                scenario.name,
-                "error" if scenario.error else "passed" if scenario.passed else "failed",
-                "" if scenario.error else "; ".join(failures(scenario)) or sentences.outcome_text(scenario),
-            ]
-        )
-        for scenario in scenarios
-    ]
+    rows = []
+    for scenario in scenarios:
+        result = "error" if scenario.error else "passed" if scenario.passed else "failed"
+        outcome = "" if scenario.error else "; ".join(failures(scenario)) or sentences.outcome_text(scenario)
+        rows.append(Row([scenario.name, result, outcome]))
     columns = [Column("scenario", CellKind.NAME), Column("result", CellKind.NAME), Column("outcome")]
     return Table(columns, rows, "scenario", UNLIMITED, is_essential=True)
 
@@ -159,25 +153,14 @@ def _scenario_blocks(scenario: ScenarioResult) -> Iterator[Block]:
 
 
 def _checklist(scenario: ScenarioResult) -> Checklist:
-    check_items = [
-        CheckItem(
-            False,
-            blocker.summary,
-            [(blocker.message, sentences.place_text(scenario, blocker.source or scenario.source))],
-        )
-        for blocker in scenario.blockers
-    ]
+    check_items = []
+    for blocker in scenario.blockers:
+        place = sentences.place_text(scenario, blocker.source or scenario.source)
+        check_items.append(CheckItem(False, blocker.summary, [(blocker.message, place)]))
     for expectation in scenario.expectations:
         title = f"no worse than the base revision: {expectation.title}" if expectation.excused else expectation.title
-        check_items.append(
-            CheckItem(
-                expectation.passed,
-                title if expectation.passed else f"expectation not met: {expectation.title}",
-                [
-                    (finding.message, sentences.place_text(scenario, finding.source))
-                    for finding in expectation.findings
-                ],
-            )
-        )
+        text = title if expectation.passed else f"expectation not met: {expectation.title}"
+        findings = [(each.message, sentences.place_text(scenario, each.source)) for each in expectation.findings]
+        check_items.append(CheckItem(expectation.passed, text, findings))
     headline = Headline(sentences.tone(scenario), scenario.name)
     return Checklist(headline, scenario.description, sentences.outcome_text(scenario), check_items)

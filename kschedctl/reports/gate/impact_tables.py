@@ -19,17 +19,11 @@ def workload_table(
     """List each workload's pods and total requests, before and after."""
     requests = [[side.requests if side else {} for side in (change.before, change.after)] for change in workloads]
     resources = _resources(requests)
-    rows = [
-        Row(
-            [
-                change.workload,
-                *[_action(change)] * with_action,
-                _arrow(*(str(side.pods if side else 0) for side in (change.before, change.after))),
-                *(_amounts(name, before.get(name, 0), after.get(name, 0)) for name in resources),
-            ]
-        )
-        for change, (before, after) in zip(workloads, requests, strict=True)
-    ]
+    rows = []
+    for change, (before, after) in zip(workloads, requests, strict=True):
+        pod_counts = _arrow(*(str(side.pods if side else 0) for side in (change.before, change.after)))
+        amounts = [_amounts(name, before.get(name, 0), after.get(name, 0)) for name in resources]
+        rows.append(Row([change.workload, *[_action(change)] * with_action, pod_counts, *amounts]))
     columns = [Column("workload", CellKind.NAME), *[Column("change")] * with_action, Column("pods", CellKind.NUMBER)]
     return Table([*columns, *_columns(resources, " requests")], rows, "workload", limits)
 
@@ -38,16 +32,10 @@ def pool_table(scenario: ScenarioResult, limits: RowLimits = UNLIMITED) -> Table
     """List each pool's nodes and the requested share of its resources, before and after."""
     pools = scenario.impact.pools if scenario.impact else []
     resources = _resources([(pool.before.requested, pool.after.requested) for pool in pools])
-    rows = [
-        Row(
-            [
-                pool.name or "(no pool label)",
-                _arrow(str(pool.before.nodes), str(pool.after.nodes)),
-                *(_shares(pool, name) for name in resources),
-            ]
-        )
-        for pool in pools
-    ]
+    rows = []
+    for pool in pools:
+        node_counts = _arrow(str(pool.before.nodes), str(pool.after.nodes))
+        rows.append(Row([pool.name or "(no pool label)", node_counts, *(_shares(pool, name) for name in resources)]))
     columns = [
         Column("node pool", CellKind.NAME),
         Column("nodes", CellKind.NUMBER),

@@ -27,11 +27,8 @@ def sweep_report(
 ) -> SweepReport:
     """Build the report, adding each scenario's caveats to the cluster's."""
     trials = [
-        replace(
-            sweep_trial,
-            caveats=[trial_caveat for trial_caveat in sweep_trial.caveats if trial_caveat not in cluster.caveats],
-        )
-        for sweep_trial in trials
+        replace(trial, caveats=[caveat for caveat in trial.caveats if caveat not in cluster.caveats])
+        for trial in trials
     ]
     caveats = dict.fromkeys(caveat for trial in trials for caveat in trial.caveats)
     return SweepReport(
@@ -40,7 +37,7 @@ def sweep_report(
         scheduler=scheduler,
         cluster=with_caveats(cluster, *caveats),
         axes=[
-            SweepAxis(name=axis.name, kind=axis.kind.value, values=[axis_value.label for axis_value in axis.values])
+            SweepAxis(name=axis.name, kind=axis.kind.value, values=[value.label for value in axis.values])
             for axis in axes
         ],
         map=heat_map,

@@ -69,13 +69,8 @@ def document(report: SweepReport, context: DocumentContext) -> ReportDocument:
 
 
 def _lost_nodes(report: SweepReport) -> list[NamedNode]:
-    lose_nodes_values = (axis_value for axis in report.axes if axis.kind == "loseNodes" for axis_value in axis.values)
-    return [
-        NamedNode(node_name)
-        for node_name in sorted(
-            {node_name for axis_value in lose_nodes_values for node_name in _NODE_NAME.findall(axis_value)}
-        )
-    ]
+    values = (value for axis in report.axes if axis.kind == "loseNodes" for value in axis.values)
+    return [NamedNode(name) for name in sorted({name for value in values for name in _NODE_NAME.findall(value)})]
 
 
 def _tone(report: SweepReport) -> Tone:
@@ -93,9 +88,8 @@ def _verdict_text(report: SweepReport) -> str:
         remaining_text = f", {remaining_count} left to run" if report.resumed else ""
         return f"{report.name}: {scenario_count_text}{remaining_text}"
     if report.passed:
-        return f"{report.name}: " + (
-            "1 scenario passed" if report.scenarios == 1 else f"all {scenario_count_text} passed"
-        )
+        passed_text = "1 scenario passed" if report.scenarios == 1 else f"all {scenario_count_text} passed"
+        return f"{report.name}: {passed_text}"
     outcome_phrases = []
     if failed_count := len(report.failed):
         outcome_phrases.append(f"{failed_count} of {scenario_count_text} failed")
@@ -107,10 +101,8 @@ def _verdict_text(report: SweepReport) -> str:
 def _blocks(report: SweepReport) -> Iterator[Block]:
     failed_trials = sorted((trial for trial in report.trials if not trial.passed), key=_severity_key)
     is_only_cause = bool(failed_trials) and all(trial.only_already_pending for trial in failed_trials)
-    if max_new_nodes := max((trial.new_nodes or 0 for trial in report.trials), default=0):
-        yield FactList.from_pairs(
-            [("new nodes", f"Autoscaling adds up to {plural(max_new_nodes, 'node')} in a scenario")]
-        )
+    if max_nodes := max((trial.new_nodes or 0 for trial in report.trials), default=0):
+        yield FactList.from_pairs([("new nodes", f"Autoscaling adds up to {plural(max_nodes, 'node')} in a scenario")])
     yield FactList.from_pairs(_cause_rows(report, failed_trials))
     if failed_trials and failed_trials[0].error is None and not is_only_cause:
         values_text = ", ".join(
@@ -151,7 +143,7 @@ def _axis_values_text(axis: SweepAxis, selected_values: Collection[str]) -> str:
     """List some of an axis's values in axis order."""
     if len(selected_values) == len(axis.values) > 1:
         return f"all {len(selected_values)}"
-    return format_names([axis_value for axis_value in axis.values if axis_value in selected_values], _MAX_VALUES)
+    return format_names([value for value in axis.values if value in selected_values], _MAX_VALUES)
 
 
 def _failure_text(trial: SweepTrial) -> str:
@@ -176,10 +168,7 @@ def _scenarios_table(report: SweepReport) -> Table:
     ]
 
     def trial_row(trial: SweepTrial) -> Row:
-        load_texts = [
-            f"{trial.load[resource_name]:.0%}" if resource_name in trial.load else ""
-            for resource_name in ("cpu", "memory")
-        ]
+        load_texts = [f"{trial.load[name]:.0%}" if name in trial.load else "" for name in ("cpu", "memory")]
         failure_text = trial.error or "; ".join(trial.findings)
         new_nodes = [trial.new_nodes or 0] if is_autoscaled else []
         return Row([*trial.values, trial.wanted, trial.left, trial.evictions, *new_nodes, *load_texts, failure_text])
@@ -197,8 +186,7 @@ def _failures_by_axis_value(report: SweepReport, failed_trials: Sequence[SweepTr
         if not failures_by_value or is_evenly_spread:
             continue
         value_texts = [
-            f"{axis_value} ({failure_count} of {scenarios_per_value})"
-            for axis_value, failure_count in failures_by_value.most_common()
+            f"{value} ({count} of {scenarios_per_value})" for value, count in failures_by_value.most_common()
         ]
         axis_rows.append((axis.name, join_with_remainder(value_texts[:_MAX_VALUES], len(value_texts))))
     if axis_rows:
@@ -216,11 +204,8 @@ def _note_rows(report: SweepReport) -> Iterator[tuple[str, str]]:
         placements_text = plural(distinct_placements, "distinct placement")
         yield "outcomes", f"{placements_text} in {plural(report.scenarios, 'scenario')}"
     request_count = sum(trial.requests for trial in report.trials)
-    for extender_cost in report.extenders:
-        yield (
-            "extender",
-            f"{extender_cost.url}: about {extender_cost.requests:,} requests, excluding preemption and retries",
-        )
+    for cost in report.extenders:
+        yield "extender", f"{cost.url}: about {cost.requests:,} requests, excluding preemption and retries"
     if request_count:
         yield "requests", f"{request_count:,} were sent to extenders"
 
@@ -228,11 +213,9 @@ def _note_rows(report: SweepReport) -> Iterator[tuple[str, str]]:
 def _values_text(axis_values: Sequence[str]) -> str:
     """List the values, or only the first and last if the list is long."""
     joined_values = ", ".join(axis_values)
-    return (
-        joined_values
-        if len(joined_values) <= _MAX_LIST_WIDTH or len(axis_values) < 3
-        else f"{axis_values[0]} ... {axis_values[-1]}"
-    )
+    if len(joined_values) <= _MAX_LIST_WIDTH or len(axis_values) < 3:
+        return joined_values
+    return f"{axis_values[0]} ... {axis_values[-1]}"
 
 
 def heat_map(report: SweepReport) -> HeatMap | None:
@@ -246,28 +229,22 @@ def heat_map(report: SweepReport) -> HeatMap | None:
     trials_by_cell: dict[tuple[str, str], list[SweepTrial]] = {}
     for trial in report.trials:
         trials_by_cell.setdefault((trial.values[row_axis_index], trial.values[column_axis_index]), []).append(trial)
-    worst_metric = max(
-        (_metric_value(sweep_trial, metric) for sweep_trial in report.trials if sweep_trial.error is None), default=0.0
-    )
+    worst_metric = max((_metric_value(trial, metric) for trial in report.trials if trial.error is None), default=0.0)
     other_axes = [
-        sweep_axis.name
-        for axis_index, sweep_axis in enumerate(report.axes)
-        if axis_index not in axis_pair and len(sweep_axis.values) > 1
+        axis.name for index, axis in enumerate(report.axes) if index not in axis_pair and len(axis.values) > 1
     ]
     is_share = metric not in (_PENDING, _EVICTIONS)
 
     def heat_cell(row_value: str, column_value: str) -> HeatCell:
         trials = trials_by_cell[row_value, column_value]
-        completed_trials = [trial for trial in trials if trial.error is None]
+        completed = [trial for trial in trials if trial.error is None]
         tone = Tone.YES if all(trial.passed for trial in trials) else Tone.NO
-        if not completed_trials:
+        if not completed:
             return HeatCell(1.0, "error", Tone.MIXED)
-        worst_in_cell = max(_metric_value(trial, metric) for trial in completed_trials)
+        worst_in_cell = max(_metric_value(trial, metric) for trial in completed)
         heat = worst_in_cell if is_share else worst_in_cell / worst_metric if worst_metric else 0.0
         cell_text = f"{worst_in_cell:.0%}" if is_share else f"{worst_in_cell:.0f}"
-        return HeatCell(
-            min(max(heat, 0.0), 1.0), cell_text, Tone.MIXED if len(completed_trials) < len(trials) else tone
-        )
+        return HeatCell(min(max(heat, 0.0), 1.0), cell_text, Tone.MIXED if len(completed) < len(trials) else tone)
 
     title = {_PENDING: "unscheduled pods", _EVICTIONS: "preempted pods"}.get(metric, f"{metric} requested")
     return HeatMap(
@@ -290,22 +267,18 @@ def _metric_value(trial: SweepTrial, metric: str) -> float:
 def _choose_map_axes(report: SweepReport) -> tuple[int, int] | None:
     """Choose row and column axes: those requested, or else the longest, with the wider labels as rows."""
     axis_names = [axis.name for axis in report.axes]
-    requested_axis_indexes = [
-        axis_names.index(axis_name) if axis_name in axis_names else None
-        for axis_name in (report.map.rows, report.map.columns)
+    requested = [
+        axis_names.index(name) if name in axis_names else None for name in (report.map.rows, report.map.columns)
     ]
-    varying_axis_indexes = [axis_index for axis_index, axis in enumerate(report.axes) if len(axis.values) > 1]
-    unassigned_axis_indexes = sorted(
-        (axis_index for axis_index in varying_axis_indexes if axis_index not in requested_axis_indexes),
-        key=lambda axis_index: -len(report.axes[axis_index].values),
-    )
-    if requested_axis_indexes == [None, None]:
-        longest_axes = sorted(unassigned_axis_indexes[:2], key=lambda index: _label_width(report.axes[index]))
+    unassigned = [index for index, axis in enumerate(report.axes) if len(axis.values) > 1 and index not in requested]
+    unassigned.sort(key=lambda index: -len(report.axes[index].values))
+    if requested == [None, None]:
+        longest_axes = sorted(unassigned[:2], key=lambda index: _label_width(report.axes[index]))
         return (longest_axes[1], longest_axes[0]) if len(longest_axes) == 2 else None
-    longest_axis = next(iter(unassigned_axis_indexes), None)
-    rows, columns = (longest_axis if index is None else index for index in requested_axis_indexes)
+    longest_axis = next(iter(unassigned), None)
+    rows, columns = (longest_axis if index is None else index for index in requested)
     return None if rows is None or columns is None else (rows, columns)
 
 
 def _label_width(axis: SweepAxis) -> int:
-    return sum(len(axis_value) + 2 for axis_value in axis.values)
+    return sum(len(value) + 2 for value in axis.values)

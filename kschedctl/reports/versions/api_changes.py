@@ -40,12 +40,8 @@ def _rejected_or_dropped(objects: Sequence[TopLevel], gates: FeatureGates) -> It
         object_title = f"{kind.kind} {api_object.full_name if kind.namespaced else api_object.name}"
         if problem_text := unserved_api_error(kind.kind, api_object.api_version, gates.version):
             yield f"{object_title}: {problem_text}"
-        dropped_field_paths = dropped_fields(_raw_pod_spec(api_object), admission_gates)
-        if dropped_field_paths:
-            yield (
-                f"{object_title}: {format_names(dropped_field_paths, _MAX_NAMES)} "
-                f"{'is' if len(dropped_field_paths) == 1 else 'are'} dropped"
-            )
+        if paths := dropped_fields(_raw_pod_spec(api_object), admission_gates):
+            yield f"{object_title}: {format_names(paths, _MAX_NAMES)} {'is' if len(paths) == 1 else 'are'} dropped"
 
 
 def _raw_pod_spec(api_object: TopLevel) -> dict[str, Any]:

@@ -32,10 +32,8 @@ def compare_explanations(
     reports = [first_report, second_report]
     nodes = list(_differing_nodes(first_report, second_report))
     outcomes, selected_nodes = ([report.outcome for report in reports], [report.selected_node for report in reports])
-    event_messages = [report.event.message if report.event else report.message for report in reports]
-    is_same = (
-        not nodes and not api_differences and len({*outcomes}) == len({*selected_nodes}) == len({*event_messages}) == 1
-    )
+    events = [report.event.message if report.event else report.message for report in reports]
+    is_same = not nodes and not api_differences and len({*outcomes}) == len({*selected_nodes}) == len({*events}) == 1
     return ExplanationVersions(
         versions=[report.scheduler.version for report in reports],
         pod=first_report.pod,
@@ -44,7 +42,7 @@ def compare_explanations(
         outcomes=[*outcomes],
         selected_nodes=selected_nodes,
         nodes=nodes,
-        events=event_messages if len({*event_messages}) > 1 else [],
+        events=events if len({*events}) > 1 else [],
         api=list(api_differences),
         answers=reports,
     )
@@ -56,11 +54,8 @@ def compare_simulations(
     """Compare two simulations of the same input."""
     reports = [first_report, second_report]
     pods = list(_differing_pods(first_report, second_report))
-    victims_per_version = [{victim.pod for victim in side.evictions} for side in reports]
-    preempted_in_one = {
-        pod: [pod in side for side in victims_per_version]
-        for pod in sorted(victims_per_version[0] ^ victims_per_version[1])
-    }
+    victims = [{victim.pod for victim in side.evictions} for side in reports]
+    preempted_in_one = {pod: [pod in side for side in victims] for pod in sorted(victims[0] ^ victims[1])}
     return SimulationVersions(
         versions=[side.scheduler.version for side in reports],
         cluster=_merged_cluster_summary(first_report.cluster, second_report.cluster),
@@ -92,10 +87,8 @@ def _differing_nodes(first_report: Explanation, second_report: Explanation) -> I
         versions = node, second_version_node
         verdicts, total_scores = [_filter_reasons_text(each) for each in versions], [each.total for each in versions]
         plugin_names = {**node.scores, **second_version_node.scores}
-        scores = {
-            plugin_name: [_weighted_score(each, plugin_name) for each in versions] for plugin_name in plugin_names
-        }
-        differing_scores = {plugin_name: pair for plugin_name, pair in scores.items() if pair[0] != pair[1]}
+        scores = {plugin: [_weighted_score(each, plugin) for each in versions] for plugin in plugin_names}
+        differing_scores = {plugin: pair for plugin, pair in scores.items() if pair[0] != pair[1]}
         if verdicts[0] != verdicts[1] or total_scores[0] != total_scores[1] or differing_scores:
             yield VersionNode(node=node.name, verdicts=verdicts, totals=total_scores, plugins=differing_scores)
 
@@ -116,31 +109,23 @@ def _differing_pods(first_report: Simulation, second_report: Simulation) -> Iter
     ]
     differences_by_owner: dict[str, list[tuple[str, list[_PodResult]]]] = {}
     for pod_name in dict.fromkeys([*pods_per_version[0], *pods_per_version[1]]):
-        pod_by_version = [pods_by_name.get(pod_name) for pods_by_name in pods_per_version]
-        outcome_node_pairs: list[_PodResult] = [
-            (ABSENT, None) if pod is None else (pod.outcome, pod.node) for pod in pod_by_version
-        ]
-        if outcome_node_pairs[0] != outcome_node_pairs[1]:
-            pod = next(pod for pod in pod_by_version if pod is not None)
+        pair = [pods_by_name.get(pod_name) for pods_by_name in pods_per_version]
+        results: list[_PodResult] = [(ABSENT, None) if pod is None else (pod.outcome, pod.node) for pod in pair]
+        if results[0] != results[1]:
+            pod = next(pod for pod in pair if pod is not None)
             owner_key = pod.workload if _is_replica(pod) else pod_name
-            differences_by_owner.setdefault(owner_key, []).append((pod_name, outcome_node_pairs))
+            differences_by_owner.setdefault(owner_key, []).append((pod_name, results))
     for pods in differences_by_owner.values():
-        result_counts = [Counter(outcome_node_pairs[i] for _, outcome_node_pairs in pods) for i in (0, 1)]
+        result_counts = [Counter(results[i] for _, results in pods) for i in (0, 1)]
         only_before = result_counts[0] - result_counts[1]
         only_after = iter((result_counts[1] - result_counts[0]).elements())
-        for pod_name, outcome_node_pairs in pods:
-            if only_before[outcome_node_pairs[0]]:
-                only_before[outcome_node_pairs[0]] -= 1
-                result_after = next(only_after)
-                workload = next(
-                    pods_by_name[pod_name].workload for pods_by_name in pods_per_version if pod_name in pods_by_name
-                )
-                yield PodVersions(
-                    pod=pod_name,
-                    workload=workload,
-                    outcomes=[outcome_node_pairs[0][0], result_after[0]],
-                    nodes=[outcome_node_pairs[0][1], result_after[1]],
-                )
+        for pod_name, (before, _) in pods:
+            if only_before[before]:
+                only_before[before] -= 1
+                after = next(only_after)
+                workload = next(side[pod_name].workload for side in pods_per_version if pod_name in side)
+                outcomes = [before[0], after[0]]
+                yield PodVersions(pod=pod_name, workload=workload, outcomes=outcomes, nodes=[before[1], after[1]])
 
 
 def _is_replica(pod: PodPlacement) -> bool:

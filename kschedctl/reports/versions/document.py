@@ -66,11 +66,9 @@ def names(reports: Iterable[Report]) -> Iterator[str]:
 
 
 def _explanation_document(report: ExplanationVersions, registry: Registry) -> ReportDocument:
+    tone = _tone([explanation.scheduled for explanation in report.answers], is_same=report.same)
     return ReportDocument(
-        Headline(
-            _tone([explanation.scheduled for explanation in report.answers], is_same=report.same),
-            _explanation_headline(report),
-        ),
+        Headline(tone, _explanation_headline(report)),
         header_line=_header_line(report.versions, report.cluster),
         nodes=[NamedNode(node.name) for node in report.answers[0].nodes],
         blocks=[*_pod_blocks(report, registry), _notes(report.api, report.cluster)],
@@ -115,25 +113,17 @@ def _scores_table(nodes: Sequence[VersionNode], report: ExplanationVersions, reg
         *(Column(version, CellKind.NUMBER) for version in report.versions),
         *(Column(registry.score_title(plugin), long_title=plugin) for plugin in plugins),
     ]
-    rows = [
-        Row(
-            [
-                node.node,
-                *(_score_text(total_score) for total_score in node.totals),
-                *(" -> ".join(map(str, node.plugins.get(plugin, ()))) for plugin in plugins),
-            ],
-            is_highlighted=node.node in report.selected_nodes,
-        )
-        for node in sorted(nodes, key=lambda node: -max(total_score or 0 for total_score in node.totals))
-    ]
+    rows = []
+    for node in sorted(nodes, key=lambda node: -max(total or 0 for total in node.totals)):
+        plugin_texts = [" -> ".join(map(str, node.plugins.get(plugin, ()))) for plugin in plugins]
+        cells = [node.node, *map(_score_text, node.totals), *plugin_texts]
+        rows.append(Row(cells, is_highlighted=node.node in report.selected_nodes))
     return Table(columns, rows, row_noun="node", limits=_ROW_LIMITS)
 
 
 def _simulation_document(report: SimulationVersions) -> ReportDocument:
-    fits_by_version = [version_report.fits for version_report in report.answers]
-    only_already_pending = {
-        version_report.only_already_pending for version_report in report.answers if not version_report.fits
-    } == {True}
+    fits_by_version = [answer.fits for answer in report.answers]
+    only_already_pending = {answer.only_already_pending for answer in report.answers if not answer.fits} == {True}
     blocks: list[Block] = []
     if report.pods:
         columns = [
@@ -148,10 +138,7 @@ def _simulation_document(report: SimulationVersions) -> ReportDocument:
         blocks.append(Table(columns, rows, row_noun="pod", limits=_ROW_LIMITS))
     if report.evicted:
         columns = [Column("preempted", CellKind.NAME_CUT), *map(Column, report.versions)]
-        rows = [
-            Row([pod, *("yes" if is_preempted else "no" for is_preempted in preempted_flags)])
-            for pod, preempted_flags in report.evicted.items()
-        ]
+        rows = [Row([pod, *("yes" if flag else "no" for flag in flags)]) for pod, flags in report.evicted.items()]
         blocks.append(Table(columns, rows, row_noun="pod", limits=_ROW_LIMITS))
     return ReportDocument(
         Headline(_tone(fits_by_version, is_same=report.same), _simulation_headline(report)),
@@ -161,9 +148,7 @@ def _simulation_document(report: SimulationVersions) -> ReportDocument:
             _notes(report.api, report.cluster, only_already_pending=only_already_pending),
             *blocks,
         ],
-        nodes=[
-            NamedNode(node_name) for node_name in sorted({node for pod in report.pods for node in pod.nodes if node})
-        ],
+        nodes=[NamedNode(name) for name in sorted({node for pod in report.pods for node in pod.nodes if node})],
     )
 
 
