@@ -20,16 +20,12 @@ QUOTA_ADVICE: Final = (
 
 def failure_command(failed_domains: Sequence[str], zones: Container[str | None], fail_mode: str) -> str:
     """Say how to simulate one failure of nodes, or of those names that are `zones`, to get its fixes."""
-    failure_flags = [
-        f"--fail-domain {quote(f'{ZONE}={domain_name}')}"
-        if domain_name in zones
-        else f"--remove-node {quote(domain_name)}"
-        for domain_name in failed_domains
+    flags = [
+        f"--fail-domain {quote(f'{ZONE}={domain}')}" if domain in zones else f"--remove-node {quote(domain)}"
+        for domain in failed_domains
     ]
-    failure_flags += [f"--fail-mode {fail_mode}"] if fail_mode != "gone" else []
-    return (
-        f"To search for fixes, run kschedctl simulate on the same cluster and manifests with {' '.join(failure_flags)}"
-    )
+    flags += [f"--fail-mode {fail_mode}"] if fail_mode != "gone" else []
+    return f"To search for fixes, run kschedctl simulate on the same cluster and manifests with {' '.join(flags)}"
 
 
 def caveat_steps(caveats: Iterable[Caveat]) -> list[str]:

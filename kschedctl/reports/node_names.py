@@ -39,21 +39,17 @@ class NamedNode(Struct, frozen=True):
 def shared_suffix(node_names: Collection[str]) -> str:
     """Return the most common DNS suffix, with its leading dot, or "" if dropping it would be ambiguous."""
     suffix_counts = Counter(
-        node_name[node_name.index(".") :]
-        for node_name in sorted(node_names)
-        if "." in node_name and not node_name[-1].isdigit()
+        name[name.index(".") :] for name in sorted(node_names) if "." in name and not name[-1].isdigit()
     )
     suffix = max(suffix_counts, key=suffix_counts.__getitem__, default="")
-    stays_unique = len({node_name.removesuffix(suffix) for node_name in node_names}) == len(set(node_names))
+    stays_unique = len({name.removesuffix(suffix) for name in node_names}) == len(set(node_names))
     return suffix if len(suffix) >= _MIN_SUFFIX and stays_unique else ""
 
 
 def failure_phrase(failed_domains: Sequence[str], nodes: Sequence[LocatedNode]) -> str:
     """Name failed nodes or zones: `n1 and n2`, `zone a`."""
     zones = {node.zone for node in nodes}
-    return " and ".join(
-        f"zone {domain_name}" if domain_name in zones else domain_name for domain_name in failed_domains
-    )
+    return " and ".join(f"zone {domain}" if domain in zones else domain for domain in failed_domains)
 
 
 def count_by_pool_or_zone(node_names: Collection[str], nodes: Sequence[LocatedNode], max_lines: int) -> list[str]:
@@ -64,23 +60,14 @@ def count_by_pool_or_zone(node_names: Collection[str], nodes: Sequence[LocatedNo
     """
     grouping_options = []
     for domain_noun, group_by_node in (
-        ("pool", {located_node.name: located_node.pool for located_node in nodes}),
-        ("zone", {located_node.name: located_node.zone for located_node in nodes}),
+        ("pool", {node.name: node.pool for node in nodes}),
+        ("zone", {node.name: node.zone for node in nodes}),
     ):
-        node_count_by_group = Counter(group_by_node.get(node_name) for node_name in node_names)
+        node_count_by_group = Counter(group_by_node.get(name) for name in node_names)
         if None not in node_count_by_group:
             covered_nodes = sum(group in node_count_by_group for group in group_by_node.values())
-            grouping_options.append(
-                (
-                    covered_nodes,
-                    len(node_count_by_group),
-                    domain_noun,
-                    sorted(
-                        node_count_by_group.items(),
-                        key=lambda group_and_count: (-group_and_count[1], group_and_count[0]),
-                    ),
-                )
-            )
+            groups = sorted(node_count_by_group.items(), key=lambda item: (-item[1], item[0]))
+            grouping_options.append((covered_nodes, len(groups), domain_noun, groups))
     if not grouping_options:
         return []
     *_, domain_noun, groups = min(grouping_options)

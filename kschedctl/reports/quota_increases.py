@@ -35,29 +35,16 @@ class QuotaIncrease(ReportObject, frozen=True):
 def quota_increases(exceeded_limits: Iterable[ExceededLimit]) -> list[QuotaIncrease]:
     """Report the limits with exact quantities, because a rounded one might not be enough."""
     return [
-        QuotaIncrease(
-            quota.full_name,
-            exceeded_limit.name,
-            str(exceeded_limit.hard),
-            str(exceeded_limit.used + exceeded_limit.requested),
-        )
-        for quota, exceeded_limit in exceeded_limits
+        QuotaIncrease(quota.full_name, limit.name, str(limit.hard), str(limit.used + limit.requested))
+        for quota, limit in exceeded_limits
     ]
 
 
 def increases_for_blocked_pods(tracked_pods: Sequence[TrackedPod], quota_ledger: QuotaLedger) -> list[QuotaIncrease]:
     """Count the pods that a quota blocks, and the StatefulSet replicas that wait for them."""
-    blocked_workloads = {tracked_pod.workload for tracked_pod in tracked_pods if tracked_pod.blocked_by_quota}
-    uncreated_pods = (
-        tracked_pod
-        for tracked_pod in tracked_pods
-        if tracked_pod.not_created and tracked_pod.workload in blocked_workloads
-    )
-    pods_with_counts = [
-        (tracked_pod.record.pod, 1 + tracked_pod.extra_copies)
-        for tracked_pod in uncreated_pods
-        if tracked_pod.record is not None
-    ]
+    blocked_workloads = {pod.workload for pod in tracked_pods if pod.blocked_by_quota}
+    uncreated_pods = (pod for pod in tracked_pods if pod.not_created and pod.workload in blocked_workloads)
+    pods_with_counts = [(pod.record.pod, 1 + pod.extra_copies) for pod in uncreated_pods if pod.record is not None]
     return quota_increases(quota_ledger.exceeded_limits(pods_with_counts))
 
 

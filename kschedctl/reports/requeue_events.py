@@ -70,14 +70,8 @@ _EVENTS_BY_RESOURCE: Final[Mapping[Resource, Mapping[Action, _EventPhrases]]] = 
 
 def requeue_event_texts(plugins: Iterable[AnyPlugin]) -> list[str]:
     """Describe the distinct events that the rejecting plugins wait for."""
-    return list(
-        dict.fromkeys(
-            event_text
-            for plugin in plugins
-            for plugin_interest in plugin.interests()
-            for event_text in _registered_event_texts(plugin_interest)
-        )
-    )
+    interests = (interest for plugin in plugins for interest in plugin.interests())
+    return list(dict.fromkeys(text for interest in interests for text in _registered_event_texts(interest)))
 
 
 def _registered_event_texts(interest: Interest) -> list[str]:
@@ -115,9 +109,8 @@ def requeue_cause_text(event: str) -> str:
 
 @cache
 def _past_tense_by_event() -> Mapping[str, str]:
-    from kschedctl.scheduler.queue.event_factory import (
-        ClusterEventFactory,  # imported lazily because explain does not need it
-    )
+    # Imported lazily because explain does not need them.
+    from kschedctl.scheduler.queue.event_factory import ClusterEventFactory
     from kschedctl.scheduler.queue.scheduling_queue import BACKOFF_COMPLETE, FORCE_ACTIVATE, UNSCHEDULABLE_TIMEOUT
 
     text_by_event_name = {

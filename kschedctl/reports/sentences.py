@@ -34,7 +34,6 @@ UNEVALUATED_VERDICTS: Final[Mapping[OutcomeName, tuple[str, str]]] = MappingProx
 )
 """Singular and plural verdicts for pods whose scheduling cycle did not complete."""
 
-
 _MAX_CLOCK_SKEW: Final = 300
 UNREADABLE_DEPENDENCIES_TEXT: Final = "objects that it depends on could not be read"
 """The short reason why a pod cannot be evaluated."""
@@ -60,10 +59,8 @@ def subject_text(pod: PodSummary) -> str:
     pod_description += f", role {workload.role}" if workload.role else ""
     if workload.pods is None:
         return pod_description
-    return (
-        f"{pod_description} "
-        f"({f'{workload.pods} in parallel' if workload.kind == 'Job' else plural(workload.pods, 'replica')})"
-    )
+    count_text = f"{workload.pods} in parallel" if workload.kind == "Job" else plural(workload.pods, "replica")
+    return f"{pod_description} ({count_text})"
 
 
 def pod_notes(
@@ -74,12 +71,8 @@ def pod_notes(
     if pod.equal_pods:
         equivalent_text = join_names(pod.equal_pods, len(pod.equal_pods) if show_all else _MAX_NAMES)
         note_rows.append(("same for", f"{equivalent_text} (each evaluated alone)"))
-    if (
-        pod.workload is not None
-        and not in_group
-        and (replicas_hint := _other_replicas_hint(pod, pod.workload, cluster)) is not None
-    ):
-        note_rows.append(("note", replicas_hint))
+    if pod.workload is not None and not in_group and (hint := _other_replicas_hint(pod, pod.workload, cluster)):
+        note_rows.append(("note", hint))
     if pod.running_on:
         note_rows.append(("note", f"Already bound to {pod.running_on}; evaluated as if it were recreated"))
     return note_rows
@@ -90,18 +83,15 @@ def _other_replicas_hint(pod: PodSummary, workload: WorkloadSummary, cluster: Cl
     if workload.kind == "DaemonSet":
         return "Each eligible node was checked. This is the first pod that does not fit, or else the first pod."
     if workload.from_cluster:
-        capacity_command = f"capacity {workload.kind.lower()}/{workload.name} -n {workload.namespace}"
-        return (
-            "One additional replica was evaluated. To see how many fit: "
-            f"{follow_up_command(capacity_command, cluster)}"
+        command = follow_up_command(
+            f"capacity {workload.kind.lower()}/{workload.name} -n {workload.namespace}", cluster
         )
+        return f"One additional replica was evaluated. To see how many fit: {command}"
     if workload.pods is not None and workload.pods <= 1:
         return None
     manifest_file = quote(pod.source.file) if pod.source and pod.source.file else "FILE"
-    return (
-        "Only one replica was evaluated. To schedule all of them: "
-        f"{follow_up_command(f'simulate -f {manifest_file}', cluster)}"
-    )
+    command = follow_up_command(f"simulate -f {manifest_file}", cluster)
+    return f"Only one replica was evaluated. To schedule all of them: {command}"
 
 
 def together_lines(pods: Sequence[PodSummary], cluster: ClusterSummary, *, has_groups: bool = False) -> list[str]:

@@ -25,18 +25,13 @@ def strict_documents(
     def track_caveats() -> Iterator[Report]:
         for report in reports:
             open_caveats.extend(
-                report_caveat
-                for report_caveat in report.all_caveats()
-                if report_caveat.is_open and report_caveat.code not in allowed_codes
+                caveat for caveat in report.all_caveats() if caveat.is_open and caveat.code not in allowed_codes
             )
             yield report
 
     for document in build_documents(track_caveats()):
-        yield (
-            _without_verdict(document, open_caveats)
-            if open_caveats and document.verdict.tone is Tone.YES
-            else document
-        )
+        is_undecided = open_caveats and document.verdict.tone is Tone.YES
+        yield _without_verdict(document, open_caveats) if is_undecided else document
         open_caveats.clear()
 
 

@@ -108,26 +108,19 @@ def _tied_nodes(decision: Decision) -> list[str]:
 
 
 def _victim_reports(analysis: PreemptionAnalysis, pod_lookup: PodAgeAndOwnerLookup) -> list[EvictedPod]:
-    preemption, pod_records = analysis.decision.preemption, analysis.decision.cluster.pods.records
+    preemption, records = analysis.decision.preemption, analysis.decision.cluster.pods.records
     if analysis.is_for_pod_group:
         return [
-            victim_report(
-                pod_records[pod],
-                pod_lookup,
-                pdb_charges,
-                breaks_budget=any(pdb_charge.violates_pdb for pdb_charge in pdb_charges),
-            )
-            for pod, pdb_charges in analysis.pdb_charges.items()
+            victim_report(records[pod], pod_lookup, charges, breaks_budget=any(each.violates_pdb for each in charges))
+            for pod, charges in analysis.pdb_charges.items()
         ]
     if preemption is None or preemption.nominated is None:
         return []
     candidate = preemption.candidates[preemption.nominated]
+    charges_by_pod = analysis.pdb_charges
     return [
         victim_report(
-            pod_records[pod],
-            pod_lookup,
-            analysis.pdb_charges.get(pod, ()),
-            breaks_budget=pod in candidate.violating_victims,
+            records[pod], pod_lookup, charges_by_pod.get(pod, ()), breaks_budget=pod in candidate.violating_victims
         )
         for pod in candidate.victims
     ]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.preempt.model import CandidateNode, Loss
 from kschedctl.scheduler.cache.pod_table import PodTable
@@ -15,37 +17,27 @@ def candidate_nodes(decision: Decision) -> list[CandidateNode]:
     preemption, node_names = decision.preemption, decision.cluster.nodes.names
     if preemption is None or preemption.nominated is None:
         return []
-    pod_table = decision.cluster.pods
-    nominated_candidate = _candidate_report(
-        pod_table, node_names[preemption.nominated], preemption.candidates[preemption.nominated]
-    )
-    nodes = [
-        _candidate_report(pod_table, node_names[row], candidate) for row, candidate in preemption.candidates.items()
-    ]
-    judged_candidates = [
-        node
-        if (criterion := preemption.eliminated_by.get(row)) is None
-        else _with_loss_reason(node, nominated_candidate, criterion)
-        for row, node in zip(preemption.candidates, nodes, strict=True)
-    ]
+    nodes = {
+        row: _candidate_report(decision.cluster.pods, node_names[row], candidate)
+        for row, candidate in preemption.candidates.items()
+    }
+    nominated = nodes[preemption.nominated]
+    for row, node in nodes.items():
+        if (criterion := preemption.eliminated_by.get(row)) is not None:
+            nodes[row] = replace(node, lost=Loss(criterion=criterion, text=_loss_reason_text(node, nominated)))
     return sorted(
-        judged_candidates,
-        key=lambda node: (node.lost is not None, node.node != nominated_candidate.node, *_ranking_key(node)),
+        nodes.values(), key=lambda node: (node.lost is not None, node.node != nominated.node, *_ranking_key(node))
     )
 
 
 def _candidate_report(pod_table: PodTable, node_name: str, candidate: Candidate) -> CandidateNode:
     victim_records = [pod_table.records[pod] for pod in candidate.victims]
-    victim_priorities = [victim_record.priority for victim_record in victim_records]
+    victim_priorities = [record.priority for record in victim_records]
     highest_priority = max(victim_priorities)
-    start_times = [
-        victim_record.pod.status.start_time
-        for victim_record in victim_records
-        if victim_record.priority == highest_priority
-    ]
+    start_times = [record.pod.status.start_time for record in victim_records if record.priority == highest_priority]
     return CandidateNode(
         node=node_name,
-        victims=[victim_record.full_name for victim_record in victim_records],
+        victims=[record.full_name for record in victim_records],
         pdb_violations=candidate.num_pdb_violations,
         highest_priority=highest_priority,
         priority_sum=sum(victim_priorities),
@@ -68,30 +60,18 @@ def _ranking_key(node: CandidateNode) -> tuple[int, int, int, int, int, str]:
     )
 
 
-def _with_loss_reason(node: CandidateNode, nominated_candidate: CandidateNode, criterion: str) -> CandidateNode:
-    return CandidateNode(
-        node=node.node,
-        victims=node.victims,
-        pdb_violations=node.pdb_violations,
-        highest_priority=node.highest_priority,
-        priority_sum=node.priority_sum,
-        start_time=node.start_time,
-        lost=Loss(criterion=criterion, text=_loss_reason_text(node, nominated_candidate)),
-    )
-
-
-def _loss_reason_text(node: CandidateNode, nominated_candidate: CandidateNode) -> str:
+def _loss_reason_text(node: CandidateNode, nominated: CandidateNode) -> str:
     """Describe the first criterion on which a node is worse than the best."""
-    if node.pdb_violations != nominated_candidate.pdb_violations:
-        best_text = f" > {nominated_candidate.pdb_violations}" if nominated_candidate.pdb_violations else ""
+    if node.pdb_violations != nominated.pdb_violations:
+        best_text = f" > {nominated.pdb_violations}" if nominated.pdb_violations else ""
         return plural(node.pdb_violations, "PDB violation") + best_text
-    if node.highest_priority != nominated_candidate.highest_priority:
-        return f"highest priority {node.highest_priority} > {nominated_candidate.highest_priority}"
-    if len(node.victims) != len(nominated_candidate.victims):
-        count_text = f"{len(node.victims)} victims > {len(nominated_candidate.victims)}"
+    if node.highest_priority != nominated.highest_priority:
+        return f"highest priority {node.highest_priority} > {nominated.highest_priority}"
+    if len(node.victims) != len(nominated.victims):
+        count_text = f"{len(node.victims)} victims > {len(nominated.victims)}"
         # The sum adds 2^31 per victim, so the victim count dominates it.
-        has_lower_sum = node.priority_sum < nominated_candidate.priority_sum
+        has_lower_sum = node.priority_sum < nominated.priority_sum
         return f"{count_text}, which outweighs the sum of priorities" if has_lower_sum else count_text
-    if node.priority_sum != nominated_candidate.priority_sum:
-        return f"sum of priorities {node.priority_sum} > {nominated_candidate.priority_sum}"
+    if node.priority_sum != nominated.priority_sum:
+        return f"sum of priorities {node.priority_sum} > {nominated.priority_sum}"
     return "earlier start"

@@ -50,10 +50,8 @@ def _victim_branches(victims: Sequence[Displaced]) -> list[TreeBranch]:
 
 def _node_grids(report: Preemption) -> list[NodeGrid]:
     """Group all nodes by preemption result."""
-    nominated_nodes = [
-        (candidate.node, ", ".join(candidate.victims))
-        for candidate in report.candidates
-        if candidate.node == report.nominated_node
+    nominated = [
+        (each.node, ", ".join(each.victims)) for each in report.candidates if each.node == report.nominated_node
     ]
     other_candidates = [
         (candidate.node, sentences.candidate_verdict(candidate, report))
@@ -61,13 +59,11 @@ def _node_grids(report: Preemption) -> list[NodeGrid]:
         if candidate.node != report.nominated_node
     ]
     node_groups = [
-        NodeGroup("nominated", True, nominated_nodes),
+        NodeGroup("nominated", True, nominated),
         NodeGroup("other candidates", True, other_candidates),
         *(
-            NodeGroup(
-                non_candidates.text, False, [(node_name, non_candidates.text) for node_name in non_candidates.nodes]
-            )
-            for non_candidates in report.no_candidates
+            NodeGroup(group.text, False, [(name, group.text) for name in group.nodes])
+            for group in report.no_candidates
         ),
     ]
     nonempty_groups = [group for group in node_groups if group.nodes]

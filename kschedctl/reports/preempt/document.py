@@ -86,16 +86,10 @@ def _list_document(reports: Sequence[Preemption]) -> ReportDocument:
 
 
 def _preemptions_table(preempting: Sequence[Preemption]) -> Table:
-    rows = [
-        Row(
-            [
-                _short_name(each),
-                each.nominated_node or "",
-                join_names([pod.full_name for pod in each.victims] or ["none"], 2),
-            ]
-        )
-        for each in preempting
-    ]
+    rows = []
+    for report in preempting:
+        victims_text = join_names([pod.full_name for pod in report.victims] or ["none"], 2)
+        rows.append(Row([_short_name(report), report.nominated_node or "", victims_text]))
     columns = [Column("pod", CellKind.NAME), Column("node", CellKind.NAME_CUT), Column("victims")]
     return Table(columns, rows, row_noun="pod", is_essential=True)
 
@@ -191,10 +185,7 @@ def _victims_table(report: Preemption) -> Table:
 
 def _victim_remarks(victim: EvictedPod) -> list[str]:
     remarks_text = sentences.victim_remarks(victim)
-    return [
-        *([remarks_text] if remarks_text else []),
-        *(sentences.pdb_charge_text(pdb_charge) for pdb_charge in victim.budgets),
-    ]
+    return [*([remarks_text] if remarks_text else []), *map(sentences.pdb_charge_text, victim.budgets)]
 
 
 def _candidates_table(report: Preemption, *, show_all: bool) -> Table:

@@ -16,7 +16,6 @@ from kschedctl.sources.atomic_write import open_atomic
 if TYPE_CHECKING:
     import networkx as nx
 
-
 ReportPassThrough = Callable[[Iterable[Preemption]], Iterator[Preemption]]
 """Passes reports through unchanged."""
 
@@ -104,20 +103,15 @@ def to_dot(graph: nx.MultiDiGraph[str]) -> str:
     for vertex_id, attributes in graph.nodes(data=True):
         vertex_shape = "box" if attributes["kind"] == "node" else "oval"
         dot_lines.append(f"  {_quoted(vertex_id)} [{_format_attributes({**attributes, 'shape': vertex_shape})}];")
-    for source_vertex, target_vertex, attributes in graph.edges(data=True):
+    for source, target, attributes in graph.edges(data=True):
         edge_style = {"evicts": "bold", "from": "dotted", "to": "solid"}[attributes["kind"]]
         edge_attributes = {**attributes, "label": attributes["kind"], "style": edge_style}
-        dot_lines.append(
-            f"  {_quoted(source_vertex)} -> {_quoted(target_vertex)} [{_format_attributes(edge_attributes)}];"
-        )
+        dot_lines.append(f"  {_quoted(source)} -> {_quoted(target)} [{_format_attributes(edge_attributes)}];")
     return "\n".join([*dot_lines, "}"]) + "\n"
 
 
 def _format_attributes(attributes: Mapping[str, object]) -> str:
-    return ", ".join(
-        f"{attribute_name}={_quoted(_attribute_text(attribute_value))}"
-        for attribute_name, attribute_value in attributes.items()
-    )
+    return ", ".join(f"{name}={_quoted(_attribute_text(value))}" for name, value in attributes.items())
 
 
 def _attribute_text(attribute_value: object) -> str:

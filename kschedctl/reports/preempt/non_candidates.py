@@ -91,8 +91,5 @@ def _missing_text(accumulator: _ReasonAccumulator) -> str:
 
 
 def _lower_priority_pods_text(accumulator: _ReasonAccumulator) -> str:
-    return (
-        "all lower-priority pods"
-        if len(accumulator.lower_priority_counts) > 1
-        else plural(min(accumulator.lower_priority_counts), "lower-priority pod")
-    )
+    counts = accumulator.lower_priority_counts
+    return "all lower-priority pods" if len(counts) > 1 else plural(min(counts), "lower-priority pod")

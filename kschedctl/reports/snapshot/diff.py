@@ -99,9 +99,9 @@ def _kind_diffs(old_objects: Sequence[TopLevel], new_objects: Sequence[TopLevel]
         old_by_name, new_by_name = old_by_kind.get(kind.type, {}), new_by_kind.get(kind.type, {})
         common_names = sorted(old_by_name.keys() & new_by_name.keys())
         object_changes = [
-            _object_change(object_name, old_by_name[object_name], new_by_name[object_name])
-            for object_name in common_names
-            if old_by_name[object_name] != new_by_name[object_name]
+            _object_change(name, old_by_name[name], new_by_name[name])
+            for name in common_names
+            if old_by_name[name] != new_by_name[name]
         ]
         kind_diff = KindDiff(
             resource=kind.resource,
@@ -121,29 +121,25 @@ def _index_by_kind(objects: Sequence[TopLevel]) -> dict[type[TopLevel], dict[str
     return objects_by_kind
 
 
-def _object_change(object_name: str, old_object: TopLevel, new_object: TopLevel) -> ObjectChange:
+def _object_change(name: str, old_object: TopLevel, new_object: TopLevel) -> ObjectChange:
     field_changes = [
-        FieldChange(field=path_text(field_path), before=old_value, after=new_value)
-        for field_path, old_value, new_value in _differences(
-            _comparable_data(old_object), _comparable_data(new_object), ()
-        )
-        if field_path[-1] != "kschedctlDigest"  # it covers only fields that scheduling ignores
+        FieldChange(field=path_text(path), before=old_value, after=new_value)
+        for path, old_value, new_value in _differences(_comparable_data(old_object), _comparable_data(new_object), ())
+        if path[-1] != "kschedctlDigest"  # it covers only fields that scheduling ignores
     ]
-    return ObjectChange(name=object_name, fields=field_changes)
+    return ObjectChange(name=name, fields=field_changes)
 
 
 def _comparable_data(api_object: TopLevel) -> dict[str, Any]:
     raw_object: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(api_object))
-    return {
-        field_name: field_value for field_name, field_value in raw_object.items() if field_name not in _TYPE_META_KEYS
-    }
+    return {name: value for name, value in raw_object.items() if name not in _TYPE_META_KEYS}
 
 
 def _differences(old_value: Any, new_value: Any, field_path: FieldPath) -> Iterator[tuple[FieldPath, Any, Any]]:
     if isinstance(old_value, dict | None) and isinstance(new_value, dict | None) and (old_value or new_value):
         old_fields, new_fields = old_value or {}, new_value or {}
-        for field_name in sorted({*old_fields, *new_fields}):
-            yield from _differences(old_fields.get(field_name), new_fields.get(field_name), (*field_path, field_name))
+        for name in sorted({*old_fields, *new_fields}):
+            yield from _differences(old_fields.get(name), new_fields.get(name), (*field_path, name))
     elif isinstance(old_value, list) and isinstance(new_value, list) and len(old_value) == len(new_value):
         for i, (old_element, new_element) in enumerate(zip(old_value, new_value, strict=True)):
             yield from _differences(old_element, new_element, (*field_path, i))
@@ -153,10 +149,6 @@ def _differences(old_value: Any, new_value: Any, field_path: FieldPath) -> Itera
 
 def _total_changes(old_totals: Resources, new_totals: Resources) -> list[TotalChange]:
     return [
-        TotalChange(
-            resource=resource_name,
-            before=str(old_totals.get(resource_name, ZERO)),
-            after=str(new_totals.get(resource_name, ZERO)),
-        )
-        for resource_name in sorted({*old_totals, *new_totals})
+        TotalChange(resource=name, before=str(old_totals.get(name, ZERO)), after=str(new_totals.get(name, ZERO)))
+        for name in sorted({*old_totals, *new_totals})
     ]

@@ -46,14 +46,11 @@ def _info_document(report: SnapshotInfo, now: datetime | None) -> ReportDocument
 
 
 def _content_blocks(report: SnapshotInfo) -> Iterator[Block]:
-    pod_counts = report.pods
-    count_by_resource = [(kind_count.resource, str(kind_count.count)) for kind_count in report.objects]
-    pods_by_state_text = (
-        f"{pod_counts.on_nodes} on nodes, {pod_counts.pending} pending, {pod_counts.finished} finished"
-    )
+    pods = report.pods
+    pods_by_state = f"{pods.on_nodes} on nodes, {pods.pending} pending, {pods.finished} finished"
     yield FactList.from_pairs(
-        (resource_name, f"{count_text}  {pods_by_state_text}" if resource_name == "pods" else count_text)
-        for resource_name, count_text in count_by_resource
+        (kind.resource, f"{kind.count}  {pods_by_state}" if kind.resource == "pods" else str(kind.count))
+        for kind in report.objects
     )
     if report.resources:
         columns = [
@@ -73,13 +70,11 @@ def _content_blocks(report: SnapshotInfo) -> Iterator[Block]:
         yield Table(columns, rows, limits=UNLIMITED)
     if self_check := report.self_check:
         fact_text = f"{self_check.same} of {plural(self_check.compared, 'pending pod')} explained as the cluster did"
-        explain_hint = (
-            f"; run kschedctl explain on {format_names(self_check.different)}" if self_check.different else ""
-        )
-        yield FactList.from_pairs([("self-check", fact_text + explain_hint)], is_separate=True)
-    missing_kinds = [missing_kind for missing_kind in report.missing if missing_kind.weakens]
+        hint = f"; run kschedctl explain on {format_names(self_check.different)}" if self_check.different else ""
+        yield FactList.from_pairs([("self-check", fact_text + hint)], is_separate=True)
+    gaps = [gap for gap in report.missing if gap.weakens]
     yield FactList.from_pairs(
-        [*map(_missing_kind_row, missing_kinds), *(("note", note.text) for note in report.notes)], is_separate=True
+        [*map(_missing_kind_row, gaps), *(("note", note.text) for note in report.notes)], is_separate=True
     )
     for label, is_unserved in (("not served", True), ("optional, not read", False)):
         resources = [
@@ -100,12 +95,10 @@ def _one_line_summary(report: SnapshotInfo, now: datetime | None) -> str:
     summary_parts = [f"{', '.join(report.source)}: {plural(node_count, 'node')}, {plural(pod_total, 'pod')}"]
     summary_parts += [f"{pod_counts.pending} pending"] if pod_counts.pending else []
     summary_parts += [
-        f"taken {_age_text(snapshot_origin.taken_at, now)}"
-        for snapshot_origin in report.snapshots
-        if snapshot_origin.taken_at and now
+        f"taken {_age_text(origin.taken_at, now)}" for origin in report.snapshots if origin.taken_at and now
     ]
-    missing_kinds = [missing_kind.resource for missing_kind in report.missing if missing_kind.weakens]
-    summary_parts += [f"{format_names(missing_kinds)} missing"] if missing_kinds else []
+    gaps = [gap.resource for gap in report.missing if gap.weakens]
+    summary_parts += [f"{format_names(gaps)} missing"] if gaps else []
     return ", ".join(summary_parts)
 
 
@@ -139,15 +132,15 @@ def _age_text(taken_at: str, now: datetime) -> str:
     return "just now"
 
 
-def _missing_kind_row(missing_kind: Gap) -> tuple[str, str]:
-    gap_text = f"{missing_kind.resource} ({missing_kind.reason}): {missing_kind.weakens}"
-    if missing_kind.rule:
-        api_groups_text = ", ".join(f'"{group}"' for group in missing_kind.rule.api_groups)
-        verbs = ", ".join(missing_kind.rule.verbs)
-        resources = ", ".join(missing_kind.rule.resources)
+def _missing_kind_row(gap: Gap) -> tuple[str, str]:
+    gap_text = f"{gap.resource} ({gap.reason}): {gap.weakens}"
+    if gap.rule:
+        api_groups_text = ", ".join(f'"{group}"' for group in gap.rule.api_groups)
+        verbs = ", ".join(gap.rule.verbs)
+        resources = ", ".join(gap.rule.resources)
         gap_text += f"; requires apiGroups [{api_groups_text}], resources [{resources}], verbs [{verbs}]"
-        if missing_kind.rule.resource_names:
-            gap_text += f", resourceNames [{', '.join(missing_kind.rule.resource_names)}]"
+        if gap.rule.resource_names:
+            gap_text += f", resourceNames [{', '.join(gap.rule.resource_names)}]"
     return "missing", gap_text
 
 
@@ -155,24 +148,22 @@ def _diff_document(report: SnapshotDiff) -> ReportDocument:
     sources_text = f"{', '.join(report.before.source)} and {', '.join(report.after.source)}"
     if report.same:
         return ReportDocument(Headline(Tone.YES, f"{sources_text} are the same for scheduling"))
-    differing_count = sum(
-        len(kind_diff.added) + len(kind_diff.removed) + len(kind_diff.changed) for kind_diff in report.kinds
-    )
+    differing_count = sum(len(diff.added) + len(diff.removed) + len(diff.changed) for diff in report.kinds)
     total_rows = [*_total_rows("allocatable", report.allocatable), *_total_rows("requested", report.requested)]
     return ReportDocument(
         Headline(Tone.NO, f"{sources_text} differ in {plural(differing_count, 'object')}"),
         blocks=[
-            *(Section(kind_diff.resource, [TextLines(list(_diff_lines(kind_diff)))]) for kind_diff in report.kinds),
+            *(Section(diff.resource, [TextLines(list(_diff_lines(diff)))]) for diff in report.kinds),
             FactList.from_pairs(total_rows),
         ],
     )
 
 
-def _diff_lines(kind_diff: KindDiff) -> Iterator[str]:
+def _diff_lines(diff: KindDiff) -> Iterator[str]:
     diff_lines = [
-        *(f"- {object_name}" for object_name in kind_diff.removed),
-        *(f"+ {object_name}" for object_name in kind_diff.added),
-        *(f"~ {change.name}  {_fields_text(change.fields)}" for change in kind_diff.changed),
+        *(f"- {object_name}" for object_name in diff.removed),
+        *(f"+ {object_name}" for object_name in diff.added),
+        *(f"~ {change.name}  {_fields_text(change.fields)}" for change in diff.changed),
     ]
     yield from diff_lines[:_MAX_OBJECTS]
     if len(diff_lines) > _MAX_OBJECTS:
@@ -181,8 +172,8 @@ def _diff_lines(kind_diff: KindDiff) -> Iterator[str]:
 
 def _fields_text(fields: Sequence[FieldChange]) -> str:
     field_texts = [
-        f"{field_change.field}: {_value_text(field_change.before)} -> {_value_text(field_change.after)}"
-        for field_change in fields[:_MAX_FIELDS]
+        f"{change.field}: {_value_text(change.before)} -> {_value_text(change.after)}"
+        for change in fields[:_MAX_FIELDS]
     ]
     if len(fields) > _MAX_FIELDS:
         field_texts.append(f"{len(fields) - _MAX_FIELDS} more fields")

@@ -124,13 +124,9 @@ def snapshot_info(loaded_objects: LoadedObjects, source: Sequence[str]) -> Snaps
         objects=_kind_counts(loaded_objects.objects),
         pods=_pod_counts(loaded_objects.objects),
         resources=_resource_totals(loaded_objects.objects),
-        missing=[
-            _missing_kind_report(missing_kind) for header in loaded_objects.headers for missing_kind in header.missing
-        ],
+        missing=[_missing_kind_report(missing) for header in loaded_objects.headers for missing in header.missing],
         notes=[
-            NoteReport(code=header_note.code, text=header_note.text)
-            for header in loaded_objects.headers
-            for header_note in header.notes
+            NoteReport(code=note.code, text=note.text) for header in loaded_objects.headers for note in header.notes
         ],
         unstored=[kind.resource for kind in STORED_KINDS if kind.type in loaded_objects.unstored],
     )
@@ -151,12 +147,8 @@ def snapshot_origin(header: Header) -> SnapshotOrigin:
 
 
 def _kind_counts(objects: Sequence[TopLevel]) -> list[KindCount]:
-    count_by_type = Counter(type(api_object) for api_object in objects)
-    return [
-        KindCount(resource=kind.resource, count=count_by_type[kind.type])
-        for kind in STORED_KINDS
-        if count_by_type[kind.type]
-    ]
+    counts = Counter(type(api_object) for api_object in objects)
+    return [KindCount(resource=kind.resource, count=counts[kind.type]) for kind in STORED_KINDS if counts[kind.type]]
 
 
 def _pod_counts(objects: Sequence[TopLevel]) -> PodCounts:
@@ -172,21 +164,19 @@ def _resource_totals(objects: Sequence[TopLevel]) -> list[ResourceTotal]:
     allocatable, requested = allocatable_total(objects), requested_total(objects)
     return [
         ResourceTotal(
-            resource=resource_name,
-            allocatable=str(allocatable.get(resource_name, ZERO)),
-            requested=str(requested.get(resource_name, ZERO)),
+            resource=name, allocatable=str(allocatable.get(name, ZERO)), requested=str(requested.get(name, ZERO))
         )
-        for resource_name in sorted({*allocatable, *requested})
+        for name in sorted({*allocatable, *requested})
     ]
 
 
-def _missing_kind_report(missing_kind: MissingKind) -> Gap:
+def _missing_kind_report(missing: MissingKind) -> Gap:
     return Gap(
-        resource=missing_kind.resource,
-        reason=missing_kind.reason,
-        message=missing_kind.message or None,
-        weakens=missing_kind.weakens or None,
-        rule=None if missing_kind.rule is None else _access_rule(missing_kind.rule),
+        resource=missing.resource,
+        reason=missing.reason,
+        message=missing.message or None,
+        weakens=missing.weakens or None,
+        rule=None if missing.rule is None else _access_rule(missing.rule),
     )
 
 

@@ -139,10 +139,8 @@ def _edit_report(
     deleted: bool = False,
 ) -> EditReport:
     reference = TargetReference(kind=target.kind, namespace=target.namespace or None, name=target.name)
-    operation_texts = [describe_operation(operation) for operation in patch or []]
-    return EditReport(
-        target=reference, file=file, patch=patch or [], words=operation_texts, added=added, deleted=deleted
-    )
+    words = [describe_operation(operation) for operation in patch or []]
+    return EditReport(target=reference, file=file, patch=patch or [], words=words, added=added, deleted=deleted)
 
 
 def _object_reference(api_object: TopLevel) -> Reference:
