@@ -81,7 +81,9 @@ def test_validating_admission_policy_blocks_the_pods_in_every_command(cluster, i
     install("ValidatingAdmissionPolicyBinding", "validatingadmissionpolicybindings", spec=binding)
     wait_for_response(cluster, POD_PATH, m.pod("probe", UNSIGNED, None), "sign the image")
     web = m.deployment("web", 1, UNSIGNED)
-    assert ask(cluster, web, flags=()).passed
+    offline = ask(cluster, web, flags=())
+    assert not offline.passed
+    assert findings(offline, "admission-policy")["admission-policy"]["weight"] == "blocker"
     for command in COMMANDS:
         result = ask(cluster, web, command=command)
         assert not result.passed, command
