@@ -13,7 +13,7 @@ from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES, main_reason
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.node import Node
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -47,6 +47,7 @@ class Origin(Struct, frozen=True):
         zones: The zones that a requirement on the zone could select instead.
         path: `field` as a JSON Pointer, if it has list indexes or keys with dots.
         is_removable: Whether the hint only removes that field.
+        settings: Further fields that the reason rests on, or the parts of the pod's field that do.
     """
 
     requirement: str = ""
@@ -65,6 +66,7 @@ class Origin(Struct, frozen=True):
     zones: tuple[str, ...] = ()
     path: str = ""
     is_removable: bool = False
+    settings: tuple[Setting, ...] = ()
 
     @property
     def pointer(self) -> str:

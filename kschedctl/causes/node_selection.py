@@ -18,7 +18,9 @@ from kschedctl.causes.near_misses import closest_name
 from kschedctl.causes.reasons import SELECTING_CAUSES, STATUS_TAINTS, only_rejected_by
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import FilterRejection
+from kschedctl.causes.suspect import REQUIRED
 from kschedctl.objects.core import Namespace, RuntimeClass
+from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.meta import NodeSelector
 from kschedctl.objects.node import Taint
 from kschedctl.objects.phrases import format_names, nodes_phrase, plural
@@ -36,6 +38,7 @@ from kschedctl.workloads.replacement_pods import controller_template_spec
 _PINNED_HINT: Final = "Unless the pod needs that node's data or hardware, select a label that several nodes have"
 _RESERVING_TAINTS: Final = (*STATUS_TAINTS, "node-role.", "CriticalAddonsOnly")
 """Nodes with these taints are no spare capacity, however empty."""
+_AFFINITY_TERMS: Final = ("spec", "affinity", "nodeAffinity", REQUIRED, "nodeSelectorTerms")
 _MAX_QUOTE_LENGTH: Final = 200
 _MAX_NODES: Final = 5
 _NODE_CHECKS: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY, CauseCode.UNTOLERATED_TAINT)
@@ -77,8 +80,15 @@ def _default_selector(key: str, requirement: str, pod: AdmittedPod, objects: Obj
 def affinity_origin(cause: Cause, pod: AdmittedPod, _: ObjectStore) -> Iterator[Origin]:
     """Yield the node affinity's requirements on the key that fails."""
     if pod.spec.affinity and pod.spec.affinity.node_affinity:
-        affinity = f"node affinity {terms_text(pod.spec.affinity.node_affinity.required, cause.key)}".strip()
-        yield Origin(affinity, hint=_PINNED_HINT if cause.key == HOSTNAME else "")
+        required = pod.spec.affinity.node_affinity.required
+        settings = tuple(
+            Setting(path=pointer(*_AFFINITY_TERMS, term_index, "matchExpressions", index))
+            for term_index, term in enumerate(required.node_selector_terms if required else ())
+            for index, expression in enumerate(term.match_expressions)
+            if expression.key == cause.key
+        )
+        affinity = f"node affinity {terms_text(required, cause.key)}".strip()
+        yield Origin(affinity, hint=_PINNED_HINT if cause.key == HOSTNAME else "", settings=settings)
 
 
 def taint_origin(cause: Cause, pod: AdmittedPod, _: ObjectStore) -> Iterator[Origin]:

@@ -56,6 +56,8 @@ TRACERS: Final[Mapping[str, Callable[[Cause, AdmittedPod, ObjectStore], Iterator
     CauseCode.NO_MATCHING_VOLUME: volumes.unmatched_claim_origin,
     CauseCode.PVC_UNUSABLE: volumes.unusable_claim_origin,
     CauseCode.VOLUME_TOPOLOGY: volumes.topology_origin,
+    CauseCode.VOLUME_IN_USE: volumes.single_pod_origin,
+    CauseCode.DEVICES: resources.device_origin,
 }
 """Trace a reason to the object that sets it. The first result counts, and the work does not grow with the cluster."""
 

@@ -388,6 +388,7 @@ def _settings_of(
     if reason.field_path and code != CauseCode.CORDONED:
         leaf = _LEAF_BY_CODE.get(code, ()) if isinstance(reason.field_path[-1], int) else ()
         yield Setting(path=pointer(*reason.field_path, *leaf))
+    yield from origin.settings
     yield from others
     if code in _NODE_FIELD_BY_CODE and (reason.too_large or code != CauseCode.INSUFFICIENT_RESOURCE):
         kind, path = _NODE_FIELD_BY_CODE[code]

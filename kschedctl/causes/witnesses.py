@@ -144,6 +144,9 @@ class Witnesses:
                 scheduling = replace(scheduling, node_selector=dict(sorted(added)))
             overhead = overhead and replace(overhead, pod_fixed=pod.spec.overhead)
             yield replace(runtime, scheduling=scheduling, overhead=overhead), runtime
+        yield from self._earlier_namespace_rules(pod, template)
+
+    def _earlier_namespace_rules(self, pod: Pod, template: PodSpec) -> Iterator[tuple[TopLevel, TopLevel]]:
         written = {each.name: each.resources for each in template.containers}
         for resources in (each.resources for each in pod.spec.containers if written.get(each.name) == _NO_RESOURCES):
             for limits in (each for each in self._cluster.all(LimitRange) if each.namespace == pod.namespace):

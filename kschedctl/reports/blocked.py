@@ -26,6 +26,16 @@ _PATH_BY_KIND: Final = {
     "Namespace": "/metadata/labels",
 }
 """Where the objects that refuse pods have their rules."""
+_COUNTERPARTS: Final = {
+    "/spec/replicas": {
+        "Job": "/spec/parallelism",
+        "CronJob": "/spec/jobTemplate/spec/parallelism",
+        "DaemonSet": "",
+        "Pod": "",
+    },
+    "/spec/strategy": {"DaemonSet": "/spec/updateStrategy", "StatefulSet": "/spec/updateStrategy", "Pod": ""},
+}
+"""What other kinds have in place of a Deployment's field. Empty if they have nothing like it."""
 _MAX_SETTINGS: Final = 12
 _MAX_CHANGE_ROWS: Final = 2
 
@@ -55,7 +65,8 @@ def _blocked_workloads(
     corrected, entries = _corrected_settings(fixes), []
     for name, cause in (by_name or causes).items():
         workload = named_workload(name)
-        settings = [*corrected.get(workload, ()), *(_in_workload(each, workload) for each in cause.settings)]
+        own = filter(None, (_in_workload(each, workload) for each in cause.settings))
+        settings = [*corrected.get(workload, ()), *own]
         entries.append(Blocked(workload=workload, cause=replace(cause, settings=_most_precise(settings))))
     return entries
 
@@ -96,10 +107,12 @@ def _corrected_settings(fixes: Sequence[FixReport]) -> dict[NamedObject, list[Se
     return settings
 
 
-def _in_workload(setting: Setting, workload: NamedObject) -> Setting:
+def _in_workload(setting: Setting, workload: NamedObject) -> Setting | None:
     """Name a field of the pod by its place in the workload. That of a custom resource is not known here."""
     if setting.object is not None:
         return setting
+    if (counterpart := _COUNTERPARTS.get(setting.path, {}).get(workload.kind)) is not None:
+        return replace(setting, object=workload, path=counterpart) if counterpart else None
     is_built_in = workload.kind == "Pod" or any(workload.kind == each.__name__ for each in WORKLOAD_TYPES)
     is_of_pod = not setting.path.startswith(WORKLOAD_FIELDS)
     prefix = pointer(*template_path(workload.kind)) if is_built_in and is_of_pod else ""

@@ -56,6 +56,18 @@ class Case:
         self.release.append(item)
         return item
 
+    def add_to_setup(self, item: dict) -> dict:
+        """Add an object to the healthy state, and return a copy for editing."""
+        self.setup.append(item)
+        return copy.deepcopy(item)
+
+    def ship_new(self, item: dict) -> dict:
+        """Add a workload to the healthy state, and release a new image of it. Return it for editing."""
+        item = self.add_to_setup(item)
+        b.set_image(item, "1.1")
+        self.release.append(item)
+        return item
+
     def patch(self, item: dict, body: dict, subresource: str = "") -> None:
         self.edits.append({"method": "PATCH", "path": object_path(item) + subresource, "body": body})
 

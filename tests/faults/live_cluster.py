@@ -34,6 +34,7 @@ _CLEARED_KINDS = (  # controllers come before the objects that they create
     *(("apps/v1", kind) for kind in (*WORKLOAD_KINDS, "ReplicaSet", "ControllerRevision")),
     *(("v1", kind) for kind in ("Pod", "PersistentVolumeClaim", "PersistentVolume", "Node")),
     *(("storage.k8s.io/v1", kind) for kind in ("CSINode", "CSIDriver")),
+    *(("resource.k8s.io/v1", kind) for kind in ("ResourceClaim", "ResourceSlice")),
 )
 _MAX_RETRIES = 12
 

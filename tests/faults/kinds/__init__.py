@@ -11,6 +11,7 @@ MODULES = [
     "basic",
     "further",
     "further_2",
+    "further_3",
 ]
 """The choices of `--kinds`. The first is the default."""
 

@@ -1,26 +1,11 @@
 """Further mistakes, written by another model that had not seen kschedctl's code."""
 
-import copy
-
 from tests.consistency.manifests import HOSTNAME, ZONE, manifest
 from tests.faults import builders as b
 from tests.faults.case import Case, Fault, own_fault
 from tests.faults.names import key
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
-
-
-def _add_to_setup(case: Case, item: dict) -> dict:
-    """Add an object to the healthy state, and return a copy for editing."""
-    case.setup.append(item)
-    return copy.deepcopy(item)
-
-
-def _ship(case: Case, item: dict) -> dict:
-    """Add a new image of a workload to the release."""
-    b.set_image(item, "1.1")
-    case.release.append(item)
-    return item
 
 
 def _scale_up(case: Case, item: dict) -> dict:
@@ -47,7 +32,7 @@ def host_network_port_conflict(case: Case) -> Fault:
     """Enable hostNetwork on a DaemonSet. Its metrics port becomes a host port that node-exporter already uses."""
     item = case.get("log-agent")
     b.main_container(item)["ports"] = [{"name": "metrics", "containerPort": 9100}]
-    item = _ship(case, _add_to_setup(case, item))
+    item = case.ship_new(item)
     b.pod_spec(item)["hostNetwork"] = True
     return own_fault(item, r"/spec/hostNetwork$", r"hostNetwork")
 
@@ -56,7 +41,7 @@ def rollout_strategy_dropped(case: Case) -> Fault:
     """Drop the strategy of a Deployment that uses every GPU. The default strategy needs a spare GPU."""
     item = case.get("inference")
     item["spec"] |= {"replicas": 2, "strategy": b.rolling(0, 1)}
-    item = _ship(case, _add_to_setup(case, item))
+    item = case.ship_new(item)
     del item["spec"]["strategy"]
     return own_fault(item, r"^/spec/strategy(/|$)", r"maxUnavailable|maxSurge|strategy")
 
@@ -73,7 +58,7 @@ def min_domains_above_zone_count(case: Case) -> Fault:
     """Copy minDomains from a region with more zones. Each zone then accepts only one replica."""
     item = case.get("web")
     item["spec"]["replicas"] = 4
-    item = _ship(case, _add_to_setup(case, item))
+    item = case.ship_new(item)
     b.pod_spec(item)["topologySpreadConstraints"][0]["minDomains"] = 4
     return own_fault(item, r"/topologySpreadConstraints/0/minDomains$", r"minDomains")
 
@@ -89,8 +74,7 @@ def reserved_priority_class(case: Case) -> Fault:
     """Copy a priority class into a namespace whose scoped quota forbids that class."""
     item = case.ship("reports", "notifier")
     scope = {"scopeName": "PriorityClass", "operator": "In", "values": ["business-critical"]}
-    _add_to_setup(
-        case,
+    case.add_to_setup(
         manifest(
             "v1",
             "ResourceQuota",
@@ -108,8 +92,7 @@ def reserved_priority_class(case: Case) -> Fault:
 
 def runtime_overhead_unit(case: Case) -> Fault:
     """Omit the `m` from the CPU overhead of a RuntimeClass."""
-    runtime = _add_to_setup(
-        case,
+    runtime = case.add_to_setup(
         manifest(
             "node.k8s.io/v1",
             "RuntimeClass",
@@ -120,7 +103,7 @@ def runtime_overhead_unit(case: Case) -> Fault:
     )
     item = case.get(case.rng.choice(["reports", "notifier"]))
     b.pod_spec(item)["runtimeClassName"] = "kata"
-    item = _ship(case, _add_to_setup(case, item))
+    item = case.ship_new(item)
     case.patch(runtime, {"overhead": {"podFixed": {"cpu": "250"}}})
     return Fault(key(item), [key(runtime)], r"^/overhead(/podFixed(/cpu)?)?$", r"overhead")
 
@@ -136,7 +119,7 @@ def neighbor_anti_affinity_too_broad(case: Case) -> Fault:
         item["spec"]["template"]["metadata"]["labels"] |= instance
         b.on_pool(item, "data")
     b.anti_affinity(brokers)
-    _add_to_setup(case, brokers)
+    case.add_to_setup(brokers)
     term = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": instance}}
     case.patch(brokers, {"spec": {"template": {"spec": {"affinity": {"podAntiAffinity": {REQUIRED: [term]}}}}}})
     case.release.append(exporter)
@@ -150,7 +133,7 @@ def neighbor_anti_affinity_too_broad(case: Case) -> Fault:
 
 def quota_requires_cpu_limits(case: Case) -> Fault:
     """Add limits.cpu to the quota of a namespace whose workloads set no CPU limits."""
-    policy = _add_to_setup(case, b.quota(case.objects, case.namespace))
+    policy = case.add_to_setup(b.quota(case.objects, case.namespace))
     case.patch(policy, {"spec": {"hard": {"limits.cpu": "64"}}})
     return Fault(key(case.ship()), [key(policy)], r"^/spec/hard/limits\.cpu$", r"limits\.cpu")
 
@@ -166,10 +149,10 @@ def default_storage_class_unset(case: Case) -> Fault:
         volumeBindingMode="WaitForFirstConsumer",
     )
     storage["metadata"]["annotations"] = {annotation: "true"}
-    _add_to_setup(case, storage)
+    case.add_to_setup(storage)
     item = b.stateful_set("rabbitmq", "data", 200, 2)
     del item["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"]
-    item = _scale_up(case, _add_to_setup(case, item))
+    item = _scale_up(case, case.add_to_setup(item))
     case.patch(storage, {"metadata": {"annotations": {annotation: "false"}}})
     return Fault(
         key(item),
@@ -207,8 +190,7 @@ def local_volume_short_hostname(case: Case) -> Fault:
         )
 
     hosts = [node["metadata"]["name"] for node in case.rng.sample(case.nodes("data"), 3)]
-    _add_to_setup(
-        case,
+    case.add_to_setup(
         manifest(
             "storage.k8s.io/v1",
             "StorageClass",
@@ -220,7 +202,7 @@ def local_volume_short_hostname(case: Case) -> Fault:
     case.setup += [local_volume(number, host) for number, host in enumerate(hosts[:2])]
     item = b.stateful_set("clickhouse", "data", 200, 2, "local-nvme")
     b.on_pool(item, "data")
-    item = _scale_up(case, _add_to_setup(case, item))
+    item = _scale_up(case, case.add_to_setup(item))
     short_name = hosts[2].split(".")[0]
     case.create(volume := local_volume(2, short_name))
     return Fault(key(item), [key(volume)], r"^/spec/nodeAffinity(/|$)", rf"{short_name}(?![.\d])|nodeAffinity")
@@ -231,7 +213,7 @@ def local_volume_short_hostname(case: Case) -> Fault:
 
 def pdb_selector_empty(case: Case) -> Fault:
     """Render a PDB with an empty selector. It then overlaps another PDB, and the API server rejects evictions."""
-    policy = _add_to_setup(case, b.pdb(case.get("gateway"), maxUnavailable=1))
+    policy = case.add_to_setup(b.pdb(case.get("gateway"), maxUnavailable=1))
     case.patch(policy, {"spec": {"selector": {"matchLabels": None}}})
     nodes = case.nodes("general")
     zones = [node["metadata"]["labels"][ZONE] for node in nodes]
