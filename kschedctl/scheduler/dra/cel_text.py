@@ -222,7 +222,7 @@ def runtime_problem(error_text: str) -> str:
     if match := _NO_OVERLOAD_ERROR.search(error_body):
         if not match["name"].isidentifier():
             return "no such overload"
-        type_names = ", ".join(_overload_type_names(match["target"], match["args"]))
+        type_names = ", ".join(_overload_type_names(match["target"], match["args"] or ""))
         return f"no such overload: {match['name'].removeprefix('k8s_')}({type_names})"
     if match := _INDEX_ERROR.search(error_body):
         return f"index out of bounds: {match[1]}"

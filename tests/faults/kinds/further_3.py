@@ -255,7 +255,9 @@ def pdb_selects_job_pods(case: Case) -> Fault:
     name, component = "app.kubernetes.io/name", "app.kubernetes.io/component"
     nodes = case.nodes("general")
     server = _deployment_spread_by_host("media", "batch", len(nodes))
-    job = b.workload("Job", "media-reindex", "batch", 50, 128, parallelism=1)
+    job = b.workload("Job", "media-reindex", "batch", 50, 128, parallelism=1) | {"apiVersion": "batch/v1"}
+    del job["spec"]["selector"]
+    b.pod_spec(job)["restartPolicy"] = "Never"
     for item, role in ((server, "server"), (job, "reindex")):
         item["spec"]["template"]["metadata"]["labels"] |= {name: "media", component: role}
         case.add_to_setup(item)
