@@ -405,11 +405,11 @@ class EvaluationCache:
         )
         if is_current:
             return template_evaluation
-        new_entry = self._build_entry(framework, pod, cluster)
+        new_entry = self.build_entry(framework, pod, cluster)
         self._evaluation_by_template.put(template_key, new_entry, 0 if new_entry is None else new_entry.nbytes)
         return new_entry
 
-    def _build_entry(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> TemplateEvaluation | None:
+    def build_entry(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> TemplateEvaluation | None:
         """Build a cache entry, or return None if a plugin's result cannot be cached."""
         phase = framework.run_pre_filter_plugins(pod, cluster)
         if phase.status is not None:

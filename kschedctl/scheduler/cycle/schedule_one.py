@@ -14,7 +14,7 @@ from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.cycle.evaluation import Evaluation, evaluate_filters
 from kschedctl.scheduler.cycle.failure_cache import FailureCache
 from kschedctl.scheduler.cycle.node_selection import finish_cycle
-from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions
 from kschedctl.scheduler.cycle.policy import SchedulingPolicy
 from kschedctl.scheduler.cycle.post_filter import RUN_POST_FILTER, PostFilterMode
 from kschedctl.scheduler.cycle.unknown_nodes import fail_if_unknown_node
@@ -28,6 +28,7 @@ from kschedctl.workloads.controllers import is_daemon_set_pod
 
 if TYPE_CHECKING:
     from kschedctl.scheduler.cycle.evaluation_cache import EvaluationCache
+    from kschedctl.scheduler.cycle.ordinary_pods import OrdinaryPods
 
 
 class Scheduler:
@@ -53,6 +54,7 @@ class Scheduler:
         self._cached_cluster: ClusterState | None = None
         self._evaluation_cache: EvaluationCache | None = None
         self._failure_cache = FailureCache()
+        self._ordinary_pods: dict[Framework, OrdinaryPods | None] = {}
         self._frameworks = {
             profile.scheduler_name: Framework(
                 profile, configuration.registry, configuration.version, configuration.gates
@@ -134,6 +136,7 @@ class Scheduler:
         """Decide for a pod without a nomination, reusing results from equivalent pods if possible."""
         if self._cached_cluster is not cluster:
             self._cached_cluster, self._evaluation_cache, self._failure_cache = cluster, None, FailureCache()
+            self._ordinary_pods = {}
         is_cacheable = post_filter is RUN_POST_FILTER
         same_class_failure = self._failure_cache.find_by_class(framework, pod, cluster) if is_cacheable else None
         if same_class_failure is not None and same_class_failure.evaluation is not None:
@@ -142,7 +145,10 @@ class Scheduler:
             )
         equivalent_failure: Decision | None = None
         evaluation: Evaluation | PreFilterPhase | None = None
-        if not (self._runs_all_filters or self.options.score_single):
+        if (ordinary := self._ordinary(framework, cluster)) and (fit := ordinary.fit(pod)):
+            if decision := ordinary.select(pod, fit):
+                return decision
+        elif not (self._runs_all_filters or self.options.score_single):
             cache = self._evaluations
             evaluation = (cache.evaluate_pinned if is_daemon_set_pod(pod.pod) else cache.lookup)(
                 framework, pod, cluster
@@ -172,6 +178,18 @@ class Scheduler:
             return False
         framework = self._frameworks[pod.pod.spec.scheduler_name]
         return not framework.preempts_pod_groups and self._evaluations.fits_nowhere(framework, pod, cluster)
+
+    def _ordinary(self, framework: Framework, cluster: ClusterState) -> OrdinaryPods | None:
+        """Return the shortcut for ordinary pods, unless the options or the profile rule it out."""
+        if framework not in self._ordinary_pods:
+            self._ordinary_pods[framework], options = None, self.options
+            if not (options.every_failure or options.score_single or options.sampling is Sampling.UPSTREAM):
+                from kschedctl.scheduler.cycle.ordinary_pods import OrdinaryPods  # `explain` does not need it
+                from kschedctl.scheduler.cycle.ordinary_rules import is_modeled_profile
+
+                if is_modeled_profile(framework) and not self.extenders.is_enabled:
+                    self._ordinary_pods[framework] = OrdinaryPods(self._policy, framework, cluster, self._evaluations)
+        return self._ordinary_pods[framework]
 
     def schedule_group_member(
         self,

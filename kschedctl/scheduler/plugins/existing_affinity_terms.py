@@ -95,11 +95,21 @@ class ExistingTerms:
         self.indexed_class_count = 0
         self._matches_by_group: dict[int, MatchingExistingTerms] = {}
 
-    def matching(self, pod: PodRecord) -> MatchingExistingTerms:
-        """Return the up-to-date terms that match this pod."""
+    @classmethod
+    def for_cluster(cls, cluster: ClusterState) -> ExistingTerms:
+        """Return the cluster's instance, up to date."""
+        existing_terms = cluster.extension(cls, cls)
+        existing_terms._catch_up()
+        return existing_terms
+
+    def _catch_up(self) -> None:
         if self.indexed_class_count < len(classes := self._cluster.pods.classes.with_affinity):
             self._term_index.catch_up(classes)
             self.indexed_class_count = len(classes)
+
+    def matching(self, pod: PodRecord) -> MatchingExistingTerms:
+        """Return the up-to-date terms that match this pod."""
+        self._catch_up()
         group = pod.pod_class.group
         matching_terms = self._matches_by_group.get(group)
         if matching_terms is None:
