@@ -95,109 +95,83 @@ def capacity(
     if target_sets is not None and target_sets < 1:
         raise UsageError(f"the target must be at least 1, got {target_sets}")
     cluster = cluster.with_autoscaler_changes(question.changes)
-    prepared_simulation = PreparedSimulation.read(cluster, SimulationOptions.of(question), stdin, observer)
-    manifest_set, report_header = prepared_simulation.release, prepared_simulation.head
+    prepared = PreparedSimulation.read(cluster, SimulationOptions.of(question), stdin, observer)
+    manifest_set, header = prepared.release, prepared.head
     ignored_hook_ids = ignored_hooks(manifest_set.objects, cluster.objects, finished=True)
-    long_running_manifests = replace(
-        manifest_set,
-        objects=tuple(api_object for api_object in manifest_set.objects if id(api_object) not in ignored_hook_ids),
+    long_running = replace(
+        manifest_set, objects=tuple(obj for obj in manifest_set.objects if id(obj) not in ignored_hook_ids)
     )
-    replica_sources = _replica_sources(cluster, long_running_manifests, question)
-    counted_ids = {id(replica_source.source) for replica_source in replica_sources}
-    fill_request = FillRequest(
-        wanted=replica_sources,
+    sources = _replica_sources(cluster, long_running, question)
+    counted_ids = {id(replica_source.source) for replica_source in sources}
+    request = FillRequest(
+        wanted=sources,
         max_sets=question.limit,
         past_room=target_sets is not None,
         headroom=question.headroom,
         place_pending=question.place_pending,
         changes=cluster_changes(manifest_set.objects, changes),
-        other_objects=[
-            api_object for api_object in long_running_manifests.objects if id(api_object) not in counted_ids
-        ],
+        other_objects=[obj for obj in long_running.objects if id(obj) not in counted_ids],
         target_sets=target_sets,
     )
-    explain_decision, change_caveats = make_explainer(report_header, every_failure=True), list[Caveat]()
+    explain_decision, change_caveats = make_explainer(header, every_failure=True), list[Caveat]()
 
     def check_changes(result: SimulationResult) -> None:
         change_caveats.extend(cluster.caveats(SettledCluster(cluster.input, result, is_preparation=True)))
 
-    capacity_counter = CapacityCounter(
-        cluster.session, prepared_simulation.scheduling, lambda session: explain_decision
-    )
-    capacity_result = capacity_counter.count_capacity(fill_request, check_changes)
+    counter = CapacityCounter(cluster.session, prepared.scheduling, lambda session: explain_decision)
+    filled = counter.count_capacity(request, check_changes)
     node_additions = [node_type for _, node_type in question.shapes]
     node_templates = [node_type.template for node_type in node_additions if node_type.template is not None]
-    check_resources(question.headroom, [*capacity_result.session.cluster.nodes.objects, *node_templates])
-    autoscaler_reaches = list(_autoscaler_reaches(replica_sources, capacity_result))
-    if (
-        target_sets is None
-        and len(replica_sources) == 1
-        and autoscaler_reaches
-        and any(map(_is_autoscaler, question.references))
-    ):
-        target_sets = max(
-            math.ceil(
-                (autoscaler_reaches[0].maximum - autoscaler_reaches[0].running) / replica_sources[0].pods_per_set
-            ),
-            0,
-        )
+    check_resources(question.headroom, [*filled.session.cluster.nodes.objects, *node_templates])
+    reaches = list(_autoscaler_reaches(sources, filled))
+    if target_sets is None and len(sources) == 1 and reaches and any(map(_is_autoscaler, question.references)):
+        missing_pods = reaches[0].maximum - reaches[0].running
+        target_sets = max(math.ceil(missing_pods / sources[0].pods_per_set), 0)
     target_result, additions = None, list[AddNode]()
     if target_sets is not None:
-        current_sets = capacity_result.fill_result.sets
+        current_sets = filled.fill_result.sets
         missing_nodes = None
         if current_sets < target_sets and node_additions:
-            missing_nodes = capacity_counter.find_missing_nodes(
-                fill_request, target_sets, node_additions, current_sets, observer
-            )
+            missing_nodes = counter.find_missing_nodes(request, target_sets, node_additions, current_sets, observer)
             additions = in_rotation(node_additions, missing_nodes.nodes or 0)
-        for node_type in (
-            node_additions if current_sets >= target_sets else ()
-        ):  # report an unknown node name even if no node is needed
-            node_type.apply(ApiState(capacity_result.session.objects))
+        if current_sets >= target_sets:  # report an unknown node name even if no node is needed
+            for node_type in node_additions:
+                node_type.apply(ApiState(filled.session.objects))
         target_result = target_report(target_sets, current_sets, [name for name, _ in question.shapes], missing_nodes)
-    pod_groups = _existing_pod_groups(replica_sources, cluster, manifest_set)
-    pod_group = (
-        next(iter(pod_groups)) if len(pod_groups) == 1 and all(map(_references_pod_group, replica_sources)) else None
-    )
+    pod_groups = _existing_pod_groups(sources, cluster, manifest_set)
+    pod_group = next(iter(pod_groups)) if len(pod_groups) == 1 and all(map(_references_pod_group, sources)) else None
     created_pods = CreatedPods(
         cluster.input,
-        capacity_result.session,
-        capacity_result.session.added_pods,
+        filled.session,
+        filled.session.added_pods,
         Effects(new_nodes=adds_nodes([*changes, *node_additions])),
-        unevaluated=_unevaluated_workloads(cluster, fill_request, capacity_result),
-        manifests=long_running_manifests.objects,
+        unevaluated=_unevaluated_workloads(cluster, request, filled),
+        manifests=long_running.objects,
         release=manifest_set,
         with_groups=schedules_groups(cluster.session) and not any(map(_is_nested, pod_groups.values())),
     )
-    cluster_summary = cluster.checked(
-        with_caveats(report_header.cluster, *change_caveats), AppliedRelease(cluster.input, manifest_set), created_pods
+    summary = cluster.checked(
+        with_caveats(header.cluster, *change_caveats), AppliedRelease(cluster.input, manifest_set), created_pods
     )
-    if cluster.autoscales and capacity_result.api_state is not None:
-        meets_target = capacity_result.fill_result.sets >= (1 if target_sets is None else target_sets)
-        scale_up_outcome = ScaleUpOutcome(
-            capacity_result.api_state.scale_up,
-            unscheduled=capacity_result.pods_without_new_node,
-            succeeds=meets_target,
+    if cluster.autoscales and filled.api_state is not None:
+        meets_target = filled.fill_result.sets >= (1 if target_sets is None else target_sets)
+        outcome = ScaleUpOutcome(
+            filled.api_state.scale_up, unscheduled=filled.pods_without_new_node, succeeds=meets_target
         )
-        cluster_summary = checked_scale_up(
-            cluster, cluster_summary, scale_up_outcome, counts_new_nodes=True, session=capacity_result.session
-        )
-    elif capacity_result.session.has_autoscaler:
+        summary = checked_scale_up(cluster, summary, outcome, counts_new_nodes=True, session=filled.session)
+    elif filled.session.has_autoscaler:
         skip_reason = "the cluster has a node autoscaler; use --autoscale to count the nodes that it can add"
-        cluster_summary = cluster.checked(
-            cluster_summary, NodeAutoscaling(capacity_result.session, skipped=skip_reason)
-        )
-    report_header, change_texts = (replace(report_header, cluster=cluster_summary), prepared_simulation.change_texts)
+        summary = cluster.checked(summary, NodeAutoscaling(filled.session, skipped=skip_reason))
     result = capacity_report(
-        fill_request,
-        capacity_result,
-        report_header,
-        changes=change_texts,
+        request,
+        filled,
+        replace(header, cluster=summary),
+        changes=prepared.change_texts,
         target=target_result,
         group=None if pod_group is None else "/".join(pod_group),
     )
-    fixes = node_fixes(additions, (each.key for each in replica_sources), cluster_summary.caveats, Store(()))
-    return replace(result, autoscalers=autoscaler_reaches, fixes=fixes)
+    fixes = node_fixes(additions, (each.key for each in sources), summary.caveats, Store(()))
+    return replace(result, autoscalers=reaches, fixes=fixes)
 
 
 def _is_autoscaler(reference: str) -> bool:
@@ -205,70 +179,58 @@ def _is_autoscaler(reference: str) -> bool:
     return kind is not None and issubclass(kind.type, Autoscaler)
 
 
-def _autoscaler_reaches(
-    replica_sources: Sequence[ReplicaSource], capacity_result: Filled
-) -> Iterator[AutoscalerReach]:
+def _autoscaler_reaches(replica_sources: Sequence[ReplicaSource], filled: Filled) -> Iterator[AutoscalerReach]:
     """Compare the count of each autoscaled workload with its maximum."""
-    if (api_state := capacity_result.api_state) is None:
+    if (api_state := filled.api_state) is None:
         return
     bounds_by_workload = replica_bounds_by_workload(api_state)
-    for replica_source in replica_sources:
-        if replica_bounds := bounds_by_workload.get(workload_key(replica_source.source)) or bounds_by_workload.get(
-            replica_source.key
-        ):
-            pods = api_state.descendant_pods(scale_target_key(replica_bounds.source))
+    for each in replica_sources:
+        if bounds := bounds_by_workload.get(workload_key(each.source)) or bounds_by_workload.get(each.key):
+            pods = api_state.descendant_pods(scale_target_key(bounds.source))
             running_pod_count = sum(bool(pod.spec.node_name) and not pod.is_terminating for pod in pods)
             yield AutoscalerReach(
-                workload=str(replica_source.key),
-                autoscaler=str(workload_key(replica_bounds.source)),
+                workload=str(each.key),
+                autoscaler=str(workload_key(bounds.source)),
                 running=running_pod_count,
-                reachable=running_pod_count + capacity_result.fill_result.sets * replica_source.pods_per_set,
-                maximum=replica_bounds.maximum,
-                default_maximum=replica_bounds.has_default_maximum,
+                reachable=running_pod_count + filled.fill_result.sets * each.pods_per_set,
+                maximum=bounds.maximum,
+                default_maximum=bounds.has_default_maximum,
             )
 
 
 def _replica_sources(cluster: Cluster, manifest_set: ManifestSet, request: CapacityQuestion) -> list[ReplicaSource]:
     """Return the pods and workloads to count, from the manifests and the cluster."""
-    counted_sources: list[tuple[Pod | Workload, bool]] = [
-        (api_object, False) for api_object in manifest_set.objects if isinstance(api_object, (Pod, *WORKLOAD_TYPES))
+    counted: list[tuple[Pod | Workload, bool]] = [
+        (obj, False) for obj in manifest_set.objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))
     ]
     api_state = ApiState(cluster.objects)
     for reference in request.references:
-        referenced_object = find_object(api_state, reference, request.namespace or "default")
-        if isinstance(referenced_object, Autoscaler):
-            if (scaled_workload := scale_target(api_state, scale_target_key(referenced_object))) is None:
-                raise UsageError(
-                    f"the target of {reference}, {scale_target_key(referenced_object)}, is not in the input"
-                )
-            referenced_object = scaled_workload
-        if not isinstance(referenced_object, (Pod, *WORKLOAD_TYPES)):
+        named = find_object(api_state, reference, request.namespace or "default")
+        if isinstance(named, Autoscaler):
+            target = scale_target_key(named)
+            if (scaled_workload := scale_target(api_state, target)) is None:
+                raise UsageError(f"the target of {reference}, {target}, is not in the input")
+            named = scaled_workload
+        if not isinstance(named, (Pod, *WORKLOAD_TYPES)):
             raise UsageError(f"{reference} is neither a pod nor a workload")
-        counted_sources.append((referenced_object, isinstance(referenced_object, Pod)))
-    daemon_sets = [api_object for api_object, _ in counted_sources if isinstance(api_object, DaemonSet)]
+        counted.append((named, isinstance(named, Pod)))
+    daemon_sets = [obj for obj, _ in counted if isinstance(obj, DaemonSet)]
     # DaemonSets are not counted. Their pods are placed on the nodes first.
-    counted_sources = [source for source in counted_sources if not isinstance(source[0], DaemonSet)]
-    if daemon_sets and not counted_sources:
+    counted = [source for source in counted if not isinstance(source[0], DaemonSet)]
+    if daemon_sets and not counted:
         raise _daemon_set_error(daemon_sets[0], request)
-    if not counted_sources:
+    if not counted:
         raise UsageError("no pod or workload to count", hint="Pass a file with a pod or workload, or KIND/NAME.")
     if request.by_replicas:
-        pods_per_set_shares = [
-            1 if isinstance(api_object, Pod) else (replica_count(api_object) or 0) for api_object, _ in counted_sources
-        ]
+        shares = [1 if isinstance(obj, Pod) else (replica_count(obj) or 0) for obj, _ in counted]
     else:
-        pods_per_set_shares = list(request.proportions) or [
-            _default_pods_per_set(api_object, cluster, manifest_set) for api_object, _ in counted_sources
-        ]
-    if len(pods_per_set_shares) != len(counted_sources):
-        raise UsageError(
-            f"expected one proportion per pod or workload ({len(counted_sources)}), got {len(pods_per_set_shares)}"
-        )
-    sources_with_shares = zip(counted_sources, pods_per_set_shares, strict=True)
+        shares = list(request.proportions) or [_default_pods_per_set(obj, cluster, manifest_set) for obj, _ in counted]
+    if len(shares) != len(counted):
+        raise UsageError(f"expected one proportion per pod or workload ({len(counted)}), got {len(shares)}")
     replica_sources = [
-        ReplicaSource(api_object, pods_per_set, is_admitted)
-        for (api_object, is_admitted), pods_per_set in sources_with_shares
-        if pods_per_set
+        ReplicaSource(obj, share, is_admitted)
+        for (obj, is_admitted), share in zip(counted, shares, strict=True)
+        if share
     ]
     if not replica_sources:
         raise UsageError("all workloads have 0 replicas", hint="Set the ratio, for example --proportions 3:1.")
@@ -299,19 +261,10 @@ def _existing_pod_groups(
     """Return the existing PodGroups of the pods, if group scheduling is enabled."""
     if not schedules_groups(cluster.session):
         return {}
-    pod_groups_by_key = {
-        (api_object.namespace, api_object.name): api_object
-        for api_object in (*cluster.objects, *manifest_set.objects)
-        if isinstance(api_object, PodGroup)
-    }
-    referenced_group_keys = [
-        group_key for replica_source in replica_sources for group_key in groups_named_by(replica_source.source)
-    ]
-    return {
-        group_key: pod_groups_by_key[group_key]
-        for group_key in referenced_group_keys
-        if group_key in pod_groups_by_key
-    }
+    objects = (*cluster.objects, *manifest_set.objects)
+    pod_groups = {(obj.namespace, obj.name): obj for obj in objects if isinstance(obj, PodGroup)}
+    keys = [key for each in replica_sources for key in groups_named_by(each.source)]
+    return {key: pod_groups[key] for key in keys if key in pod_groups}
 
 
 def _references_pod_group(replica_source: ReplicaSource) -> bool:
@@ -323,18 +276,9 @@ def _is_nested(pod_group: PodGroup) -> bool:
     return pod_group.spec.parent_composite_pod_group_name is not None
 
 
-def _unevaluated_workloads(cluster: Cluster, fill_request: FillRequest, capacity_result: Filled) -> dict[str, str]:
+def _unevaluated_workloads(cluster: Cluster, fill_request: FillRequest, filled: Filled) -> dict[str, str]:
     """Return the cause if the first unschedulable pod depends on kinds that could not be read."""
-    if capacity_result.fill_result.blocking_supply is None:
+    if (blocking := filled.fill_result.blocking_supply) is None:
         return {}
-    unevaluated_reason = why_inspected(
-        cluster.gaps,
-        capacity_result.session,
-        capacity_result.session.added_pods,
-        capacity_result.fill_result.inspected,
-    )
-    return (
-        {str(fill_request.wanted[capacity_result.fill_result.blocking_supply].key): unevaluated_reason}
-        if unevaluated_reason
-        else {}
-    )
+    reason = why_inspected(cluster.gaps, filled.session, filled.session.added_pods, filled.fill_result.inspected)
+    return {str(fill_request.wanted[blocking].key): reason} if reason else {}

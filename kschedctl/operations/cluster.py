@@ -161,21 +161,18 @@ class Cluster(Struct, frozen=True, dict=True):
             given_settings = replace(scheduler_settings, version=version or newest_kubelet_version)
             inferred_gates = infer_gates(loaded.objects)
             scheduler = given_settings.configuration(shown=inferred_gates)
-            if (exposed_settings := given_settings.with_exposed(platform, loaded.objects)) is not given_settings:
+            if (exposed := given_settings.with_exposed(platform, loaded.objects)) is not given_settings:
                 try:
-                    given_settings = exposed_settings
-                    scheduler = exposed_settings.configuration(shown=inferred_gates)
+                    given_settings = exposed
+                    scheduler = exposed.configuration(shown=inferred_gates)
                 except KschedError as error:
-                    warning_text = (
-                        f"ignored {exposed_settings.path}: {error.message}; pass the "
-                        "configuration with --scheduler-config"
-                    )
-                    headers += (Header(notes=(Note(code=OBJECT_MALFORMED, text=warning_text),)),)
+                    text = f"ignored {exposed.path}: {error.message}; pass the configuration with --scheduler-config"
+                    headers += (Header(notes=(Note(code=OBJECT_MALFORMED, text=text),)),)
             changed_gates = scheduler.gates.changed
             inferred_gates = {
-                gate_name: evidence
-                for gate_name, evidence in inferred_gates.items()
-                if changed_gates.get(gate_name) and gate_name not in given_settings.gates
+                name: evidence
+                for name, evidence in inferred_gates.items()
+                if changed_gates.get(name) and name not in given_settings.gates
             }
         return cls(
             loaded.objects,
@@ -265,14 +262,10 @@ class Cluster(Struct, frozen=True, dict=True):
             instance_types=read_instance_types(instance_types) or current_settings.instance_types,
             node_groups=read_node_groups(node_groups) or current_settings.node_groups,
         )
-        instance_type_file = autoscaling_settings.instance_types
-        if (
-            instance_type_file is not None
-            and instance_type_file.ec2_types
-            and any(header.redacted for header in self.headers)
-        ):
+        type_file = autoscaling_settings.instance_types
+        if type_file is not None and type_file.ec2_types and any(header.redacted for header in self.headers):
             raise UsageError(
-                f"{instance_type_file.path}: EC2 instance types cannot match the labels of a redacted snapshot",
+                f"{type_file.path}: EC2 instance types cannot match the labels of a redacted snapshot",
                 hint="Omit --instance-types to use the types of its nodes, or use the original snapshot.",
             )
         if node_groups is not None:

@@ -74,41 +74,34 @@ def compare(
         UsageError: The target of a change was not found.
         InputError: The manifests or cluster objects are invalid.
     """
-    comparison_sides = [
+    sides = [
         _ComparisonSide(cluster, question, changes, stdin, observer)
         for cluster, changes in ((first, ()), (second, question.changes))
     ]
-    side_results, pod_counting_spec = _run_with_same_pods(comparison_sides)
-    moved_pod_names = [moved_pod.pod for moved_pod in moved_pods(side_results[0], side_results[1])][:_MAX_EXPLAINED]
-    if moved_pod_names:
-        side_results = [
-            comparison_side.run(pod_counting_spec, frozenset(moved_pod_names)) for comparison_side in comparison_sides
-        ]
-    change_texts = comparison_sides[1].prepared.change_texts
+    results, pod_counting_spec = _run_with_same_pods(sides)
+    if moved := [each.pod for each in moved_pods(results[0], results[1])][:_MAX_EXPLAINED]:
+        results = [side.run(pod_counting_spec, frozenset(moved)) for side in sides]
+    changes = sides[1].prepared.change_texts
     return comparison_report(
-        side_results[0],
-        side_results[1],
-        changes=change_texts,
-        reschedule_running=question.anew,
-        side_labels=question.labels,
+        results[0], results[1], changes=changes, reschedule_running=question.anew, side_labels=question.labels
     )
 
 
-def _run_with_same_pods(comparison_sides: Sequence[_ComparisonSide]) -> tuple[list[ComparedSide], SimulationSpec]:
+def _run_with_same_pods(sides: Sequence[_ComparisonSide]) -> tuple[list[ComparedSide], SimulationSpec]:
     """Run both sides with one plan under which they create the same pods. Return the results and that plan."""
     spec = SimulationSpec(count_excess_pods=True)
-    side_results = [comparison_side.run(spec) for comparison_side in comparison_sides]
-    if not any(side_result.result.api_state.extra_copies for side_result in side_results):
-        return side_results, spec
-    pod_limits = [side_result.max_equivalent_pods for side_result in side_results]
+    results = [side.run(spec) for side in sides]
+    if not any(each.result.api_state.extra_copies for each in results):
+        return results, spec
+    pod_limits = [each.max_equivalent_pods for each in results]
     if pod_limits[0] != pod_limits[1] and None not in pod_limits:
         spec = SimulationSpec(count_excess_pods=True, min_pods_per_workload=max(filter(None, pod_limits)))
-        side_results = [comparison_side.run(spec) for comparison_side in comparison_sides]
-    first_outcomes, second_outcomes = (side_result.counted_pod_outcomes for side_result in side_results)
+        results = [side.run(spec) for side in sides]
+    first_outcomes, second_outcomes = (each.counted_pod_outcomes for each in results)
     if first_outcomes != second_outcomes or None in pod_limits:
         spec = SimulationSpec()
-        side_results = [comparison_side.run(spec) for comparison_side in comparison_sides]
-    return side_results, spec
+        results = [side.run(spec) for side in sides]
+    return results, spec
 
 
 class _ComparisonSide:
@@ -123,32 +116,26 @@ class _ComparisonSide:
         observer: Observer,
     ) -> None:
         cluster = cluster.with_autoscaler_changes(changes)
-        prepared_simulation = PreparedSimulation.read(
-            cluster, replace(question, changes=changes), BytesIO(stdin), observer
-        )
+        prepared = PreparedSimulation.read(cluster, replace(question, changes=changes), BytesIO(stdin), observer)
         if question.anew:
-            prepared_simulation = replace(
-                prepared_simulation, cluster=cluster.with_objects(with_pods_unbound(cluster.objects))
-            )
-        self.prepared, self._observer = prepared_simulation, observer
+            prepared = replace(prepared, cluster=cluster.with_objects(with_pods_unbound(cluster.objects)))
+        self.prepared, self._observer = prepared, observer
 
     def run(self, pod_counting_spec: SimulationSpec, pods_to_explain: frozenset[str] = frozenset()) -> ComparedSide:
         """Simulate this side, counting pods as that plan does, and explain the pods named in `pods_to_explain`."""
-        prepared_simulation = self.prepared
-        simulation_result = simulate(
-            prepared_simulation.cluster.session,
-            prepared_simulation.scheduling,
-            prepared_simulation.plan(
+        prepared = self.prepared
+        result = simulate(
+            prepared.cluster.session,
+            prepared.scheduling,
+            prepared.plan(
                 count_excess_pods=pod_counting_spec.count_excess_pods,
                 min_pods_per_workload=pod_counting_spec.min_pods_per_workload,
             ),
-            inspector=_inspector_for_pods(prepared_simulation.head, pods_to_explain) if pods_to_explain else None,
+            inspector=_inspector_for_pods(prepared.head, pods_to_explain) if pods_to_explain else None,
             inspect_all=bool(pods_to_explain),
             observer=self._observer,
         )
-        return ComparedSide(
-            simulation_result, prepared_simulation.checked(prepared_simulation.settled(simulation_result))
-        )
+        return ComparedSide(result, prepared.checked(prepared.settled(result)))
 
 
 def _inspector_for_pods(

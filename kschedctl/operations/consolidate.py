@@ -90,7 +90,7 @@ def consolidate(
         UnsupportedError: The input lacks pods, unless that caveat is allowed.
     """
     _require_all_pods(cluster, question)
-    instance_types_file = (
+    type_file = (
         load_instance_types(question.catalogue, stdin)
         if question.catalogue
         else cluster.session.autoscaling.instance_types
@@ -103,13 +103,11 @@ def consolidate(
         cluster = cluster.with_autoscaling(False)
         ignored_flag_caveat.append(NodeAutoscaling(cluster.session, ignored=ignore_reason))
     cluster = cluster.with_autoscaler_changes(question.changes)
-    prepared_simulation = PreparedSimulation.read(cluster, question, stdin, observer)
-    spec = prepared_simulation.plan()
-    catalog = (
-        None
-        if instance_types_file is None
-        else catalog_for_cluster(instance_types_file, build_api_state(cluster.objects, spec).nodes)
-    )
+    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    spec = prepared.plan()
+    catalog = None
+    if type_file is not None:
+        catalog = catalog_for_cluster(type_file, build_api_state(cluster.objects, spec).nodes)
     check_resources(question.headroom, cluster.session.cluster.nodes.objects)
     requirements = ConsolidationRequirements(
         spec,
@@ -121,10 +119,10 @@ def consolidate(
         ),
         question.most_walks,
     )
-    explain_decision = make_explainer(prepared_simulation.head, every_failure=True)
-    consolidation_result = shrink(
+    explain_decision = make_explainer(prepared.head, every_failure=True)
+    result = shrink(
         cluster.session,
-        prepared_simulation.scheduling,
+        prepared.scheduling,
         requirements,
         explain_decision,
         observer,
@@ -132,47 +130,43 @@ def consolidate(
     )
     # The drains come first if there are any, because the report's other figures are theirs.
     settled_clusters = [
-        prepared_simulation.settled(simulation, Effects(drains=True, changes=True))
-        for simulation in (*consolidation_result.drains[:1], consolidation_result.simulation)
+        prepared.settled(simulation, Effects(drains=True, changes=True))
+        for simulation in (*result.drains[:1], result.simulation)
     ]
-    report_header = prepared_simulation.checked(
+    report_header = prepared.checked(
         *settled_clusters,
-        Disruptions(
-            cluster.input, consolidation_result.simulation, requirements.survival, release=prepared_simulation.release
-        ),
+        Disruptions(cluster.input, result.simulation, requirements.survival, release=prepared.release),
         *ignored_flag_caveat,
     )
-    kept_pods = consolidation_result.simulation.api_state.pods_on(list(consolidation_result.keep_reasons))
+    kept_pods = result.simulation.api_state.pods_on(list(result.keep_reasons))
     unevaluated = map(caveat_of, unevaluated_findings(uncollected_claims(cluster.input, kept_pods)))
     report_header = replace(report_header, cluster=with_caveats(report_header.cluster, *unevaluated))
     # The catalogue's prices also decide whether Karpenter would replace a node.
-    session = cluster.with_autoscaling(
-        False, instance_types=instance_types_file if question.catalogue else None
-    ).session
+    session = cluster.with_autoscaling(False, instance_types=type_file if question.catalogue else None).session
     scale_down = with_records(
-        check_all_nodes(session, prepared_simulation.scheduling, spec),
+        check_all_nodes(session, prepared.scheduling, spec),
         session,
         is_changed=bool(cluster.changes or spec.changes or spec.manifests or spec.pruned),
     )
     report = consolidation_report(
-        consolidation_result,
+        result,
         requirements,
         report_header,
-        catalog_path=None if instance_types_file is None else instance_types_file.path,
+        catalog_path=None if type_file is None else type_file.path,
         has_prices=catalog is not None and catalog.priced,
-        changes=prepared_simulation.change_texts,
+        changes=prepared.change_texts,
         scale_down=scale_down_reports(scale_down),
     )
     drainable = None
-    is_protected = any(reason.code in SCALE_DOWN_REASONS for reason in consolidation_result.keep_reasons.values())
-    if is_protected and not is_too_large(consolidation_result.simulation):
+    is_protected = any(reason.code in SCALE_DOWN_REASONS for reason in result.keep_reasons.values())
+    if is_protected and not is_too_large(result.simulation):
         unprotected = replace(requirements, waived=SCALE_DOWN_REASONS)
-        drainable = len(shrink(cluster.session, prepared_simulation.scheduling, unprotected).removals)
+        drainable = len(shrink(cluster.session, prepared.scheduling, unprotected).removals)
     return replace(
         report,
         drainable=drainable,
-        no_longer_survives=list(_lost_tolerances(consolidation_result, requirements.survival)),
-        on_one_node=_workloads_on_one_node(consolidation_result),
+        no_longer_survives=list(_lost_tolerances(result, requirements.survival)),
+        on_one_node=_workloads_on_one_node(result),
     )
 
 

@@ -79,23 +79,19 @@ def plan(
         InputError: The catalogue or the manifests are invalid.
     """
     cluster = cluster.with_autoscaler_changes(question.changes)
-    instance_types_file = (
+    type_file = (
         load_instance_types(question.catalogue, stdin)
         if question.catalogue
         else cluster.session.autoscaling.instance_types
     )
-    prepared_simulation = PreparedSimulation.read(cluster, question, stdin, observer)
-    spec = prepared_simulation.plan(
-        manifests=sorted(
-            prepared_simulation.release.objects, key=lambda manifest_object: not isinstance(manifest_object, DaemonSet)
-        )
-    )
+    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    spec = prepared.plan(manifests=sorted(prepared.release.objects, key=lambda obj: not isinstance(obj, DaemonSet)))
     # A node type may copy a node that a change adds.
     nodes = build_api_state(cluster.objects, spec).nodes
-    if instance_types_file is not None:
-        catalog = catalog_for_cluster(instance_types_file, nodes)
+    if type_file is not None:
+        catalog = catalog_for_cluster(type_file, nodes)
     else:
-        tracked_pods = simulate(cluster.session, prepared_simulation.scheduling, spec).tasks
+        tracked_pods = simulate(cluster.session, prepared.scheduling, spec).tasks
         catalog = lasting_node_types(nodes, (tracked_pod.pod for tracked_pod in tracked_pods))
         if not catalog.shapes:
             raise UsageError("the cluster has no node to copy", hint="Pass node types with --catalogue FILE.")
@@ -111,60 +107,50 @@ def plan(
         question.fail_mode,
     )
     node_plan = find_cheapest_mix(
-        cluster.session,
-        prepared_simulation.scheduling,
-        requirements,
-        Inspector(keep_node_results=False).inspect,
-        observer,
+        cluster.session, prepared.scheduling, requirements, Inspector(keep_node_results=False).inspect, observer
     )
-    if cluster.autoscales and question.headroom and node_plan.simulation.api_state.scale_up.nodes:
-        node_plan.simulation.api_state.scale_up.add_assumptions(
-            ["--headroom is not kept on the nodes that an autoscaler adds"]
-        )
-    if instance_types_file is not None and instance_types_file.is_partial and not node_plan.meets_requirements:
+    planned = node_plan.simulation
+    if cluster.autoscales and question.headroom and planned.api_state.scale_up.nodes:
+        planned.api_state.scale_up.add_assumptions(["--headroom is not kept on the nodes that an autoscaler adds"])
+    if type_file is not None and type_file.is_partial and not node_plan.meets_requirements:
         raise InputError(
             "no plan found, but the list of instance types is incomplete",
-            place=Place(file=instance_types_file.path),
+            place=Place(file=type_file.path),
             hint="Save it again without --max-items or --no-paginate.",
         )
-    failure_tolerance = FailureTolerance(
+    tolerance = FailureTolerance(
         question.survive_nodes, question.survive_zones, question.fail_mode, question.is_fail_mode_assumed
     )
-    report_header = prepared_simulation.checked(
-        prepared_simulation.settled(node_plan.simulation, Effects(new_nodes=bool(node_templates), changes=True)),
-        PlannedNodes(cluster.input, node_plan.simulation),
-        Disruptions(cluster.input, node_plan.simulation, failure_tolerance, release=prepared_simulation.release),
-        *(
-            _repeats(prepared_simulation, node_plan.simulation, failure_tolerance)
-            if node_plan.meets_requirements
-            else ()
-        ),
+    report_header = prepared.checked(
+        prepared.settled(planned, Effects(new_nodes=bool(node_templates), changes=True)),
+        PlannedNodes(cluster.input, planned),
+        Disruptions(cluster.input, planned, tolerance, release=prepared.release),
+        *(_repeats(prepared, planned, tolerance) if node_plan.meets_requirements else ()),
     )
     report = plan_report(
         node_plan,
         requirements,
         catalog,
         report_header,
-        catalog_path="" if instance_types_file is None else instance_types_file.path,
+        catalog_path="" if type_file is None else type_file.path,
         max_cost=question.max_cost,
-        changes=prepared_simulation.change_texts,
+        changes=prepared.change_texts,
     )
     additions = [
         replace_change(catalog.shapes[column.node_type_index].add_nodes_change(column.zone, count), first=True)
         for column, count in zip(node_plan.columns, node_plan.mix, strict=True)
         if node_plan.meets_requirements
     ]
-    planned = node_plan.simulation
     helped = {pod.workload for pod in planned.tasks if pod.node and not planned.api_state.loaded.find(Node, pod.node)}
     helped = {key for key in helped if key.kind != "DaemonSet"}
     return replace(report, fixes=node_fixes(additions, helped, report.cluster.caveats, planned.api_state.loaded))
 
 
 def _repeats(
-    prepared_simulation: PreparedSimulation, planned: SimulationResult, failure_tolerance: FailureTolerance
+    prepared: PreparedSimulation, planned: SimulationResult, failure_tolerance: FailureTolerance
 ) -> Iterator[RepeatedQuestion]:
     """Try the planned cluster in other orders. The cheapest plan is tight by design."""
-    session, options = prepared_simulation.cluster.session, prepared_simulation.scheduling
+    session, options = prepared.cluster.session, prepared.scheduling
     if not can_repeat(session, options, planned.spec):
         return
     survived: list[FatalFailure] = []
