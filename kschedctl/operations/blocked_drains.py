@@ -34,16 +34,12 @@ def with_drain_advice(
 ) -> ExpectationResult:
     """Add the pods' reasons and the next steps of `drain` to a check whose findings are about drains."""
     violations, drain_reports = check_result.findings, list[Drain]()
+    upgrade = upgrade_expectation if check_result.upgrade else None
     for nodes in dict.fromkeys(violation.drained for violation in violations if violation.drained):
         with ExitStack() as fork_stack:
-            drain_result = _repeat_drain(
-                simulation_result, nodes, upgrade_expectation if check_result.upgrade else None, fork_stack
-            )
+            drain_result = _repeat_drain(simulation_result, nodes, upgrade, fork_stack)
             violations = tuple(
-                _with_explained_pod(listed_violation, drain_result)
-                if listed_violation.drained == nodes
-                else listed_violation
-                for listed_violation in violations
+                _with_explained_pod(each, drain_result) if each.drained == nodes else each for each in violations
             )
             # Pods without a controller always get the same advice, which must not crowd out other fixes.
             only_unmanaged = bool(drain_result.unmanaged_pods) and not (
@@ -52,10 +48,8 @@ def with_drain_advice(
             is_repeat = only_unmanaged and any(report.treated("refuse") for report in drain_reports)
             if check_result.smallest_surge is None and len(drain_reports) < _MAX_DRAINS_WITH_STEPS and not is_repeat:
                 add_causes(drain_result, cluster)
-                report = drain_report(
-                    drain_result, head_of(cluster), after_removal=find_pending_until_node_removal(drain_result)
-                )
-                drain_reports.append(report)
+                after_removal = find_pending_until_node_removal(drain_result)
+                drain_reports.append(drain_report(drain_result, head_of(cluster), after_removal=after_removal))
     next_steps = drain_steps(drain_reports)
     if check_result.upgrade is not None and check_result.smallest_surge is not None:
         next_steps.append(surge_step(check_result.smallest_surge, check_result.upgrade.steps[-1].pool.strategy.name))
@@ -63,34 +57,25 @@ def with_drain_advice(
 
 
 def _repeat_drain(
-    simulation_result: SimulationResult,
-    nodes: tuple[str, ...],
-    upgrade_expectation: UpgradableExpectation | None,
-    fork_stack: ExitStack,
+    result: SimulationResult, nodes: tuple[str, ...], upgrade: UpgradableExpectation | None, fork_stack: ExitStack
 ) -> DrainSimulation:
     """Drain or upgrade again. The fork that fails stays open in `fork_stack`, because its causes are read from it."""
 
     def start_fork() -> AbstractContextManager[Simulator]:
         fork_stack.close()
-        forked_simulator = fork_stack.enter_context(simulation_result.simulator.fork())
-        forked_simulator.reporting = ReportingOptions(simulation_result.simulator.reporting.inspect)
+        forked_simulator = fork_stack.enter_context(result.simulator.fork())
+        forked_simulator.reporting = ReportingOptions(result.simulator.reporting.inspect)
         return nullcontext(forked_simulator)
 
-    if upgrade_expectation is None:
+    if upgrade is None:
         with start_fork() as forked_simulator:
-            return DrainSimulation(forked_simulator, simulation_result.spec, simulation_result.session, nodes)
-    upgrade_trials = UpgradeTrials(
-        start_fork, simulation_result.spec, simulation_result.session, [upgrade_expectation.nodes]
-    )
-    return upgrade_trials.run(UpgradeSettings(upgrade_expectation.max_surge, upgrade_expectation.max_unavailable))
+            return DrainSimulation(forked_simulator, result.spec, result.session, nodes)
+    upgrade_trials = UpgradeTrials(start_fork, result.spec, result.session, [upgrade.nodes])
+    return upgrade_trials.run(UpgradeSettings(upgrade.max_surge, upgrade.max_unavailable))
 
 
 def _with_explained_pod(violation: Violation, drain_result: DrainSimulation) -> Violation:
-    if (original_pod := violation.task) is None:
+    if (task := violation.task) is None:
         return violation
-    matching_pods = (
-        tracked_pod
-        for tracked_pod in drain_result.unscheduled
-        if (tracked_pod.workload, tracked_pod.cause) == (original_pod.workload, original_pod.cause)
-    )
-    return replace(violation, task=next(matching_pods, original_pod))
+    matches = (pod for pod in drain_result.unscheduled if (pod.workload, pod.cause) == (task.workload, task.cause))
+    return replace(violation, task=next(matches, task))

@@ -233,7 +233,7 @@ def _run_scenario(
     unused_paths: Sequence[str],
 ) -> tuple[ScenarioResult, list[FixReport]]:
     cluster = cluster.with_autoscaler_changes(question.changes)
-    manifest_set = read_manifests(
+    release = read_manifests(
         cluster,
         # A change may delete the last manifest. An empty file stays an error, as a failed render leaves one.
         [path for path in scenario.manifests if not (scenario.base and is_empty_directory(path))],
@@ -244,47 +244,36 @@ def _run_scenario(
     )
     base, base_error = _read_base(scenario, cluster, stdin_stream)
     if base is not None:
-        manifest_set = replace(without_unchanged_resources(base, manifest_set), base_objects=base.skipped_objects)
-        question = replace(question, pruned=pruned_objects(base, manifest_set))
+        release = replace(without_unchanged_resources(base, release), base_objects=base.skipped_objects)
+        question = replace(question, pruned=pruned_objects(base, release))
     expectations = scenario.expectations
     question = replace(question, retries_refused=expectations.counts_own_pending)
-    baseline = Baseline(cluster, question, expectations, manifest_set, base, observer, workers)
-    simulation_run = simulate_with_report(
-        cluster, question, manifest_set, will_drain=expectations.evicts_pods, repeats=False
-    )
-    result = simulation_run.result
+    baseline = Baseline(cluster, question, expectations, release, base, observer, workers)
+    run = simulate_with_report(cluster, question, release, will_drain=expectations.evicts_pods, repeats=False)
+    result = run.result
     check_results, impact = baseline.check(result)
     if not all(check_result.passed for check_result in check_results):
         announce_failure(cluster, observer)
-    cluster_summary = cluster.checked(
-        simulation_run.report.cluster,
-        CheckedScenario(cluster.input, result, expectations, check_results, unused_paths, base_error, manifest_set),
-        *repeat_scenario(baseline.inputs(manifest_set), expectations, manifest_set, result, check_results),
+    summary = cluster.checked(
+        run.report.cluster,
+        CheckedScenario(cluster.input, result, expectations, check_results, unused_paths, base_error, release),
+        *repeat_scenario(baseline.inputs(release), expectations, release, result, check_results),
     )
     if any(violation.drained for check_result in check_results for violation in check_result.findings):
         from kschedctl.operations.blocked_drains import with_drain_advice  # slow to import
 
-        check_results = [
-            with_drain_advice(earlier_check, expectations.upgradable, result, cluster)
-            for earlier_check in check_results
-        ]
+        check_results = [with_drain_advice(check, expectations.upgradable, result, cluster) for check in check_results]
     # With noUnread, unknown fields are violations of that expectation.
-    caveats = [
-        caveat
-        for caveat in cluster_summary.caveats
-        if not (expectations.no_unread and caveat.code == "unknown-fields")
-    ]
+    caveats = [each for each in summary.caveats if not (expectations.no_unread and each.code == "unknown-fields")]
     excused_caveats = baseline.excused(caveats)
-    cluster_summary = replace(cluster_summary, caveats=[caveat for caveat in caveats if caveat not in excused_caveats])
+    summary = replace(summary, caveats=[caveat for caveat in caveats if caveat not in excused_caveats])
     gate_result = replace(
-        scenario_result(
-            scenario, check_results, replace(simulation_run.report, cluster=cluster_summary), manifest_set
-        ),
+        scenario_result(scenario, check_results, replace(run.report, cluster=summary), release),
         has_base=base is not None,
         excused_caveats=excused_caveats,
-        impact=impact and change_impact(impact, _margins(impact, expectations, check_results, observer), manifest_set),
+        impact=impact and change_impact(impact, _margins(impact, expectations, check_results, observer), release),
     )
-    sources = repository_sources(gate_result, scenario, manifest_set, stdin_stream.reopen)
+    sources = repository_sources(gate_result, scenario, release, stdin_stream.reopen)
     gate_result = replace(gate_result, repository_sources=list(sources))
     fixes: list[FixReport] = []
     is_refused = any(each.settings for each in gate_result.blockers)
@@ -293,20 +282,16 @@ def _run_scenario(
 
         advice = scenario_advice(baseline, result, check_results, gate_result.blockers, excused_caveats)
         assert gate_result.simulation is not None
-        simulation = advice.with_suggestions(gate_result.simulation, simulation_run.scale_up)
+        simulation = advice.with_suggestions(gate_result.simulation, run.scale_up)
         remedies, fixes = advice.remedies, advice.fixes
         remedies = list(map(with_preemption_note, remedies)) if expectations.no_preemption else remedies
         gate_result = replace(gate_result, remedies=remedies, simulation=simulation)
-    was_previewed = cluster_summary.scale_up is not None or not result.pending
-    if (
-        not (gate_result.passed or gate_result.blockers)
-        and was_previewed
-        and not cluster.autoscales
-        and result.session.has_autoscaler
-    ):
+    was_previewed = summary.scale_up is not None or not result.pending
+    can_preview = was_previewed and not cluster.autoscales
+    if not (gate_result.passed or gate_result.blockers) and can_preview and result.session.has_autoscaler:
         autoscaled = replace(baseline, cluster=cluster.with_autoscaling())
         with optional_check(observer, "the preview with autoscaling"):
-            check_results, _ = autoscaled.check(simulate_without_report(autoscaled.cluster, question, manifest_set))
+            check_results, _ = autoscaled.check(simulate_without_report(autoscaled.cluster, question, release))
             gate_result = replace(
                 gate_result, passes_with_autoscaling=all(check_result.passed for check_result in check_results)
             )

@@ -37,9 +37,8 @@ def repository_sources(
     def lines_of(file: str) -> list[bytes]:
         if file in paths or os.path.isfile(file):  # a pipe cannot be read again
             with suppress(InputError):  # the rendered line is reported instead
-                return bytes(
-                    Input.from_path(paths.get(file, file), open_stdin() if file == "stdin" else None).read()
-                ).splitlines()
+                source = Input.from_path(paths.get(file, file), open_stdin() if file == "stdin" else None)
+                return bytes(source.read()).splitlines()
         return []
 
     def source_of(place: SourcePlace) -> Place | None:

@@ -54,15 +54,11 @@ def repeat_scenario(
         return next((message for key, message in result_violations.items() if key not in tolerated), "")
 
     if passes or first_violations:
-        yield repeat_question(
-            Question(problem=problem, is_one_of_many=is_one_of_many), session, options, first.spec, first
-        )
+        question = Question(problem=problem, is_one_of_many=is_one_of_many)
+        yield repeat_question(question, session, options, first.spec, first)
     for outcome in outcomes if passes else ():
         for question in outcome.tight_trials:
-            yield (
-                repeats := repeat_question(
-                    replace(question, is_one_of_many=is_one_of_many), session, options, inputs.spec
-                )
-            )
+            repeats = repeat_question(replace(question, is_one_of_many=is_one_of_many), session, options, inputs.spec)
+            yield repeats
             if repeats.comparison is not None:
                 break

@@ -12,6 +12,7 @@ The result is a `kschedctl.reports.sweep.model.SweepReport`, the model that `-o 
 from __future__ import annotations
 
 import sys
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from types import ModuleType
@@ -126,43 +127,33 @@ def sweep(
     results_by_index: dict[int, SweepTrial] = {}
     trials: list[Trial] = []
     for grid_index, axis_values in enumerate(combinations(axes)):
-        axis_labels = tuple(axis_value.label for axis_value in axis_values)
+        axis_labels = tuple(value.label for value in axis_values)
         try:
             trials.append(trial_builder.build_trial(grid_index, axis_labels, in_application_order(axes, axis_values)))
         except KschedError as error:
             results_by_index[grid_index] = error_result(axis_labels, error)
     scenario_count = len(trials) + len(results_by_index)
-    trial_keys = TrialKeys(trial_builder.shared_inputs)
+    inputs = trial_builder.shared_inputs
+    trial_keys = TrialKeys(inputs)
     trials = [replace(trial, key=trial_keys.key(trial)) for trial in trials]
     with SweepResultsFile(question.results, resume=question.resume) as results_file:
         resumed_results = {
-            planned_trial.grid_index: replace(
-                results_file.saved_results[planned_trial.key], values=list(planned_trial.axis_labels)
-            )
-            for planned_trial in trials
-            if planned_trial.key in results_file.saved_results
+            trial.grid_index: replace(results_file.saved_results[trial.key], values=list(trial.axis_labels))
+            for trial in trials
+            if trial.key in results_file.saved_results
         }
-        remaining_trials = [trial for trial in trials if trial.grid_index not in resumed_results]
-        extender_costs = _extender_costs(trial_builder.shared_inputs, remaining_trials)
-        for extender_cost in extender_costs:
-            observer.warning(
-                f"{len(remaining_trials)} scenarios send about {extender_cost.requests:,} "
-                f"requests to {extender_cost.url}"
-            )
+        remaining = [trial for trial in trials if trial.grid_index not in resumed_results]
+        extender_costs = _extender_costs(inputs, remaining)
+        for cost in extender_costs:
+            observer.warning(f"{len(remaining)} scenarios send about {cost.requests:,} requests to {cost.url}")
         results_by_index |= resumed_results
         if not question.plan_only:
             # Group scenarios by cluster and scheduler, so that workers can reuse their caches.
-            remaining_trials.sort(key=lambda trial: trial.cluster)
-            plugin_modules = _out_of_tree_modules(trial_builder.shared_inputs)
-            for finished_trial in parallel_map(
-                run_trial,
-                trial_builder.shared_inputs,
-                remaining_trials,
-                question.workers,
-                by_value_modules=plugin_modules,
-            ):
-                results_file.save(finished_trial)
-                results_by_index[finished_trial.grid_index] = finished_trial.trial
+            remaining.sort(key=lambda trial: trial.cluster)
+            modules = _out_of_tree_modules(inputs)
+            for finished in parallel_map(run_trial, inputs, remaining, question.workers, by_value_modules=modules):
+                results_file.save(finished)
+                results_by_index[finished.grid_index] = finished.trial
                 observer.progress("scenarios", len(results_by_index), scenario_count)
     allowed_caveats = sorted({*allowed_caveats, *_caveats_allowed_everywhere(trials, results_by_index)})
     return sweep_report(
@@ -233,19 +224,17 @@ class _TrialBuilder:
             KschedError: One of its inputs is invalid.
         """
         base_scenario = self._base_scenario
-        scenario = next(
-            (axis_value.scenario for axis_value in axis_values if axis_value.scenario is not None), base_scenario
-        )
+        scenario = next((value.scenario for value in axis_values if value.scenario is not None), base_scenario)
         cluster_index = self._cluster_index(
             scenario.cluster or base_scenario.cluster, axis_values, scenario.autoscaling, tuple(allowed_by(scenario))
         )
         namespace = scenario.namespace or base_scenario.namespace
         manifests = list(base_scenario.manifests)
         changes = self._parse_changes(base_scenario.changes, base_scenario.context)
-        for axis_value in axis_values:
-            change_source = axis_value.scenario or axis_value
+        for value in axis_values:
+            change_source = value.scenario or value
             manifests += change_source.manifests
-            changes += self._parse_changes(change_source.changes, (axis_value.scenario or base_scenario).context)
+            changes += self._parse_changes(change_source.changes, (value.scenario or base_scenario).context)
         question = SimulationQuestion.of(
             scenario,
             manifests=(),
@@ -260,7 +249,7 @@ class _TrialBuilder:
             expectations = _ALL_PODS_SCHEDULABLE
         else:
             expectations = self._memoize(repr(expectations), partial(with_files_loaded, expectations))
-        seed = next((axis_value.seed for axis_value in axis_values if axis_value.seed is not None), None)
+        seed = next((value.seed for value in axis_values if value.seed is not None), None)
         return Trial(
             grid_index,
             axis_labels,
@@ -279,32 +268,19 @@ class _TrialBuilder:
         autoscaling: ScenarioAutoscaling,
         allowed_caveats: tuple[str, ...],
     ) -> int:
-        scheduler_values = [
-            axis_value
-            for axis_value in axis_values
-            if axis_value.scheduler or axis_value.version or axis_value.weights
-        ]
-        cache_key = (
-            paths,
-            autoscaling,
-            allowed_caveats,
-            *(
-                (axis_value.scheduler, axis_value.version, tuple(axis_value.weights.items()))
-                for axis_value in scheduler_values
-            ),
-        )
+        scheduler_values = [value for value in axis_values if value.scheduler or value.version or value.weights]
+        scheduler_keys = ((each.scheduler, each.version, tuple(each.weights.items())) for each in scheduler_values)
+        cache_key = (paths, autoscaling, allowed_caveats, *scheduler_keys)
 
         def compute_value() -> int:
             scheduler = self._scheduler
-            for axis_value in scheduler_values:
-                if axis_value.scheduler:
-                    file_settings = self._memoize(
-                        axis_value.scheduler, partial(read_scheduler_settings, axis_value.scheduler)
-                    )
+            for value in scheduler_values:
+                if value.scheduler:
+                    file_settings = self._memoize(value.scheduler, partial(read_scheduler_settings, value.scheduler))
                     scheduler = replace(scheduler, path=file_settings.path, document=file_settings.document)
-                if axis_value.version:
-                    scheduler = replace(scheduler, version=axis_value.version)
-                scheduler = replace(scheduler, weights={**scheduler.weights, **axis_value.weights})
+                if value.version:
+                    scheduler = replace(scheduler, version=value.version)
+                scheduler = replace(scheduler, weights={**scheduler.weights, **value.weights})
             cluster = self._make_cluster(paths, scheduler)
             for autoscaling_overrides in dict.fromkeys((self._base_scenario.autoscaling, autoscaling)):
                 cluster = with_scenario_autoscaling(cluster, autoscaling_overrides)
@@ -331,14 +307,13 @@ class _TrialBuilder:
     def _parse_changes(self, changes: Sequence[RawChange], context: ChangeContext) -> list[Change]:
 
         parsed_changes: list[Change] = []
-        for change_kind, change_argument in changes:
-            if isinstance(change_argument, str):
+        for kind, argument in changes:
+            if isinstance(argument, str):
                 parsed_changes += self._memoize(
-                    (change_kind, change_argument, context),
-                    partial(parse_entry, change_kind, change_argument, context),
+                    (kind, argument, context), partial(parse_entry, kind, argument, context)
                 )
             else:
-                parsed_changes += parse_entry(change_kind, change_argument, context)
+                parsed_changes += parse_entry(kind, argument, context)
         return parsed_changes
 
     def _memoize(self, cache_key: object, compute_value: Callable[[], T]) -> T:
@@ -357,30 +332,25 @@ class _TrialBuilder:
 def _extender_costs(shared_inputs: SharedInputs, trials: Sequence[Trial]) -> list[ExtenderCost]:
     """Estimate the number of requests to each extender. Invalid scenarios send none."""
     estimates_cache: dict[object, dict[str, int]] = {}
-    requests_by_url: dict[str, int] = {}
+    requests_by_url = Counter[str]()
     for trial in trials:
         cluster = shared_inputs.clusters[trial.cluster]
         manifest_set = shared_inputs.manifest_sets[trial.manifest_set_index]
         cache_key = (trial.cluster, trial.manifest_set_index, repr(trial.question.changes))
         if cache_key not in estimates_cache:
             try:
-                estimates_cache[cache_key] = {
-                    extender.url_prefix: request_count
-                    for extender, request_count in extender_request_estimates(cluster, manifest_set, trial)
-                }
+                estimates = extender_request_estimates(cluster, manifest_set, trial)
+                estimates_cache[cache_key] = {extender.url_prefix: count for extender, count in estimates}
             except KschedError:
                 estimates_cache[cache_key] = {}  # the trial reports that error when it runs
-        for url, request_count in estimates_cache[cache_key].items():
-            requests_by_url[url] = requests_by_url.get(url, 0) + request_count
+        requests_by_url.update(estimates_cache[cache_key])
     return [ExtenderCost(url=url, requests=request_count) for url, request_count in requests_by_url.items()]
 
 
 def _out_of_tree_modules(shared_inputs: SharedInputs) -> list[ModuleType]:
     """Return the modules of out-of-tree plugins."""
-    plugins = {
-        plugin
-        for cluster in shared_inputs.clusters
-        for name, plugin in cluster.scheduler.registry.items()
-        if name not in IN_TREE
+    registries = (cluster.scheduler.registry for cluster in shared_inputs.clusters)
+    modules = {
+        plugin.__module__ for registry in registries for name, plugin in registry.items() if name not in IN_TREE
     }
-    return [sys.modules[name] for name in sorted({plugin.__module__ for plugin in plugins})]
+    return [sys.modules[name] for name in sorted(modules)]

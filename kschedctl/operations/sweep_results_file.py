@@ -50,10 +50,8 @@ class SweepResultsFile:
         try:
             if results_path.exists() and results_path.stat().st_size:
                 if not resume:
-                    raise UsageError(
-                        f"{path} already exists",
-                        hint="Use --resume to continue from its results, or choose another file.",
-                    )
+                    hint = "Use --resume to continue from its results, or choose another file."
+                    raise UsageError(f"{path} already exists", hint=hint)
                 file_bytes = results_path.read_bytes()
             self.saved_results, complete_length = _parse_results(file_bytes, path)
             self._file = results_path.open("ab")

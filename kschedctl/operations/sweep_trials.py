@@ -112,62 +112,45 @@ def _error_trial(axis_labels: Sequence[str], message: str) -> SweepTrial:
 def _run_scenario(cluster: Cluster, manifest_set: ManifestSet, trial: Trial) -> SweepTrial:
     requests_before = _requests_sent(cluster)
     manifest_set = with_patches(manifest_set, trial.question.changes, cluster.pod_templates)
-    seeded_cluster = cluster = cluster.with_autoscaler_changes(trial.question.changes)
+    seeded = cluster = cluster.with_autoscaler_changes(trial.question.changes)
     if trial.seed is not None:
         # A sweep over seeds shows each course by itself.
         options = replace(
             cluster.options, tie_break=TieBreak.RANDOM, seed=trial.seed, orders=cluster.options.orders or 1
         )
-        seeded_cluster = cluster.with_options(options)
-    simulation_result = simulate_without_report(seeded_cluster, trial.question, manifest_set)
-    scenario_inputs = ScenarioInputs(
-        seeded_cluster.session,
-        scheduling_options(seeded_cluster, trial.question),
-        simulation_spec(trial.question, manifest_set),
+        seeded = cluster.with_options(options)
+    result = simulate_without_report(seeded, trial.question, manifest_set)
+    inputs = ScenarioInputs(
+        seeded.session, scheduling_options(seeded, trial.question), simulation_spec(trial.question, manifest_set)
     )
-    check_results = check_expectations(trial.expectations, simulation_result, manifest_set, scenario_inputs)
-    prepared_simulation = PreparedSimulation(cluster, trial.question, manifest_set)
-    settled_cluster = prepared_simulation.settled(simulation_result, Effects(drains=trial.expectations.evicts_pods))
-    scenario = CheckedScenario(
-        cluster.input, simulation_result, trial.expectations, check_results, release=manifest_set
-    )
-    repeats = repeat_scenario(
-        scenario_inputs, trial.expectations, manifest_set, simulation_result, check_results, is_one_of_many=True
-    )
-    caveats = prepared_simulation.checked(settled_cluster, scenario, *repeats).cluster.caveats
+    check_results = check_expectations(trial.expectations, result, manifest_set, inputs)
+    prepared = PreparedSimulation(cluster, trial.question, manifest_set)
+    settled_cluster = prepared.settled(result, Effects(drains=trial.expectations.evicts_pods))
+    scenario = CheckedScenario(cluster.input, result, trial.expectations, check_results, release=manifest_set)
+    repeats = repeat_scenario(inputs, trial.expectations, manifest_set, result, check_results, is_one_of_many=True)
+    caveats = prepared.checked(settled_cluster, scenario, *repeats).cluster.caveats
     blocking_messages = [caveat.message for caveat in caveats if caveat.blocks]
-    meets_expectations = all(check_result.passed for check_result in check_results)
-    has_errors = any(
-        tracked_pod.outcome in (Outcome.INVALID, Outcome.ERROR) for tracked_pod in simulation_result.unscheduled
-    )
+    violations = [violation for each in check_results for violation in each.findings]
+    meets_expectations = all(each.passed for each in check_results)
+    has_errors = any(pod.outcome in (Outcome.INVALID, Outcome.ERROR) for pod in result.unscheduled)
     return SweepTrial(
         values=list(trial.axis_labels),
         passed=meets_expectations and not blocking_messages,
         error=None,
         undecided=has_errors or (bool(settled_cluster.unevaluated) and not meets_expectations),
-        nodes=simulation_result.session.cluster.nodes.count,
-        wanted=pod_count(simulation_result.pods_in_verdict),
-        placed=sum(tracked_pod.placed for tracked_pod in simulation_result.tasks),
-        evictions=len(simulation_result.evictions),
-        lost=len(simulation_result.lost_pods),
-        seconds=simulation_result.seconds,
-        load={
-            resource_name: round(usage.requested_fraction, 6)
-            for resource_name, usage in simulation_result.utilization_after.total().items()
-        },
-        placements=_placements_digest(simulation_result),
+        nodes=result.session.cluster.nodes.count,
+        wanted=pod_count(result.pods_in_verdict),
+        placed=sum(pod.placed for pod in result.tasks),
+        evictions=len(result.evictions),
+        lost=len(result.lost_pods),
+        seconds=result.seconds,
+        load={name: round(usage.requested_fraction, 6) for name, usage in result.utilization_after.total().items()},
+        placements=_placements_digest(result),
         requests=_requests_sent(cluster) - requests_before,
-        findings=_truncate_findings(
-            [
-                *blocking_messages,
-                *(finding.message for check_result in check_results for finding in check_result.findings),
-            ]
-        ),
-        only_already_pending=not blocking_messages
-        and {violation.already_pending for check_result in check_results for violation in check_result.findings}
-        == {True},
+        findings=_truncate_findings([*blocking_messages, *(each.message for each in violations)]),
+        only_already_pending=not blocking_messages and {each.already_pending for each in violations} == {True},
         caveats=caveats,
-        new_nodes=len(simulation_result.api_state.scale_up.nodes) if cluster.autoscales else None,
+        new_nodes=len(result.api_state.scale_up.nodes) if cluster.autoscales else None,
     )
 
 
@@ -193,15 +176,13 @@ def _truncate_findings(finding_texts: Sequence[str]) -> list[str]:
     return [*finding_texts[:_MAX_FINDINGS], f"and {omitted_count} more"] if omitted_count > 0 else list(finding_texts)
 
 
-def _placements_digest(simulation_result: SimulationResult) -> str:
+def _placements_digest(result: SimulationResult) -> str:
     """Return a digest of the placements and of each workload's number of pending pods."""
-    pod_node_pairs = sorted(
-        (tracked_pod.name, tracked_pod.node) for tracked_pod in simulation_result.tasks if tracked_pod.node is not None
-    )
+    pod_node_pairs = sorted((pod.name, pod.node) for pod in result.tasks if pod.node is not None)
     pending_counts: Counter[str] = Counter()
-    for tracked_pod in simulation_result.tasks:
-        if not tracked_pod.placed:
-            pending_counts[str(tracked_pod.workload)] += pod_count([tracked_pod])
+    for pod in result.tasks:
+        if not pod.placed:
+            pending_counts[str(pod.workload)] += pod_count([pod])
     return hashlib.sha256(repr((pod_node_pairs, sorted(pending_counts.items()))).encode()).hexdigest()[:16]
 
 
@@ -218,9 +199,8 @@ def extender_request_estimates(
     """
     if cluster.transport is None or not cluster.scheduler.extenders:
         return
-    api_state = start_simulator(
-        cluster.session, cluster.options, simulation_spec(trial.question, manifest_set)
-    ).api_state
+    spec = simulation_spec(trial.question, manifest_set)
+    api_state = start_simulator(cluster.session, cluster.options, spec).api_state
     pending_pods = [pod for pod in api_state.all(Pod) if not pod.spec.node_name and not pod.is_terminating]
     admission_results = map(cluster.session.admission.admit_candidate, pending_pods)
     pods = [pod for pod in admission_results if not isinstance(pod, AdmissionRejection)]
@@ -237,17 +217,15 @@ class TrialKeys:
     """
 
     def __init__(self, shared_inputs: SharedInputs) -> None:
-        digest_by_objects_id: dict[int, str] = {}  # clusters from the same input share their objects
+        digests: dict[int, str] = {}  # clusters from the same input share their objects
         self._cluster_digests = []
         for cluster in shared_inputs.clusters:
-            if id(cluster.objects) not in digest_by_objects_id:
+            if id(cluster.objects) not in digests:
                 absent_kind_names = sorted(kind.__name__ for kind in cluster.absent)
-                digest_by_objects_id[id(cluster.objects)] = _digest(
+                digests[id(cluster.objects)] = _digest(
                     _with_type_names(cluster.objects), cluster.headers, absent_kind_names
                 )
-            self._cluster_digests.append(
-                _digest(digest_by_objects_id[id(cluster.objects)], *_scheduler_key_parts(cluster))
-            )
+            self._cluster_digests.append(_digest(digests[id(cluster.objects)], *_scheduler_key_parts(cluster)))
         self._manifest_digests = [
             _digest(
                 _with_type_names(manifest_set.objects),
