@@ -72,26 +72,18 @@ def with_changes_applied(
         return cluster
     cluster = cluster.with_autoscaler_changes(changes)
     options = SimulationOptions(changes=changes, change_texts=change_texts)
-    prepared_simulation = PreparedSimulation(cluster, options, ManifestSet())
-    requested_changes, applied_change_texts = changes, tuple(prepared_simulation.change_texts)
-    priority_changes = (
-        tuple(change for change in requested_changes if isinstance(change, Prioritize)) if may_target_manifests else ()
-    )
+    prepared = PreparedSimulation(cluster, options, ManifestSet())
+    applied_change_texts = tuple(prepared.change_texts)
+    priority_changes = [change for change in changes if may_target_manifests and isinstance(change, Prioritize)]
     if priority_changes:
-        original_state = ApiState(cluster.objects)
-        changes = [
-            change
-            for change in requested_changes
-            if change not in priority_changes or object_exists(original_state, change.reference)
-        ]
-    simulation_spec = prepared_simulation.plan(changes=cluster_changes(manifests, changes))
-    simulator = start_simulator(cluster.session, prepared_simulation.scheduling, simulation_spec, pending=False)
+        original = ApiState(cluster.objects)
+        changes = [each for each in changes if each not in priority_changes or object_exists(original, each.reference)]
+    spec = prepared.plan(changes=cluster_changes(manifests, changes))
+    simulator = start_simulator(cluster.session, prepared.scheduling, spec, pending=False)
     simulator.settle()
     settled_objects = simulator.objects()
-    settled_cluster = SettledCluster(
-        cluster.input, SimulationResult(simulator, simulation_spec, cluster.session), is_preparation=True
-    )
-    caveats = (*cluster.change_caveats, *cluster.caveats(settled_cluster))
+    result = SimulationResult(simulator, spec, cluster.session)
+    caveats = (*cluster.change_caveats, *cluster.caveats(SettledCluster(cluster.input, result, is_preparation=True)))
     if new_nodes := simulator.api_state.scale_up.nodes:
         applied_change_texts += (f"{new_nodes[0].autoscaler} adds {plural(len(new_nodes), 'node')}",)
     changed_cluster: Cluster = replace(
@@ -106,9 +98,7 @@ def with_changes_applied(
     )
     new_session = cluster.session.with_objects(changed_cluster.objects, cluster.options)
     new_session.autoscaling = simulator.api_state.autoscaling
-    changed_cluster = replace(
-        changed_cluster,
-        closed=cluster.closed | newly_unschedulable_nodes(cluster.session.cluster, new_session.cluster),
-    )
+    newly_closed = newly_unschedulable_nodes(cluster.session.cluster, new_session.cluster)
+    changed_cluster = replace(changed_cluster, closed=cluster.closed | newly_closed)
     changed_cluster.__dict__["session"] = new_session
     return changed_cluster

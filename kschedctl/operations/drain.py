@@ -81,10 +81,10 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         InputError: The manifests are invalid.
     """
     cluster = cluster.with_autoscaler_changes(question.changes)
-    prepared_simulation = PreparedSimulation.read(cluster, question, observer=observer)
-    report_header = prepared_simulation.head
-    options = prepared_simulation.scheduling
-    spec = prepared_simulation.plan(record_events=question.timeline, measures_slack=cluster.options.orders != 1)
+    prepared = PreparedSimulation.read(cluster, question, observer=observer)
+    header = prepared.head
+    options = prepared.scheduling
+    spec = prepared.plan(record_events=question.timeline, measures_slack=cluster.options.orders != 1)
     drain_options = DrainOptions(
         question.force,
         Selector(parse_selector(question.pod_selector) if question.pod_selector else ()),
@@ -102,9 +102,9 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         find_surge: bool = False,
         explains: bool = True,
     ) -> tuple[DrainSimulation, int | None]:
-        make_inspector = inspector(cluster, report_header) if explains else None
+        make_inspector = inspector(cluster, header) if explains else None
         if question.upgrade is None:
-            drain_result = drain_nodes(
+            drained = drain_nodes(
                 base_session,
                 options,
                 question.nodes,
@@ -113,7 +113,7 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
                 make_inspector=make_inspector,
                 observer=observer,
             )
-            return drain_result, None
+            return drained, None
         return simulate_upgrade(
             base_session,
             options,
@@ -126,54 +126,48 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
             observer=observer,
         )
 
-    drain_result, smallest_surge = run_drain(cluster.session, find_surge=True)
-    if not drain_result.succeeds:
+    result, smallest_surge = run_drain(cluster.session, find_surge=True)
+    if not result.succeeds:
         announce_failure(cluster, observer)
     # This comes first, because a trial of a new node discards the scheduler's cached results.
-    after_removal = find_pending_until_node_removal(drain_result)
-    add_causes(drain_result, cluster)
-    uses_eviction_api = not question.disable_eviction and any(
-        drained_pod.is_evictable for drained_pod in drain_result.pods
-    )
-    settled_cluster = prepared_simulation.settled(drain_result, Effects(drains=uses_eviction_api, changes=True))
+    after_removal = find_pending_until_node_removal(result)
+    add_causes(result, cluster)
+    uses_eviction_api = not question.disable_eviction and any(pod.is_evictable for pod in result.pods)
+    settled_cluster = prepared.settled(result, Effects(drains=uses_eviction_api, changes=True))
     main = Question(lambda *arguments: run_drain(*arguments, explains=False)[0])
-    repeated = repeat_question(main, cluster.session, options, spec, drain_result)
-    report_header = prepared_simulation.checked(
+    repeated = repeat_question(main, cluster.session, options, spec, result)
+    header = prepared.checked(
         settled_cluster,
-        DrainedNodes(drain_result, question.timeout, question.skip_wait_for_delete_timeout),
+        DrainedNodes(result, question.timeout, question.skip_wait_for_delete_timeout),
         repeated,
-        *([UpgradedPools(drain_result)] if isinstance(drain_result, UpgradeSimulation) else []),
+        *([UpgradedPools(result)] if isinstance(result, UpgradeSimulation) else []),
     )
     report = drain_report(
-        drain_result,
-        report_header,
-        prepared_simulation.change_texts,
+        result,
+        header,
+        prepared.change_texts,
         list(settled_cluster.unevaluated),
         timeline=question.timeline,
         after_removal=after_removal,
     )
-    if isinstance(drain_result, UpgradeSimulation):
-        report = with_upgrade(report, drain_result, smallest_surge)
+    if isinstance(result, UpgradeSimulation):
+        report = with_upgrade(report, result, smallest_surge)
     else:
-        scale_down_results = with_records(
-            check_scale_down(cluster.session, options, spec, drain_result.nodes),
-            cluster.session,
-            is_changed=bool(cluster.changes or spec.changes or spec.manifests or spec.pruned),
-        )
-        report = replace(report, scale_down=scale_down_reports(scale_down_results))
-    fixes = order_fixes(repeated, drain_result, prepared_simulation.release, report.verdict)
+        is_changed = bool(cluster.changes or spec.changes or spec.manifests or spec.pruned)
+        checks = check_scale_down(cluster.session, options, spec, result.nodes)
+        scale_down = with_records(checks, cluster.session, is_changed=is_changed)
+        report = replace(report, scale_down=scale_down_reports(scale_down))
+    fixes = order_fixes(repeated, result, prepared.release, report.verdict)
     report, scale_up = replace(report, fixes=fixes), None
-    if drain_result.pending and drain_result.session.has_autoscaler:
+    if result.pending and result.session.has_autoscaler:
         from kschedctl.operations.autoscaler_preview import with_autoscaler_preview
 
-        report, scale_up = with_autoscaler_preview(
-            report, drain_result, cluster, lambda session: run_drain(session)[0]
-        )
+        report, scale_up = with_autoscaler_preview(report, result, cluster, lambda session: run_drain(session)[0])
     # A surge that works fixes the whole upgrade, and other fixes only one step.
-    if drain_result.succeeds or smallest_surge is not None or not options.fixes:
+    if result.succeeds or smallest_surge is not None or not options.fixes:
         return report
     from kschedctl.operations.fixes import Advice
 
-    advice = Advice(prepared_simulation, options, drain_result, main)
+    advice = Advice(prepared, options, result, main)
     report = advice.with_suggestions(replace(report, suggestions=advice.for_pdbs()), scale_up)
     return replace(report, remedies=advice.remedies, fixes=advice.fixes or report.fixes)

@@ -98,21 +98,15 @@ def explain_pending(cluster: Cluster, namespace: str | None = None) -> Iterator[
     Equivalent pods share one report and are listed in `pod.equal_pods`. Reports are built lazily to limit
     memory use.
     """
-    return (
-        explain_request(evaluation_request, with_node_capacities=False)
-        for evaluation_request in requests_for_pending_pods(cluster, namespace)
-    )
+    requests = requests_for_pending_pods(cluster, namespace)
+    return (explain_request(request, with_node_capacities=False) for request in requests)
 
 
 def explain_not_started(cluster: Cluster, namespace: str | None = None) -> list[Explanation]:
     """Explain the pods that are bound to a node but still Pending, in one namespace or in all."""
-    pod_records = cluster.session.cluster.pods.records
-    not_started_pods = [
-        pod_record
-        for pod_record in pod_records
-        if is_not_started(pod_record.pod) and namespace in (None, pod_record.namespace)
-    ]
-    return explain_bound(cluster, not_started_pods)
+    records = cluster.session.cluster.pods.records
+    not_started = [each for each in records if is_not_started(each.pod) and namespace in (None, each.namespace)]
+    return explain_bound(cluster, not_started)
 
 
 def explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Explanation]:
@@ -122,19 +116,14 @@ def explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Ex
     cluster_state = cluster.session.cluster
     report_header = ReportHeader(cluster.scheduler_summary(None), cluster.summary)
     claim_users = ClaimUsers(cluster_state)
-    return [
-        replace(
-            bound_explanation(
-                not_started_report(pod_record, cluster_state, claim_users),
-                report_header,
-                PodEvaluationRequest(cluster, pod_record, cluster.place).pod_summary(
-                    priority=pod_record.priority, running_on=pod_record.pod.node_name
-                ),
-            ),
-            records=_records_of(cluster, pod_record),
-        )
-        for pod_record in pod_records
-    ]
+    reports = []
+    for record in pod_records:
+        not_started = not_started_report(record, cluster_state, claim_users)
+        request = PodEvaluationRequest(cluster, record, cluster.place)
+        pod = request.pod_summary(priority=record.priority, running_on=record.pod.node_name)
+        report = bound_explanation(not_started, report_header, pod)
+        reports.append(replace(report, records=_records_of(cluster, record)))
+    return reports
 
 
 def _records_of(cluster: Cluster, pod_record: PodRecord) -> list[RecordReport]:
@@ -173,12 +162,9 @@ def explain_request(
     Raises:
         UsageError: A requested node was not found.
     """
-    if (
-        detail_nodes is None
-        and isinstance(evaluation_request.pod, PodRecord)
-        and is_not_started(evaluation_request.pod.pod)
-    ):
-        return explain_bound(evaluation_request.cluster, [evaluation_request.pod])[0]
+    pod = evaluation_request.pod
+    if detail_nodes is None and isinstance(pod, PodRecord) and is_not_started(pod.pod):
+        return explain_bound(evaluation_request.cluster, [pod])[0]
     kueue, scale_up = evaluation_request.kueue_decision(), evaluation_request.simulate_scale_up()
     with scale_up.new_nodes_applied() if scale_up else nullcontext():
         report, cause = _explain(
@@ -242,7 +228,7 @@ def _with_cause(
 
 
 def _explain(
-    evaluation_request: PodEvaluationRequest,
+    request: PodEvaluationRequest,
     fix_costs: Mapping[str, float],
     detail_nodes: NodeDetailSelection | None,
     scale_up: PodScaleUp | None,
@@ -250,35 +236,24 @@ def _explain(
     with_node_capacities: bool,
 ) -> tuple[Explanation, BlockCause | None]:
     """Return the report, and the cause unless the pod fits or preempts."""
-    cluster, cluster_summary = (
-        evaluation_request.cluster,
-        evaluation_request.cluster_summary,
-    )  # before the pod is added
-    current_node = current_node_name(cluster.session, evaluation_request.pod)
-    with evaluate_pod(cluster.session, evaluation_request.pod, evaluation_request.gang_candidates) as decision:
-        cluster_summary = cluster.checked(cluster_summary, evaluation_request.subject(decision))
+    cluster = request.cluster
+    summary = request.cluster_summary  # before the pod is added
+    current_node = current_node_name(cluster.session, request.pod)
+    with evaluate_pod(cluster.session, request.pod, request.gang_candidates) as decision:
+        summary = cluster.checked(summary, request.subject(decision))
         if isinstance(decision, AdmissionRejection):
-            report_header = ReportHeader(cluster.scheduler_summary(None), cluster_summary)
-            invalid_report = invalid_pod_explanation(
-                decision, report_header, evaluation_request.pod_summary(running_on=current_node)
-            )
-            return replace(invalid_report, surprises=feature_gate_notes(evaluation_request, decision)), None
+            header = ReportHeader(cluster.scheduler_summary(None), summary)
+            invalid_report = invalid_pod_explanation(decision, header, request.pod_summary(running_on=current_node))
+            return replace(invalid_report, surprises=feature_gate_notes(request, decision)), None
         profile = decision.framework.profile if decision.framework else None
-        report_header = ReportHeader(cluster.scheduler_summary(profile), cluster_summary)
+        header = ReportHeader(cluster.scheduler_summary(profile), summary)
         explanation, symptom = explanation_and_symptom(
-            decision,
-            report_header,
-            evaluation_request.pod_summary(priority=decision.pod.priority, running_on=current_node),
+            decision, header, request.pod_summary(priority=decision.pod.priority, running_on=current_node)
         )
         # These notes compare with copies of the cluster, which lack the new nodes.
-        notes = (
-            []
-            if scale_up and scale_up.adds_nodes
-            else [
-                *spread_policy_notes(evaluation_request, decision),
-                *feature_gate_notes(evaluation_request, decision),
-            ]
-        )
+        notes = []
+        if not (scale_up and scale_up.adds_nodes):
+            notes = [*spread_policy_notes(request, decision), *feature_gate_notes(request, decision)]
         if profile is not None and explanation.scored:
             percentage_to_score = _percentage_to_score(cluster.scheduler, profile)
             notes += filter(None, [unsampled_note(decision.cluster.nodes.count, percentage_to_score)])
@@ -286,26 +261,20 @@ def _explain(
             explanation = replace(explanation, surprises=[*explanation.surprises, *notes])
         cause = None
         if symptom is not None and not explanation.needs_preemption:
-            explanation, cause = _with_cause(explanation, symptom, evaluation_request, decision.pod, scale_up)
+            explanation, cause = _with_cause(explanation, symptom, request, decision.pod, scale_up)
         if with_node_capacities and explanation.nodes:
             from kschedctl.reports.free_capacity.build import current_node_capacities
 
             explanation = replace(explanation, rooms=current_node_capacities(decision.cluster))
         if detail_nodes is not None:
-            explanation = replace(
-                explanation, stories=selected_node_details(evaluation_request, decision, detail_nodes, fix_costs)
-            )
-        if current_node is None and isinstance(evaluation_request.pod, PodRecord):
+            details = selected_node_details(request, decision, detail_nodes, fix_costs)
+            explanation = replace(explanation, stories=details)
+        if current_node is None and isinstance(request.pod, PodRecord):
             queue_report = queue_state(decision)
-            if explanation.scheduled and any(caveat.code == "scheduler-differs" for caveat in cluster_summary.caveats):
+            if explanation.scheduled and any(caveat.code == "scheduler-differs" for caveat in summary.caveats):
                 queue_report = under_other_configuration(queue_report)
-            explanation = replace(
-                explanation, queue=queue_report, records=_records_of(cluster, evaluation_request.pod)
-            )
-        if (
-            current_node is None
-            and (event_comparison := evaluation_request.compare_with_recorded(decision)) is not None
-        ):
+            explanation = replace(explanation, queue=queue_report, records=_records_of(cluster, request.pod))
+        if current_node is None and (event_comparison := request.compare_with_recorded(decision)) is not None:
             explanation = replace(explanation, written=event_comparison)
     return explanation, cause
 

@@ -80,47 +80,38 @@ def _skipped_check_note(gates: Sequence[str]) -> str:
     )
 
 
-def _relevant_gates(evaluation_request: PodEvaluationRequest) -> Iterator[str]:
-    gates = evaluation_request.cluster.scheduler.gates
-    pod = evaluation_request.pod if isinstance(evaluation_request.pod, Pod) else evaluation_request.pod.pod.source
+def _relevant_gates(request: PodEvaluationRequest) -> Iterator[str]:
+    gates = request.cluster.scheduler.gates
+    pod = request.pod if isinstance(request.pod, Pod) else request.pod.pod.source
     if pod is None:
         return
-    for gate_name, gate in gates.version.gates.items():
-        affects_pod = _AFFECTS_POD_BY_GATE.get(gate_name) or (
-            _has_resource_claims if gate_name.startswith("DRA") else None
-        )
+    for name, gate in gates.version.gates.items():
+        affects_pod = _AFFECTS_POD_BY_GATE.get(name) or (_has_resource_claims if name.startswith("DRA") else None)
         if gate.locked or affects_pod is None:
             continue
-        is_off_in_some_version = any(
-            not supported_version.gates[gate_name].default
-            for supported_version in SUPPORTED
-            if gate_name in supported_version.gates
-        )
+        is_off_in_some_version = any(not version.gates[name].default for version in SUPPORTED if name in version.gates)
         # A cluster that uses DRA already has its basic gates on, so try only the DRA gates that are off.
-        if (not gates[gate_name] or (is_off_in_some_version and gate_name in _AFFECTS_POD_BY_GATE)) and affects_pod(
-            pod, evaluation_request.cluster
-        ):
-            yield gate_name
+        is_candidate = not gates[name] or (is_off_in_some_version and name in _AFFECTS_POD_BY_GATE)
+        if is_candidate and affects_pod(pod, request.cluster):
+            yield name
 
 
-def _toggle_note(
-    evaluation_request: PodEvaluationRequest, gate: str, baseline_decision: _DecisionSummary
-) -> str | None:
+def _toggle_note(request: PodEvaluationRequest, gate: str, baseline_decision: _DecisionSummary) -> str | None:
     """Describe the result with a gate toggled. Return None if it is the same or the gate cannot be toggled."""
-    cluster = evaluation_request.cluster
+    cluster = request.cluster
     gates = cluster.scheduler.gates
     should_enable = not gates[gate]
     changed_gates = _enable_with_dependencies(gate, gates) if should_enable else _disable_with_dependents(gate, gates)
     try:
         toggled_cluster = cluster.with_gates(changed_gates)
-        pod: Pod | PodRecord | None = evaluation_request.pod
+        pod: Pod | PodRecord | None = request.pod
         if toggled_cluster is None:
             return None
         if isinstance(pod, PodRecord):
             pod = toggled_cluster.session.find(pod.namespace, pod.name)
         if pod is None:
             return None
-        with evaluate_pod(toggled_cluster.session, pod, evaluation_request.gang_candidates) as decision:
+        with evaluate_pod(toggled_cluster.session, pod, request.gang_candidates) as decision:
             toggled_decision = _DecisionSummary.from_decision(decision)
     except (ConfigurationError, UnsupportedError, UsageError):
         return None  # kube-scheduler would not start with that gate, or its effect is not simulated

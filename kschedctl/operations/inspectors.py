@@ -122,8 +122,8 @@ def newly_unschedulable_nodes(cluster_before: ClusterState, cluster_after: Clust
     """Return the nodes that gained a cordon or a hard taint. Those are deliberate, so fixes must not undo them."""
     old_nodes = cluster_before.nodes
 
-    def became_unschedulable(row: int, node_name: str) -> bool:
-        old_row = old_nodes.row_of.get(node_name)
+    def became_unschedulable(row: int, name: str) -> bool:
+        old_row = old_nodes.row_of.get(name)
         node = cluster_after.nodes.objects[row]
         if old_row is None or node is old_nodes.objects[old_row]:
             return False
@@ -131,6 +131,4 @@ def newly_unschedulable_nodes(cluster_before: ClusterState, cluster_after: Clust
         newly_cordoned = node.spec.unschedulable and not old_nodes.objects[old_row].spec.unschedulable
         return newly_cordoned or any(taint.is_hard for taint in new_taints)
 
-    return frozenset(
-        node_name for row, node_name in enumerate(cluster_after.nodes.names) if became_unschedulable(row, node_name)
-    )
+    return frozenset(name for row, name in enumerate(cluster_after.nodes.names) if became_unschedulable(row, name))

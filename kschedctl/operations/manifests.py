@@ -50,73 +50,60 @@ def read_manifests(
         UsageError: The target of a priority change is in neither the manifests nor the cluster.
     """
     pod_templates = cluster.pod_templates
-    manifest_set = load_manifests(
-        paths, namespace=namespace, pod_templates=pod_templates, stdin=stdin, observer=observer
-    )
+    manifests = load_manifests(paths, namespace=namespace, pod_templates=pod_templates, stdin=stdin, observer=observer)
     if paths and (cluster.patches or changes):
         from kschedctl.whatif.changes.object_changes import with_patches  # slow to import
 
-        manifest_set = with_patches(manifest_set, (*cluster.patches, *changes), pod_templates)
-    raise_all(api_version_errors(manifest_set))
-    raise_all(list(_invalid_workload_errors(manifest_set)))
-    manifest_set = with_referenced_templates(manifest_set, cluster.objects)
+        manifests = with_patches(manifests, (*cluster.patches, *changes), pod_templates)
+    raise_all(api_version_errors(manifests))
+    raise_all(list(_invalid_workload_errors(manifests)))
+    manifests = with_referenced_templates(manifests, cluster.objects)
     if cluster.priorities and paths:
         from kschedctl.operations.priority_overrides import with_priority_overrides  # rarely needed
 
-        manifest_set = with_priority_overrides(manifest_set, cluster)
+        manifests = with_priority_overrides(manifests, cluster)
     if cluster.scheduler.gates.enabled("GenericWorkload"):
-        raise_all(list(_invalid_pod_group_errors(manifest_set, cluster)))
+        raise_all(list(_invalid_pod_group_errors(manifests, cluster)))
     if cluster.dry_run_client is not None:
         from kschedctl.operations.server_dry_run import with_dry_run
 
         changes = (*cluster.deletions, *changes)
-        manifest_set = with_dry_run(
-            manifest_set, cluster.dry_run_client, cluster.objects, namespace, observer, changes
-        )
-    return manifest_set
+        manifests = with_dry_run(manifests, cluster.dry_run_client, cluster.objects, namespace, observer, changes)
+    return manifests
 
 
-def _uses_other_schema_version(manifest_object: PodGroup | CompositePodGroup | Workload, cluster: Cluster) -> bool:
+def _uses_other_schema_version(obj: PodGroup | CompositePodGroup | Workload, cluster: Cluster) -> bool:
     """Return whether a Workload uses another Kubernetes version's schema. That gets a caveat, not an error."""
     version = cluster.scheduler.version
-    return isinstance(manifest_object, Workload) and bool(
-        unserved_api_error("Workload", manifest_object.api_version, version)
-    )
+    return isinstance(obj, Workload) and bool(unserved_api_error("Workload", obj.api_version, version))
 
 
 def _invalid_workload_errors(manifest_set: ManifestSet) -> Iterator[InputError]:
-    for manifest_object, source_location in zip(manifest_set.objects, manifest_set.source_locations, strict=True):
-        if isinstance(manifest_object, WORKLOAD_TYPES) and embedded_template_path(manifest_object) is None:
+    for obj, place in zip(manifest_set.objects, manifest_set.source_locations, strict=True):
+        if isinstance(obj, WORKLOAD_TYPES) and embedded_template_path(obj) is None:
             from kschedctl.admission.validation.workloads import workload_problems
 
-            for field_problem in workload_problems(manifest_object):
-                yield _rejection_error(manifest_object, field_problem, source_location)
+            for problem in workload_problems(obj):
+                yield _rejection_error(obj, problem, place)
 
 
-def _rejection_error(manifest_object: TopLevel, field_problem: FieldProblem, source_location: Place) -> InputError:
+def _rejection_error(obj: TopLevel, problem: FieldProblem, place: Place) -> InputError:
     return InputError(
-        f"the API server would reject {manifest_object.kind} {manifest_object.full_name}: {field_problem.message}",
-        place=Place(
-            source_location.file,
-            source_location.document,
-            source_location.line,
-            field_problem.path or None,
-            source_location.template,
-        ),
-        hint=field_problem.hint,
+        f"the API server would reject {obj.kind} {obj.full_name}: {problem.message}",
+        place=Place(place.file, place.document, place.line, problem.path or None, place.template),
+        hint=problem.hint,
     )
 
 
 def _invalid_pod_group_errors(manifest_set: ManifestSet, cluster: Cluster) -> Iterator[InputError]:
     located_groups = [
-        (manifest_object, source_location)
-        for manifest_object, source_location in zip(manifest_set.objects, manifest_set.source_locations, strict=True)
-        if isinstance(manifest_object, PodGroup | CompositePodGroup | Workload)
-        and not _uses_other_schema_version(manifest_object, cluster)
+        (obj, place)
+        for obj, place in zip(manifest_set.objects, manifest_set.source_locations, strict=True)
+        if isinstance(obj, PodGroup | CompositePodGroup | Workload) and not _uses_other_schema_version(obj, cluster)
     ]
     if not located_groups:
         return
     context = admission_context([*cluster.objects, *manifest_set.objects], cluster.scheduler.gates)
-    for group_object, source_location in located_groups:
-        for field_problem in new_group_problems(group_object, context):
-            yield _rejection_error(group_object, field_problem, source_location)
+    for group_object, place in located_groups:
+        for problem in new_group_problems(group_object, context):
+            yield _rejection_error(group_object, problem, place)

@@ -44,33 +44,25 @@ def selected_node_details(
         UsageError: A node was not found, or a glob matches too many.
     """
     matching_node_names = list(dict.fromkeys(_matching_nodes(node_selection, decision)))
+    node_pairs: list[tuple[str, str | None]] = []
     if node_selection.versus:
         first_node, second_node = (_full_name(name, decision) for name in node_selection.versus)
-        node_pairs: list[tuple[str, str | None]] = [(first_node, second_node), (second_node, first_node)]
-    else:
-        node_pairs = []
-    node_pairs += [(node_name, decision.selected_node) for node_name in matching_node_names]
+        node_pairs += [(first_node, second_node), (second_node, first_node)]
+    node_pairs += [(name, decision.selected_node) for name in matching_node_names]
     return [
-        build_node_details(
-            decision,
-            node_name,
-            compared_node,
-            _fixes_for_node(evaluation_request, decision, node_name, fix_costs),
-        )
-        for node_name, compared_node in node_pairs
+        build_node_details(decision, name, compared, _fixes_for_node(evaluation_request, decision, name, fix_costs))
+        for name, compared in node_pairs
     ]
 
 
 def _matching_nodes(node_selection: NodeDetailSelection, decision: Decision) -> Iterator[str]:
     row_by_name = decision.cluster.nodes.row_of
     for pattern in node_selection.patterns:
-        matching_names = [node_name for node_name in sorted(row_by_name) if fnmatchcase(node_name, pattern)]
-        matching_names = matching_names or [_full_name(pattern, decision)]
-        if len(matching_names) > _MAX_NODES:
-            raise UsageError(
-                f"{pattern} matches {len(matching_names)} nodes; at most {_MAX_NODES} can be shown in detail"
-            )
-        yield from matching_names
+        names = [node_name for node_name in sorted(row_by_name) if fnmatchcase(node_name, pattern)]
+        names = names or [_full_name(pattern, decision)]
+        if len(names) > _MAX_NODES:
+            raise UsageError(f"{pattern} matches {len(names)} nodes; at most {_MAX_NODES} can be shown in detail")
+        yield from names
 
 
 def _full_name(name: str, decision: Decision) -> str:
@@ -85,10 +77,7 @@ def _full_name(name: str, decision: Decision) -> str:
 
 @best_effort
 def _fixes_for_node(
-    evaluation_request: PodEvaluationRequest,
-    decision: Decision,
-    node_name: str,
-    fix_costs: Mapping[str, float],
+    request: PodEvaluationRequest, decision: Decision, node_name: str, fix_costs: Mapping[str, float]
 ) -> list[SuggestionReport]:
     """Suggest how to make a node feasible, or the top choice if it already is feasible."""
     if decision.outcome not in (Outcome.SCHEDULED, Outcome.UNSCHEDULABLE) or decision.group:
@@ -101,14 +90,14 @@ def _fixes_for_node(
     from kschedctl.operations.pod_fixes import candidates_for
     from kschedctl.reports.suggest.build import suggestion_reports
 
-    session, row = evaluation_request.cluster.session, decision.cluster.nodes.row_of[node_name]
+    session, row = request.cluster.session, decision.cluster.nodes.row_of[node_name]
     feasible_rows = [] if decision.feasible is None else decision.feasible.tolist()
     if row in feasible_rows:
-        fixes = preferences_for_node(session, evaluation_request.pod, row, _higher_ranked_rows(decision, row))
+        fixes = preferences_for_node(session, request.pod, row, _higher_ranked_rows(decision, row))
     else:
-        fixes = suggestions_for_node(session, evaluation_request.pod, decision, row, costs=fix_costs)
-    candidates = candidates_for(evaluation_request)
-    target = candidates.target([as_unbound_pod(evaluation_request.pod)], index_workloads(session))
+        fixes = suggestions_for_node(session, request.pod, decision, row, costs=fix_costs)
+    candidates = candidates_for(request)
+    target = candidates.target([as_unbound_pod(request.pod)], index_workloads(session))
     return suggestion_reports(fixes, target, candidates.definitions)
 
 
@@ -116,11 +105,6 @@ def _higher_ranked_rows(decision: Decision, row: int) -> list[int]:
     """Return the nodes that rank above a node, or an empty list if there are too many."""
     if decision.scores is None:
         return [decision.selected] if decision.selected is not None else []
-    scored_rows, total_scores = decision.scores.feasible.tolist(), decision.scores.totals.tolist()
-    own_score = total_scores[scored_rows.index(row)]
-    higher_rows = [
-        other_row
-        for other_row, total_score in zip(scored_rows, total_scores, strict=True)
-        if total_score > own_score or other_row == decision.selected
-    ]
+    scores = dict(zip(decision.scores.feasible.tolist(), decision.scores.totals.tolist(), strict=True))
+    higher_rows = [other for other, score in scores.items() if score > scores[row] or other == decision.selected]
     return higher_rows if len(higher_rows) <= _MAX_HIGHER_RANKED else []

@@ -53,24 +53,14 @@ class SimulationOptions(ChangeSet, frozen=True, kw_only=True):
     @classmethod
     def of(cls, source: object, **overrides: Any) -> Self:
         """Take each option from the attribute of the same name in a request or scenario, if it has one."""
-        field_names = (
-            field_name
-            for field_name in cls.__struct_fields__
-            if field_name not in overrides and hasattr(source, field_name)
-        )
-        return cls(**{field_name: getattr(source, field_name) for field_name in field_names}, **overrides)
+        field_names = (name for name in cls.__struct_fields__ if name not in overrides and hasattr(source, name))
+        return cls(**{name: getattr(source, name) for name in field_names}, **overrides)
 
     def over(self, base: SimulationOptions) -> Self:
         """Add the manifests and changes of `base` before these, and use its options where these are defaults."""
-        fields_at_default = (
-            struct_field
-            for struct_field in fields(SimulationOptions)
-            if getattr(self, struct_field.name) == struct_field.default
-        )
+        unset = (field.name for field in fields(SimulationOptions) if getattr(self, field.name) == field.default)
         return replace(
-            replace(
-                self, **{struct_field.name: getattr(base, struct_field.name) for struct_field in fields_at_default}
-            ),
+            replace(self, **{name: getattr(base, name) for name in unset}),
             manifests=[*base.manifests, *self.manifests],
             changes=[*base.changes, *self.changes],
             change_texts=[*(base.change_texts or ()), *(self.change_texts or ())],
@@ -81,16 +71,9 @@ class SimulationOptions(ChangeSet, frozen=True, kw_only=True):
 
         An option sets the field of the same name.
         """
-        field_names = set(SimulationSpec.__struct_fields__).intersection(SimulationOptions.__struct_fields__) - {
-            "manifests",
-            "changes",
-        }
-        return SimulationSpec(
-            objects,
-            changes=cluster_changes(objects, self.changes),
-            **{field_name: getattr(self, field_name) for field_name in field_names},
-            **extra_fields,
-        )
+        shared = set(SimulationSpec.__struct_fields__).intersection(SimulationOptions.__struct_fields__)
+        options = {name: getattr(self, name) for name in shared - {"manifests", "changes"}}
+        return SimulationSpec(objects, changes=cluster_changes(objects, self.changes), **options, **extra_fields)
 
     def scheduling(self, base: SchedulingOptions) -> SchedulingOptions:
         """Return the scheduler options, without the detail that only an explanation needs."""

@@ -169,9 +169,8 @@ def advice_for_pod(
     """
     blockers = [each for each in report.cluster.caveats if each.blocks]
     session, candidates = request.cluster.session, replace(candidates_for(request), limits=limits, costs=costs)
-    if waits_for_group(session, request.pod) and not (
-        isinstance(request.pod, PodRecord) and request.pod.pod.node_name
-    ):
+    is_running = isinstance(request.pod, PodRecord) and request.pod.pod.node_name
+    if waits_for_group(session, request.pod) and not is_running:
         blocked = candidates.for_group(session, request.pod, request.gang_candidates)
         return [_confirmed(request, candidates, blocked, scale_up, blockers)]
     with evaluate_pod(session, request.pod, request.gang_candidates) as decision:

@@ -128,15 +128,11 @@ class PodEvaluationRequest(Struct, frozen=True):
 
     def compare_with_recorded(self, decision: Decision) -> EventComparison | None:
         """Compare the decision with the message that kube-scheduler recorded, if there is one."""
-        recorded_message = _recorded_message(decision.pod)
-        if recorded_message is None:
+        message = _recorded_message(decision.pod)
+        if message is None:
             return None
-        differing_pods = [
-            equivalent_pod.name
-            for equivalent_pod in self.equivalent_pods
-            if _recorded_message(equivalent_pod) not in (None, recorded_message)
-        ]
-        return compare_with_recorded(recorded_message, decision.event, differing_pods)
+        differing_pods = [pod.name for pod in self.equivalent_pods if _recorded_message(pod) not in (None, message)]
+        return compare_with_recorded(message, decision.event, differing_pods)
 
     def kueue_decision(self) -> KueueDecision | None:
         """Return Kueue's decision for the pod's workload, or None if it is in no queue."""
@@ -165,11 +161,9 @@ class PodEvaluationRequest(Struct, frozen=True):
             evaluate_pod(self.cluster.session, self.pod, self.gang_candidates) as decision,
         ):
             name, pod_count = self.pod.full_name, 1 + len(self.equivalent_pods)
-            return (
-                summarize_invalid_pod(name, pod_count)
-                if isinstance(decision, AdmissionRejection)
-                else summarize_decision(decision, name, pod_count)
-            )
+            if isinstance(decision, AdmissionRejection):
+                return summarize_invalid_pod(name, pod_count)
+            return summarize_decision(decision, name, pod_count)
 
 
 def overview_of(question: Sequence[PodEvaluationRequest]) -> PendingOverview:
@@ -233,11 +227,7 @@ def _possible_gang_members(pod: Pod, pods: Sequence[Pod]) -> tuple[Pod, ...]:
     """Return the pods that may be scheduled in a group with `pod`, including itself."""
     if not pod.spec.pod_group:
         return ()
-    return tuple(
-        candidate_pod
-        for candidate_pod in pods
-        if candidate_pod.namespace == pod.namespace and candidate_pod.spec.pod_group
-    )
+    return tuple(other for other in pods if other.namespace == pod.namespace and other.spec.pod_group)
 
 
 def requests_for_pending_pods(
@@ -247,27 +237,19 @@ def requests_for_pending_pods(
 
     Prefers a pod for which kube-scheduler has recorded a message.
     """
-    pending_pods = [
-        pod_record for pod_record in cluster.session.pending() if namespace in (None, pod_record.namespace)
-    ]
+    pending_pods = [pod for pod in cluster.session.pending() if namespace in (None, pod.namespace)]
     pending_pods = list(filter(is_selected, pending_pods))
-    evaluation_requests = []
-    for equivalence_group in group_equivalent_pods(cluster.session, pending_pods):
-        representative_pod, *equivalent_pods = sorted(
-            equivalence_group, key=lambda pod_record: _recorded_message(pod_record) is None
-        )
-        evaluation_requests.append(
-            PodEvaluationRequest(cluster, representative_pod, cluster.place, equivalent_pods=equivalent_pods)
-        )
-    return evaluation_requests
+    requests = []
+    for group in group_equivalent_pods(cluster.session, pending_pods):
+        first, *equivalent_pods = sorted(group, key=lambda pod: _recorded_message(pod) is None)
+        requests.append(PodEvaluationRequest(cluster, first, cluster.place, equivalent_pods=equivalent_pods))
+    return requests
 
 
 def requests_for_resizes(cluster: Cluster, namespace: str | None = None) -> list[PodEvaluationRequest]:
     """Select the running pods whose deferred resize kube-scheduler would evaluate, in one namespace or in all."""
-    resizing_pods = (
-        pod_record for pod_record in cluster.session.deferred_resizes if namespace in (None, pod_record.namespace)
-    )
-    return [PodEvaluationRequest(cluster, pod_record, cluster.place) for pod_record in resizing_pods]
+    resizing_pods = (pod for pod in cluster.session.deferred_resizes if namespace in (None, pod.namespace))
+    return [PodEvaluationRequest(cluster, pod, cluster.place) for pod in resizing_pods]
 
 
 def request_for_existing(

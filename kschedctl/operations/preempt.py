@@ -57,7 +57,7 @@ def preempt(
         UnsupportedError: The result depends on an unsupported feature.
     """
     evaluation_requests = requests_from_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
-    return [evaluate_preemption(evaluation_request) for evaluation_request in evaluation_requests]
+    return [evaluate_preemption(request) for request in evaluation_requests]
 
 
 def preempt_existing(cluster: Cluster, name: str, namespace: str = "default", kind: str = "pod") -> Preemption:
@@ -76,10 +76,7 @@ def preempt_pending(cluster: Cluster, namespace: str | None = None) -> Iterator[
 
     Equivalent pods share one report and are listed in `pod.equal_pods`. Reports are built lazily.
     """
-    return (
-        evaluate_preemption(evaluation_request, rooms=False)
-        for evaluation_request in requests_for_pending_pods(cluster, namespace)
-    )
+    return (evaluate_preemption(request, rooms=False) for request in requests_for_pending_pods(cluster, namespace))
 
 
 def preempt_pod(cluster: Cluster, pod: Pod | PodRecord, place: Place | None = None) -> Preemption:
@@ -104,50 +101,46 @@ def evaluate_preemption(
     return replace(report, cause=explanation.cause, fixes=explanation.fixes)
 
 
-def _with_new_nodes(evaluation_request: PodEvaluationRequest, *, rooms: bool) -> Preemption:
-    kueue = evaluation_request.kueue_decision()
-    if not evaluation_request.cluster.autoscales or (scale_up := evaluation_request.simulate_scale_up()) is None:
-        return replace(_preempt(evaluation_request, with_node_capacities=rooms), kueue=kueue)
+def _with_new_nodes(request: PodEvaluationRequest, *, rooms: bool) -> Preemption:
+    kueue = request.kueue_decision()
+    if not request.cluster.autoscales or (scale_up := request.simulate_scale_up()) is None:
+        return replace(_preempt(request, with_node_capacities=rooms), kueue=kueue)
     with scale_up.new_nodes_applied():
-        report = _preempt(evaluation_request, with_node_capacities=rooms)
+        report = _preempt(request, with_node_capacities=rooms)
     return replace(report, cluster=scale_up.summarize(report.cluster, with_victims=True), kueue=kueue)
 
 
-def _preempt(evaluation_request: PodEvaluationRequest, *, with_node_capacities: bool) -> Preemption:
-    cluster, cluster_summary = (
-        evaluation_request.cluster,
-        evaluation_request.cluster_summary,
-    )  # before the pod is added
-    current_node = current_node_name(cluster.session, evaluation_request.pod)
-    resizing_pod = next((pod for pod in cluster.session.deferred_resizes if pod is evaluation_request.pod), None)
+def _preempt(request: PodEvaluationRequest, *, with_node_capacities: bool) -> Preemption:
+    cluster = request.cluster
+    cluster_summary = request.cluster_summary  # before the pod is added
+    current_node = current_node_name(cluster.session, request.pod)
+    resizing_pod = next((pod for pod in cluster.session.deferred_resizes if pod is request.pod), None)
     decision_context: AbstractContextManager[Decision | AdmissionRejection]
     if resizing_pod is None:
-        decision_context = evaluate_pod(cluster.session, evaluation_request.pod, evaluation_request.gang_candidates)
+        decision_context = evaluate_pod(cluster.session, request.pod, request.gang_candidates)
     else:
         decision_context = evaluate_resize(cluster.session, resizing_pod)
     with decision_context as decision:
         if isinstance(decision, AdmissionRejection):
-            cluster_summary = cluster.checked(cluster_summary, evaluation_request.subject(decision))
+            cluster_summary = cluster.checked(cluster_summary, request.subject(decision))
             report_header = ReportHeader(cluster.scheduler_summary(None), cluster_summary)
-            return invalid_pod_report(decision, report_header, evaluation_request.pod_summary(running_on=current_node))
-        preemption_analysis = analyze_preemption(cluster.session, decision)
-        caveat_subject = evaluation_request.subject(
-            decision, list(_all_victims(preemption_analysis)), is_resize=resizing_pod is not None
-        )
+            return invalid_pod_report(decision, report_header, request.pod_summary(running_on=current_node))
+        analysis = analyze_preemption(cluster.session, decision)
+        caveat_subject = request.subject(decision, list(_all_victims(analysis)), is_resize=resizing_pod is not None)
         cluster_summary = cluster.checked(cluster_summary, caveat_subject)
         profile = decision.framework.profile if decision.framework else None
         report_header = ReportHeader(cluster.scheduler_summary(profile), cluster_summary)
-        summary_of_pod = evaluation_request.pod_summary(priority=decision.pod.priority, running_on=current_node)
+        summary_of_pod = request.pod_summary(priority=decision.pod.priority, running_on=current_node)
         profile_names = [known_profile.scheduler_name for known_profile in cluster.scheduler.profiles]
-        report = build_preemption_report(preemption_analysis, report_header, summary_of_pod, profile_names)
+        report = build_preemption_report(analysis, report_header, summary_of_pod, profile_names)
         return replace(report, rooms=current_node_capacities(decision.cluster)) if with_node_capacities else report
 
 
-def _all_victims(preemption_analysis: PreemptionAnalysis) -> Iterator[PodRecord]:
+def _all_victims(analysis: PreemptionAnalysis) -> Iterator[PodRecord]:
     """Yield the victims, including those that the replacement pods preempt."""
-    if preemption_analysis.is_for_pod_group:
-        yield from (preemption_analysis.decision.cluster.pods.records[pod] for pod in preemption_analysis.pdb_charges)
-    unvisited_victims = list(preemption_analysis.cascade.victims) if preemption_analysis.cascade else []
+    if analysis.is_for_pod_group:
+        yield from (analysis.decision.cluster.pods.records[pod] for pod in analysis.pdb_charges)
+    unvisited_victims = list(analysis.cascade.victims) if analysis.cascade else []
     while unvisited_victims:
         victim = unvisited_victims.pop()
         unvisited_victims += victim.victims

@@ -56,12 +56,8 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
     @property
     def change_texts(self) -> Sequence[str]:
         """The caller's descriptions of the changes, or generated ones."""
-        given_change_texts = self.options.change_texts
-        return (
-            [describe_change(change) for change in self.options.changes]
-            if given_change_texts is None
-            else given_change_texts
-        )
+        texts = self.options.change_texts
+        return [describe_change(change) for change in self.options.changes] if texts is None else texts
 
     @cached_property
     def head(self) -> ReportHeader:
@@ -75,30 +71,21 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
 
     def checked(self, settled_cluster: SettledCluster, *other_subjects: Subject) -> ReportHeader:
         """Return the report's header, with the findings about the simulation and the `other_subjects`."""
-        simulation_result = settled_cluster.result
-        still_pending = [
-            tracked_pod.name
-            for tracked_pod in simulation_result.tasks
-            if tracked_pod.was_pending and not tracked_pod.placed
-        ]
+        result = settled_cluster.result
+        still_pending = [pod.name for pod in result.tasks if pod.was_pending and not pod.placed]
         cluster_summary = replace(self.head.cluster, already_pending=still_pending)
-        if simulation_result.api_state.autoscaling.enabled:
+        if result.api_state.autoscaling.enabled:
+            outcome = ScaleUpOutcome.from_simulation(result)
             cluster_summary = checked_scale_up(
-                self.cluster,
-                cluster_summary,
-                ScaleUpOutcome.from_simulation(simulation_result),
-                counts_new_nodes=True,
-                session=simulation_result.session,
+                self.cluster, cluster_summary, outcome, counts_new_nodes=True, session=result.session
             )
         return replace(self.head, cluster=self.cluster.checked(cluster_summary, settled_cluster, *other_subjects))
 
 
 def head_of(cluster: Cluster) -> ReportHeader:
     """Return the header for a cluster as loaded."""
-    pending_pod_names = [
-        pod_record.full_name for pod_record in cluster.session.pending() if not pod_record.pod.is_terminating
-    ]
-    return ReportHeader(cluster.scheduler_summary(None), replace(cluster.summary, already_pending=pending_pod_names))
+    pending = [record.full_name for record in cluster.session.pending() if not record.pod.is_terminating]
+    return ReportHeader(cluster.scheduler_summary(None), replace(cluster.summary, already_pending=pending))
 
 
 def checked_scale_up(

@@ -29,12 +29,11 @@ def _with_priority(manifest_set: ManifestSet, priority_change: Prioritize, clust
     if not object_exists(api_state, priority_change.reference):
         find_object(ApiState(cluster.objects), priority_change.reference)
         return manifest_set
-    target_object = find_object(api_state, priority_change.reference)
-    target_key = (type(target_object), target_object.namespace, target_object.name)
+    target = find_object(api_state, priority_change.reference)
     objects = tuple(
-        with_priority(manifest_object, priority_change.priority)
-        if (type(manifest_object), manifest_object.namespace, manifest_object.name) == target_key
-        else manifest_object
-        for manifest_object in manifest_set.objects
+        with_priority(obj, priority_change.priority)
+        if (type(obj), obj.namespace, obj.name) == (type(target), target.namespace, target.name)
+        else obj
+        for obj in manifest_set.objects
     )
     return replace(manifest_set, objects=objects)

@@ -47,22 +47,18 @@ def _uneven_spread_notes(
     cluster: Cluster,
     options: SchedulingOptions,
     spec: SimulationSpec,
-    simulation_result: SimulationResult,
+    result: SimulationResult,
     violated_spreads: Sequence[SpreadAfterRollout],
 ) -> list[str]:
     if not violated_spreads:
         return []
     manifests = with_spread_per_revision(spec.manifests, [spread.workload for spread in violated_spreads])
-    fixed_manifests = [
-        fixed_object
-        for fixed_object, original_object in zip(manifests, spec.manifests, strict=True)
-        if fixed_object != original_object
-    ]
+    fixed_manifests = [fixed for fixed, original in zip(manifests, spec.manifests, strict=True) if fixed != original]
     evenly_spread, verification_text = set[tuple[WorkloadKey, str]](), "verified"
-    if fixed_manifests and (len(simulation_result.tasks) <= _MAX_PODS_TO_RESIMULATE or spec.replay is not None):
+    if fixed_manifests and (len(result.tasks) <= _MAX_PODS_TO_RESIMULATE or spec.replay is not None):
         evenly_spread = _evenly_spread(run_plan(cluster.session, options, replace(spec, manifests=manifests)))
     elif fixed_manifests:
-        evenly_spread = _evenly_spread_afterward(simulation_result, fixed_manifests)
+        evenly_spread = _evenly_spread_afterward(result, fixed_manifests)
         verification_text = "verified as a follow-up rollout"
     return [
         f"{spread.workload} ends unevenly spread over {spread.topology_key}: "
@@ -77,31 +73,29 @@ def _uneven_spread_notes(
     ]
 
 
-def _evenly_spread(simulation_result: SimulationResult) -> set[tuple[WorkloadKey, str]]:
+def _evenly_spread(result: SimulationResult) -> set[tuple[WorkloadKey, str]]:
     """Return the workloads and topology keys whose constraints hold, or none if the release does not complete."""
-    if simulation_result.pending or simulation_result.stuck_rollouts:
+    if result.pending or result.stuck_rollouts:
         return set()
-    spreads = spreads_after_rollout(simulation_result.session, simulation_result.tasks, simulation_result.rollouts)
+    spreads = spreads_after_rollout(result.session, result.tasks, result.rollouts)
     return {(spread.workload, spread.topology_key) for spread in spreads if not spread.is_violated}
 
 
 def _evenly_spread_afterward(
-    simulation_result: SimulationResult, fixed_manifests: Sequence[TopLevel]
+    result: SimulationResult, fixed_manifests: Sequence[TopLevel]
 ) -> set[tuple[WorkloadKey, str]]:
     """Roll out the fix in the cluster that the release leaves, with the replica counts that it has there."""
-    with simulation_result.simulator.fork() as forked_simulator:
-        workload_keys = [workload_key(manifest_object) for manifest_object in fixed_manifests]
-        stored_workloads = list(filter(None, map(forked_simulator.api_state.ownership.workload, workload_keys)))
-        apply_manifests(
-            forked_simulator.api_state, with_spread_per_revision(stored_workloads, workload_keys), RolloutMode.ROLLING
-        )
-        forked_simulator.settle()
-        return _evenly_spread(SimulationResult(forked_simulator, simulation_result.spec, simulation_result.session))
+    with result.simulator.fork() as fork:
+        workload_keys = [workload_key(obj) for obj in fixed_manifests]
+        stored_workloads = list(filter(None, map(fork.api_state.ownership.workload, workload_keys)))
+        apply_manifests(fork.api_state, with_spread_per_revision(stored_workloads, workload_keys), RolloutMode.ROLLING)
+        fork.settle()
+        return _evenly_spread(SimulationResult(fork, result.spec, result.session))
 
 
-def _cross_revision_notes(simulation_result: SimulationResult, spreads: Sequence[SpreadAfterRollout]) -> Iterator[str]:
+def _cross_revision_notes(result: SimulationResult, spreads: Sequence[SpreadAfterRollout]) -> Iterator[str]:
     """Warn about constraints that this rollout satisfies only because of its deletion order."""
-    rolling_workloads = {rollout.workload for rollout in simulation_result.rollouts if rollout.steps > 1}
+    rolling_workloads = {rollout.workload for rollout in result.rollouts if rollout.steps > 1}
     for spread in spreads:
         if (
             spread.workload in rolling_workloads

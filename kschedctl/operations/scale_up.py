@@ -66,12 +66,10 @@ class PodScaleUp:
             assert cluster_summary.scale_up is not None
             note = "none for this pod: kube-scheduler preempts other pods before an autoscaler acts"
             return replace(cluster_summary, scale_up=replace(cluster_summary.scale_up, notes=[note]))
-        node_count = cluster_summary.nodes + (len(self._scale_up_outcome.scale_up.nodes) if self.adds_nodes else 0)
+        added_count = len(self._scale_up_outcome.scale_up.nodes) if self.adds_nodes else 0
+        summary = replace(cluster_summary, nodes=cluster_summary.nodes + added_count)
         return checked_scale_up(
-            self._cluster,
-            replace(cluster_summary, nodes=node_count),
-            self._scale_up_outcome,
-            counts_new_nodes=self._counts_new_nodes,
+            self._cluster, summary, self._scale_up_outcome, counts_new_nodes=self._counts_new_nodes
         )
 
     @property

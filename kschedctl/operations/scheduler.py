@@ -95,40 +95,25 @@ class WrittenScheduler(Struct, frozen=True):
     def plugin_annotations(self) -> tuple[str, ...]:
         """Return patterns for the annotations that custom plugins may read, which a live read must keep."""
         registry = with_installed_plugins(self.registry, self.document.data if self.document else None)
-        declared_annotations = (
-            plugin.spec.annotations
-            for plugin_name, plugin in registry.items()
-            if plugin is not IN_TREE.get(plugin_name)
-        )
-        return tuple(
-            annotation_key
-            for annotation_keys in declared_annotations
-            for annotation_key in (("*",) if annotation_keys is None else annotation_keys)
-        )
+        declared = (plugin.spec.annotations for name, plugin in registry.items() if plugin is not IN_TREE.get(name))
+        return tuple(key for keys in declared for key in (("*",) if keys is None else keys))
 
     def _configuration(
         self, cluster_version: str | None, inferred_gates: Collection[str] | None
     ) -> SchedulerConfiguration:
         version_text = self.version or cluster_version
         version = DEFAULT if version_text is None else parse_version(version_text)
-        resolved_gates = feature_gates(
+        gates = feature_gates(
             version, {**self.gates, **_inferred_gates_to_enable(version, self.gates, inferred_gates or ())}
         )
         if self.path is None or self.document is None:
-            out_of_tree_plugins = [
-                plugin for plugin_name, plugin in self.registry.items() if plugin_name not in IN_TREE
-            ]
+            out_of_tree_plugins = [plugin for name, plugin in self.registry.items() if name not in IN_TREE]
             generated_config = config_with_plugins(out_of_tree_plugins) if out_of_tree_plugins else None
-            return load_configuration(generated_config, version, resolved_gates, self.registry)
+            return load_configuration(generated_config, version, gates, self.registry)
         registry = with_installed_plugins(self.registry, self.document.data)
         try:
             return load_configuration(
-                self.document.data,
-                version,
-                resolved_gates,
-                registry,
-                origin=self.path,
-                ignore_unknown=self.ignore_unknown,
+                self.document.data, version, gates, registry, origin=self.path, ignore_unknown=self.ignore_unknown
             )
         except ConfigurationError as error:
             source_location = self.document.position.place_of_object(field_path_from_error(error.message))
@@ -209,14 +194,9 @@ def running_version(loaded: LoadedObjects) -> str | None:
 def kubelet_version(objects: Sequence[TopLevel]) -> str | None:
     """Return the newest kubelet's release. A kubelet is never newer than the control plane, and usually as new."""
     node_infos = {obj.status.node_info for obj in objects if type(obj) is Node}
-    version_matches = (
-        _KUBELET_RELEASE.match(node_info.kubelet_version) for node_info in node_infos if node_info is not None
-    )
-    newest_release = max(
-        ((int(version_match[1]), int(version_match[2])) for version_match in version_matches if version_match),
-        default=None,
-    )
-    return None if newest_release is None else "1.{}.{}".format(*newest_release)
+    matches = (_KUBELET_RELEASE.match(info.kubelet_version) for info in node_infos if info is not None)
+    newest = max(((int(match[1]), int(match[2])) for match in matches if match), default=None)
+    return None if newest is None else "1.{}.{}".format(*newest)
 
 
 def _with_score_weights(
@@ -225,12 +205,10 @@ def _with_score_weights(
     """Return the configuration with score weights overridden."""
     if not weight_by_plugin:
         return configuration
-    score_plugins = {
-        plugin_name for profile in configuration.profiles for plugin_name in profile.plugins(ExtensionPoint.SCORE)
-    }
-    for plugin_name in weight_by_plugin.keys() - score_plugins:
+    score_plugins = {plugin for profile in configuration.profiles for plugin in profile.plugins(ExtensionPoint.SCORE)}
+    for plugin in weight_by_plugin.keys() - score_plugins:
         raise UsageError(
-            f"no profile enables the Score plugin {plugin_name!r}",
+            f"no profile enables the Score plugin {plugin!r}",
             hint=f"Enabled Score plugins: {', '.join(sorted(score_plugins))}.",
         )
     profiles = []
@@ -244,19 +222,11 @@ def _inferred_gates_to_enable(
     version: Version, explicit_gates: Mapping[str, bool], inferred_gates: Collection[str]
 ) -> dict[str, bool]:
     """Return the inferred gates to enable, except those that are set explicitly or lack a dependency."""
-    gates_to_enable = {
-        gate_name: True
-        for gate_name in inferred_gates
-        if gate_name in version.gates and gate_name not in explicit_gates
-    }
-    enabled_gates = {
-        gate_name for gate_name, gate in version.gates.items() if explicit_gates.get(gate_name, gate.default)
-    }
-    while missing_dependency := [
-        gate_name
-        for gate_name in gates_to_enable
-        if not enabled_gates.union(gates_to_enable).issuperset(version.gates[gate_name].needs)
+    to_enable = {name: True for name in inferred_gates if name in version.gates and name not in explicit_gates}
+    enabled = {name for name, gate in version.gates.items() if explicit_gates.get(name, gate.default)}
+    while incomplete := [
+        name for name in to_enable if not enabled.union(to_enable).issuperset(version.gates[name].needs)
     ]:
-        for gate_name in missing_dependency:
-            del gates_to_enable[gate_name]
-    return gates_to_enable
+        for name in incomplete:
+            del to_enable[name]
+    return to_enable

@@ -155,9 +155,8 @@ class _DryRun:
         if reason := artifact_reason(reply.message, namespace, changed, is_pod=is_pod):
             return DryRunAnswer(DryRunOutcome.SKIPPED, reason)
         is_namespace_missing = reply.message == f'namespaces "{namespace}" not found'
-        return DryRunAnswer(
-            DryRunOutcome.NO_NAMESPACE if is_namespace_missing else DryRunOutcome.REJECTED, reply.message
-        )
+        outcome = DryRunOutcome.NO_NAMESPACE if is_namespace_missing else DryRunOutcome.REJECTED
+        return DryRunAnswer(outcome, reply.message)
 
     def with_server_pod(self, index: int) -> TopLevel:
         """Create one pod of an object, and return the object with the pod that the server returned."""
@@ -197,12 +196,8 @@ class _DryRun:
 
     def _changes_to_admission(self, pod: Pod) -> Iterator[ObjectName]:
         """Yield the objects in the release with which the server would return another pod than it does now."""
-        for name in self._changed:
-            if name[:2] == ("LimitRange", pod.namespace) or name in (
-                ("Namespace", "", pod.namespace),
-                ("RuntimeClass", "", pod.spec.runtime_class_name),
-            ):
-                yield name
+        names = (("Namespace", "", pod.namespace), ("RuntimeClass", "", pod.spec.runtime_class_name))
+        yield from (name for name in self._changed if name[:2] == ("LimitRange", pod.namespace) or name in names)
         for obj in () if pod.spec.priority_class_name else self._manifests.objects:
             if isinstance(obj, PriorityClass) and obj.global_default and (obj.kind, "", obj.name) in self._changed:
                 yield ObjectName(obj.kind, "", obj.name)
@@ -210,9 +205,8 @@ class _DryRun:
     def _create_pod(self, body: Document) -> Reply:
         reply = self._client.create(body, "pods")
         if reply.status == 409:  # a running pod has the name
-            reply = self._client.create(
-                _with_value(body, ("metadata", "name"), f"{body['metadata']['name']}-x"), "pods"
-            )
+            renamed = _with_value(body, ("metadata", "name"), f"{body['metadata']['name']}-x")
+            reply = self._client.create(renamed, "pods")
         return reply
 
 
@@ -241,15 +235,8 @@ def _is_change(name: ObjectName, reply: Reply) -> bool:
     if reply.stored is None or reply.live is None:
         return True
     if name.kind == "Namespace":
-        live, stored = (
-            {
-                key: value
-                for key, value in (obj["metadata"].get("labels") or {}).items()
-                if not key.startswith(_RELEASE_LABELS)
-            }
-            for obj in (reply.live, reply.stored)
-        )
-        return live != stored
+        live, stored = (obj["metadata"].get("labels") or {} for obj in (reply.live, reply.stored))
+        return any(live.get(key) != stored.get(key) for key in live | stored if not key.startswith(_RELEASE_LABELS))
     return any(
         reply.live.get(key) != value for key, value in reply.stored.items() if key not in ("metadata", "status")
     )

@@ -179,10 +179,8 @@ class StuckWorkloads:
         queued = self._queued_workloads()
         queued_keys = {workload.key for workload in queued}
         for shortfall in self._shortfalls:
-            if shortfall.reason.code == "job-suspended" and queued_keys & {
-                shortfall.reason.blocker,
-                shortfall.workload,
-            }:
+            is_in_queue = shortfall.workload in queued_keys or shortfall.reason.blocker in queued_keys
+            if shortfall.reason.code == "job-suspended" and is_in_queue:
                 continue
             if shortfall.reason.code != "rollout-stuck" and {pod.full_name for pod in shortfall.pods} & bound_names:
                 shortfall_by_pod[shortfall.pods[0].full_name] = self._report([shortfall])

@@ -117,57 +117,46 @@ def simulate_with_report(
     Set `will_drain` if the caller will drain nodes afterward, to include the caveats for that. Unset `repeats` if
     it has another idea of success, and so compares the orders of events itself.
     """
-    prepared_simulation, wants_detail = PreparedSimulation(cluster, question, manifest_set), question.detail
+    prepared, wants_detail = PreparedSimulation(cluster, question, manifest_set), question.detail
     options = scheduling_options(cluster, question)
-    spec = replace(
-        simulation_spec(question, manifest_set, stdin),
-        count_excess_pods=True,
-        measures_slack=cluster.options.orders != 1,
-    )
+    spec = simulation_spec(question, manifest_set, stdin)
+    spec = replace(spec, count_excess_pods=True, measures_slack=cluster.options.orders != 1)
+    make_inspector = inspector(cluster, prepared.head, detail=wants_detail)
     run = partial(
-        run_plan,
-        cluster.session,
-        options,
-        inspector=inspector(cluster, prepared_simulation.head, detail=wants_detail),
-        inspect_all=wants_detail,
-        observer=observer,
+        run_plan, cluster.session, options, inspector=make_inspector, inspect_all=wants_detail, observer=observer
     )
-    simulation_result = run(spec)
-    if not (spec.ignore_pending or spec.single_pass or spec.replay) and (
-        keys := unblocked_rollouts(simulation_result)
-    ):
+    result = run(spec)
+    if not (spec.ignore_pending or spec.single_pass or spec.replay) and (keys := unblocked_rollouts(result)):
         spec = replace(spec, changes=(*spec.changes, ResumeRollouts(keys)))
-        simulation_result = run(spec)
-    if repeats and not simulation_result.succeeds:
+        result = run(spec)
+    if repeats and not result.succeeds:
         announce_failure(cluster, observer)
-    add_causes(simulation_result, cluster)
-    settled_cluster = prepared_simulation.settled(simulation_result, Effects(drains=will_drain))
-    repeated = RepeatedQuestion()
-    if repeats:
-        repeated = repeat_question(Question(), cluster.session, options, spec, simulation_result)
+    add_causes(result, cluster)
+    settled_cluster = prepared.settled(result, Effects(drains=will_drain))
+    repeated = repeat_question(Question(), cluster.session, options, spec, result) if repeats else RepeatedQuestion()
     report = simulation_report(
-        simulation_result,
-        prepared_simulation.checked(settled_cluster, repeated),
-        changes=prepared_simulation.change_texts,
+        result,
+        prepared.checked(settled_cluster, repeated),
+        changes=prepared.change_texts,
         rollout=str(question.rollout),
         locations=manifest_set.workload_locations,
         detail=wants_detail,
         timeline=question.timeline,
         unevaluated_pods=list(settled_cluster.unevaluated),
     )
-    fixes = order_fixes(repeated, simulation_result, manifest_set, report.verdict)
+    fixes = order_fixes(repeated, result, manifest_set, report.verdict)
     report, scale_up = replace(report, fixes=fixes), None
-    if simulation_result.pending and simulation_result.session.has_autoscaler:
+    if result.pending and result.session.has_autoscaler:
         from kschedctl.operations.autoscaler_preview import with_autoscaler_preview
 
         report, scale_up = with_autoscaler_preview(
-            report, simulation_result, cluster, lambda base_session: run_plan(base_session, options, spec)
+            report, result, cluster, lambda session: run_plan(session, options, spec)
         )
-    if simulation_result.rollouts:
-        uneven_notes, background_notes = spread_notes(cluster, options, spec, simulation_result)
+    if result.rollouts:
+        uneven_notes, background_notes = spread_notes(cluster, options, spec, result)
         notes = [*report.notes, *uneven_notes, *background_notes]
         report = replace(report, notes=notes, background_notes=background_notes)
-    return SimulationRun(simulation_result, report, scale_up)
+    return SimulationRun(result, report, scale_up)
 
 
 def simulate_without_report(
@@ -175,9 +164,8 @@ def simulate_without_report(
 ) -> SimulationResult:
     """Run a simulation without the cost of building a report."""
     make_inspector = inspector(cluster, head_of(cluster)) if cluster.gaps else None
-    spec = replace(
-        simulation_spec(question, manifest_set), count_excess_pods=True, measures_slack=cluster.options.orders != 1
-    )
+    spec = simulation_spec(question, manifest_set)
+    spec = replace(spec, count_excess_pods=True, measures_slack=cluster.options.orders != 1)
     return run_plan(cluster.session, scheduling_options(cluster, question), spec, inspector=make_inspector)
 
 
@@ -200,13 +188,8 @@ def simulation_spec(
 
 def scheduling_options(cluster: Cluster, question: SimulationQuestion) -> SchedulingOptions:
     """Return the scheduler options for a simulation."""
-    wants_detail = question.detail
-    return replace(
-        question.scheduling(cluster.options),
-        every_failure=wants_detail,
-        score_single=wants_detail,
-        reuse=not wants_detail,
-    )
+    options = question.scheduling(cluster.options)
+    return replace(options, every_failure=question.detail, score_single=question.detail, reuse=not question.detail)
 
 
 def _replay_settings(question: SimulationQuestion, stdin: BinaryIO | None) -> ReplaySettings | None:

@@ -31,35 +31,30 @@ def spread_policy_notes(evaluation_request: PodEvaluationRequest, decision: Deci
 
 
 def _policy_notes(evaluation_request: PodEvaluationRequest, pod: Pod) -> Iterator[str]:
-    for constraint_index, constraint in enumerate(pod.spec.topology_spread_constraints):
+    for index, constraint in enumerate(pod.spec.topology_spread_constraints):
         if constraint.when_unsatisfiable != "DoNotSchedule":
             continue
-        for policy_attribute, policy_field_name, default_policy in _POLICIES:
-            policy_value = getattr(constraint, policy_attribute)
-            if policy_value in (None, default_policy):
+        for attribute, field_name, default in _POLICIES:
+            value = getattr(constraint, attribute)
+            if value in (None, default):
                 continue
-            default_policy_pod = _with_policy(
-                pod, constraint_index, policy_attribute, policy_field_name, default_policy
-            )
+            default_policy_pod = _with_policy(pod, index, attribute, field_name, default)
             with evaluate_pod(evaluation_request.cluster.session, default_policy_pod) as decision:
-                fits_with_default = (
-                    not isinstance(decision, AdmissionRejection) and decision.outcome is Outcome.SCHEDULED
-                )
-            if not fits_with_default:
+                fits = not isinstance(decision, AdmissionRejection) and decision.outcome is Outcome.SCHEDULED
+            if not fits:
                 yield (
-                    f"the pod fits only because of {policy_field_name}: {policy_value}; "
-                    f"with the default, {default_policy}, "
+                    f"the pod fits only because of {field_name}: {value}; with the default, {default}, "
                     f"its spread constraint on {constraint.topology_key} would make it unschedulable"
                 )
 
 
-def _with_policy(pod: Pod, constraint_index: int, attribute: str, policy_field_name: str, policy_value: str) -> Pod:
+def _with_policy(pod: Pod, index: int, attribute: str, field_name: str, value: str) -> Pod:
     """Return the pod with one policy of a constraint replaced, in both its spec and its source document."""
     constraints = list(pod.spec.topology_spread_constraints)
-    constraints[constraint_index] = replace(constraints[constraint_index], **{attribute: policy_value})
+    constraints[index] = replace(constraints[index], **{attribute: value})
     spec = replace(pod.spec, topology_spread_constraints=tuple(constraints))
     if isinstance(spec, ManifestPodSpec):
         raw_pod = msgspec.json.decode(msgspec.json.encode(spec.written))
-        raw_pod["spec"]["topologySpreadConstraints"][constraint_index][policy_field_name] = policy_value
+        raw_pod["spec"]["topologySpreadConstraints"][index][field_name] = value
         spec = replace(spec, written=raw_pod)
     return replace(pod, spec=spec)

@@ -42,15 +42,13 @@ def translation_of(
     target_version = DEFAULT if version is None else parse_version(version)
     resolved_gates = feature_gates(target_version, gates or {})
     document = load_document(path, stdin)
-    embedded_policy_text = policy_text(document.data)
-    policy_document = (
-        document if embedded_policy_text is None else load_document(STDIN, BytesIO(embedded_policy_text.encode()))
-    )
+    embedded_text = policy_text(document.data)
+    policy_document = document if embedded_text is None else load_document(STDIN, BytesIO(embedded_text.encode()))
     try:
         translation = translate(policy_document.data, target_version, resolved_gates, registry)
         load_configuration(translation.configuration, target_version, resolved_gates, registry)
     except ConfigurationError as error:
-        error_field_path = field_path_from_error(error.message) if embedded_policy_text is None else ("data",)
+        error_field_path = field_path_from_error(error.message) if embedded_text is None else ("data",)
         location = document.position.place_of_object(error_field_path)
         raise ConfigurationError(error.message, place=location, hint=error.hint) from error
     return translation

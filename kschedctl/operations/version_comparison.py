@@ -12,8 +12,8 @@ from io import BytesIO
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain import explain_request
-from kschedctl.operations.manifests import read_manifests
 from kschedctl.operations.pod_selection import PodEvaluationRequest, requests_for_pending_pods
+from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.operations.simulate import SimulationQuestion, simulate_with_report
 from kschedctl.reports.versions.api_changes import api_changes
 from kschedctl.reports.versions.build import compare_explanations, compare_simulations
@@ -30,16 +30,12 @@ def pending_requests_by_version(
     """Select the pending pods for each version, grouping those that are equivalent in both."""
     requests_by_version = [requests_for_pending_pods(cluster, namespace) for cluster in clusters]
     group_index_by_pod = [
-        {
-            pod_name: request_index
-            for request_index, request in enumerate(version_requests)
-            for pod_name in _covered_pod_names(request)
-        }
-        for version_requests in requests_by_version
+        {name: index for index, request in enumerate(own_requests) for name in _covered_pod_names(request)}
+        for own_requests in requests_by_version
     ]
     names_by_group_pair: dict[tuple[int, int], list[str]] = {}
-    for pod_name, group_index in group_index_by_pod[0].items():
-        names_by_group_pair.setdefault((group_index, group_index_by_pod[1][pod_name]), []).append(pod_name)
+    for name, group_index in group_index_by_pod[0].items():
+        names_by_group_pair.setdefault((group_index, group_index_by_pod[1][name]), []).append(name)
     requests = [[_request_for_pods(cluster, pods) for pods in names_by_group_pair.values()] for cluster in clusters]
     return requests[0], requests[1]
 
@@ -77,14 +73,7 @@ def simulate_in_versions(
     """Run `simulate` in two versions. `stdin` is the content for the path `-`."""
     version_reports = []
     for cluster in (each.with_autoscaler_changes(question.changes) for each in clusters):
-        manifest_set = read_manifests(
-            cluster,
-            question.manifests,
-            namespace=question.namespace,
-            stdin=BytesIO(stdin),
-            observer=observer,
-            changes=question.changes,
-        )
+        manifest_set = PreparedSimulation.read(cluster, question, BytesIO(stdin), observer).release
         version_reports.append(simulate_with_report(cluster, question, manifest_set, observer, BytesIO(stdin)).report)
     api_differences = api_changes(manifest_set.objects, [cluster.scheduler.gates for cluster in clusters])
     return compare_simulations(version_reports[0], version_reports[1], api_differences)
