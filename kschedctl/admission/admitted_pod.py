@@ -80,10 +80,8 @@ class AdmittedPod(Struct, frozen=True, eq=False):
         """Whether the pod is bound and its in-place resize is deferred until the node has capacity."""
         if not self.node_name:
             return False
-        pending_condition = next(
-            (condition for condition in self.status.conditions if condition.type == RESIZE_PENDING), None
-        )
-        return pending_condition is not None and pending_condition.reason == "Deferred"
+        pending = next((each for each in self.status.conditions if each.type == RESIZE_PENDING), None)
+        return pending is not None and pending.reason == "Deferred"
 
     @property
     def awaits_resize_evaluation(self) -> bool:

@@ -83,9 +83,8 @@ class AdmissionChain:
             cache_key = _spec_cache_key(spec, pod)
             admitted_spec = self._existing_specs.get(cache_key)
             if admitted_spec is None:
-                admitted_spec = self._existing_specs[cache_key] = self._intern_spec(
-                    self._admit_existing_spec(spec, pod)
-                )
+                admitted_spec = self._intern_spec(self._admit_existing_spec(spec, pod))
+                self._existing_specs[cache_key] = admitted_spec
         return AdmittedPod(pod.metadata, admitted_spec, pod.status, pod.spec.node_name, pod)
 
     def admit_update(self, pod: Pod) -> AdmittedPod:
@@ -107,9 +106,8 @@ class AdmissionChain:
         cache_key = self._candidate_key(pod)
         admitted_spec = self._candidate_specs.get(cache_key)
         if admitted_spec is None:
-            admitted_spec = self._candidate_specs[cache_key] = self._pinned_spec(pod) or self._admit_candidate_spec(
-                pod
-            )
+            admitted_spec = self._pinned_spec(pod) or self._admit_candidate_spec(pod)
+            self._candidate_specs[cache_key] = admitted_spec
         return admitted_spec
 
     def _pinned_spec(self, pod: Pod) -> PodSpec | None:
@@ -133,10 +131,8 @@ class AdmissionChain:
         if shared_problems is None:
             if len(self._metadata_cache) >= _MAX_METADATA_CACHE_SIZE:
                 self._metadata_cache.clear()
-            metadata_field = metadata_document(pod.metadata, pod.spec)
-            shared_problems = self._metadata_cache[cache_key] = tuple(
-                validate_shared_metadata(metadata_field, self.context.gates)
-            )
+            problems = validate_shared_metadata(metadata_document(pod.metadata, pod.spec), self.context.gates)
+            shared_problems = self._metadata_cache[cache_key] = tuple(problems)
         return name_problems + shared_problems
 
     def admit_object(self, obj: TopLevel) -> TopLevel:
@@ -198,12 +194,9 @@ class AdmissionChain:
         has_ephemeral_volume = any(volume.ephemeral is not None for volume in spec.volumes)
         pod_name_key = pod.metadata.name if has_ephemeral_volume else ""
         annotations = sorted(spec_relevant_annotations(pod.metadata.annotations).items())
-        document_key = ""
-        if isinstance(spec, ManifestPodSpec):
-            document_key = _document_key(spec.written.get("spec"))
-        return _encode(
-            (_spec_cache_key(without_manifest(spec), pod), pod.namespace, pod_name_key, annotations, document_key)
-        )
+        document_key = _document_key(spec.written.get("spec")) if isinstance(spec, ManifestPodSpec) else ""
+        spec_key = _spec_cache_key(without_manifest(spec), pod)
+        return _encode((spec_key, pod.namespace, pod_name_key, annotations, document_key))
 
 
 def _document_key(raw_document: object) -> str:

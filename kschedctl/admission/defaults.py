@@ -105,9 +105,7 @@ def _default_pod_resources(
     if limits or (with_limits and requests):
         requests = with_defaults(requests, _aggregated_requests(spec))
         pod_level_limits: ResourceList = {
-            resource_name: limit_amount
-            for resource_name, limit_amount in limits.items()
-            if is_pod_level_resource(resource_name)
+            resource_name: amount for resource_name, amount in limits.items() if is_pod_level_resource(resource_name)
         }
         requests = with_defaults(requests, pod_level_limits)
     if with_limits:

@@ -50,12 +50,8 @@ def _item_defaults(limit_item: LimitRangeItem) -> tuple[ResourceList, ResourceLi
 
 
 def _with_default_resources(limits: ResourceList, requests: ResourceList, container: Container) -> Container:
-    current_resources = container.resources
-    resources = replace(
-        current_resources,
-        limits=with_defaults(current_resources.limits, limits),
-        requests=with_defaults(current_resources.requests, requests),
-    )
+    own = container.resources
+    resources = replace(own, limits=with_defaults(own.limits, limits), requests=with_defaults(own.requests, requests))
     return replace(container, resources=resources)
 
 
@@ -156,18 +152,12 @@ def _default_limit_problem(
 
 def pvc_limit_range_problem(claim: PersistentVolumeClaim, limit_ranges: Sequence[LimitRange]) -> str:
     """Return the API server's message if a new PVC is too small or too large, and otherwise ""."""
-    for limit_item in _items_of_type("PersistentVolumeClaim", limit_ranges):
-        for resource_name, requested_size in parse_quantities(claim.spec.resources.requests).items():
-            if resource_name in limit_item.min and requested_size < parse_quantity(limit_item.min[resource_name]):
-                return (
-                    f"minimum {resource_name} usage per {limit_item.type} is "
-                    f"{limit_item.min[resource_name]}, but request is {requested_size}"
-                )
-            if resource_name in limit_item.max and requested_size > parse_quantity(limit_item.max[resource_name]):
-                return (
-                    f"maximum {resource_name} usage per {limit_item.type} is "
-                    f"{limit_item.max[resource_name]}, but request is {requested_size}"
-                )
+    for item in _items_of_type("PersistentVolumeClaim", limit_ranges):
+        for name, size in parse_quantities(claim.spec.resources.requests).items():
+            if name in item.min and size < parse_quantity(item.min[name]):
+                return f"minimum {name} usage per {item.type} is {item.min[name]}, but request is {size}"
+            if name in item.max and size > parse_quantity(item.max[name]):
+                return f"maximum {name} usage per {item.type} is {item.max[name]}, but request is {size}"
     return ""
 
 

@@ -46,10 +46,8 @@ def _merge_constraint(
     selector = constraint.label_selector
     if selector is None:
         return constraint
-    added_requirements = _label_requirements(
-        "In", constraint.match_label_keys, labels, selector if skip_merged else None
-    )
-    return replace(constraint, label_selector=_with_requirements(selector, added_requirements))
+    added = _label_requirements("In", constraint.match_label_keys, labels, selector if skip_merged else None)
+    return replace(constraint, label_selector=_with_requirements(selector, added))
 
 
 def _merge_affinity(affinity: Affinity, labels: Mapping[str, str], skip_merged: bool) -> Affinity:
@@ -78,9 +76,9 @@ def _merge_term(term: PodAffinityTerm, labels: Mapping[str, str], skip_merged: b
     if selector is None:
         return term
     merged_selector = selector if skip_merged else None
-    added_requirements = _label_requirements("In", term.match_label_keys, labels, merged_selector)
-    added_requirements += _label_requirements("NotIn", term.mismatch_label_keys, labels, merged_selector)
-    return replace(term, label_selector=_with_requirements(selector, added_requirements))
+    added = _label_requirements("In", term.match_label_keys, labels, merged_selector)
+    added += _label_requirements("NotIn", term.mismatch_label_keys, labels, merged_selector)
+    return replace(term, label_selector=_with_requirements(selector, added))
 
 
 def _label_requirements(
@@ -96,9 +94,7 @@ def _label_requirements(
     ]
 
 
-def _with_requirements(
-    selector: LabelSelector, added_requirements: Sequence[LabelSelectorRequirement]
-) -> LabelSelector:
-    if not added_requirements:
+def _with_requirements(selector: LabelSelector, added: Sequence[LabelSelectorRequirement]) -> LabelSelector:
+    if not added:
         return selector
-    return replace(selector, match_expressions=(*selector.match_expressions, *added_requirements))
+    return replace(selector, match_expressions=(*selector.match_expressions, *added))

@@ -43,13 +43,11 @@ class ObjectUsage:
         """Describe the quota that creating or updating the objects would exceed. Return "" if there is none."""
         for quota in quotas:
             shortage_by_name = {shortage.name: shortage for shortage in self.shortages(quota, objects)}
-            if exceeded_entry := next(filter(None, map(shortage_by_name.get, quota.spec.hard)), None):
-                amounts_text = (
-                    f"{exceeded_entry.used} of {exceeded_entry.hard} used, {exceeded_entry.requested} requested"
-                )
-                if not self._usage_outside_input(quota, exceeded_entry.name).is_zero:
+            if exceeded := next(filter(None, map(shortage_by_name.get, quota.spec.hard)), None):
+                amounts_text = f"{exceeded.used} of {exceeded.hard} used, {exceeded.requested} requested"
+                if not self._usage_outside_input(quota, exceeded.name).is_zero:
                     amounts_text += "; its status counts objects that are not in the input"
-                return f"ResourceQuota {quota.full_name} ({exceeded_entry.name}: {amounts_text})"
+                return f"ResourceQuota {quota.full_name} ({exceeded.name}: {amounts_text})"
         return ""
 
     def shortages(self, quota: ResourceQuota, objects: Iterable[TopLevel]) -> list[QuotaShortage]:
@@ -69,13 +67,11 @@ class ObjectUsage:
         return max(ZERO, parse_quantity(quota.status.used.get(name, "0")) - self._initial_usage.get(name, ZERO))
 
 
-def _add_usage_delta(
-    usage_totals: dict[str, Quantity], new_object: TopLevel | None, old_object: TopLevel | None
-) -> None:
+def _add_usage_delta(totals: dict[str, Quantity], new_object: TopLevel | None, old_object: TopLevel | None) -> None:
     for name, amount in _object_usage(new_object).items():
-        usage_totals[name] = usage_totals.get(name, ZERO) + amount
+        totals[name] = totals.get(name, ZERO) + amount
     for name, amount in _object_usage(old_object).items():
-        usage_totals[name] = usage_totals.get(name, ZERO) - amount
+        totals[name] = totals.get(name, ZERO) - amount
 
 
 def _object_usage(obj: TopLevel | None) -> dict[str, Quantity]:
@@ -87,9 +83,6 @@ def _object_usage(obj: TopLevel | None) -> dict[str, Quantity]:
     usage = {kind.plural: _SINGLE_OBJECT}
     if isinstance(obj, PersistentVolumeClaim):
         usage["requests.storage"] = parse_quantity(obj.spec.resources.requests.get("storage", "0"))
-        if storage_class_name := obj.metadata.annotations.get(_CLASS_ANNOTATION, obj.spec.storage_class_name):
-            usage |= {
-                f"{storage_class_name}.storageclass.storage.k8s.io/{quota_entry_name}": used_amount
-                for quota_entry_name, used_amount in usage.items()
-            }
+        if class_name := obj.metadata.annotations.get(_CLASS_ANNOTATION, obj.spec.storage_class_name):
+            usage |= {f"{class_name}.storageclass.storage.k8s.io/{name}": amount for name, amount in usage.items()}
     return usage | {f"count/{kind.plural}": _SINGLE_OBJECT}

@@ -55,9 +55,8 @@ def _priority_problem(
         return None
     return FieldProblem(
         "",
-        f"priority set in the {kind} ({spec.priority}) must match the priority "
-        f"computed ({computed_priority}) based on the "
-        "priority class set in the spec",
+        f"priority set in the {kind} ({spec.priority}) must match the priority computed ({computed_priority}) "
+        "based on the priority class set in the spec",
     )
 
 

@@ -110,9 +110,8 @@ class _Policy:
         """Yield each violated control with its details, in the API server's order."""
         yield from self._apparmor()
         if not self._replaces("drop-capabilities"):
-            yield from (
-                ("non-default capabilities", text) for text in self._added_capabilities(_BASELINE_CAPABILITIES)
-            )
+            for text in self._added_capabilities(_BASELINE_CAPABILITIES):
+                yield "non-default capabilities", text
         yield from self._host_access()
         if who := self._setting("privileged", bool)[0]:
             yield "privileged", f"{who} must not set securityContext.privileged=true"

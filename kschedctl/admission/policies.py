@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any, Final
 
 from msgspec import Struct
@@ -176,14 +177,10 @@ def _failed_validations(policy: ValidatingAdmissionPolicy, scope: PolicyScope) -
 
 
 def _matches(match: MatchResources, request: PolicyRequest) -> bool:
-    is_exact = match.match_policy == "Exact"
-    return (
-        not match.resource_rules
-        or any(request.is_covered_by(rule, is_exact=is_exact) for rule in match.resource_rules)
-    ) and (
-        not any(request.is_covered_by(rule, is_exact=is_exact) for rule in match.exclude_resource_rules)
-        and request.is_selected_by(match)
-    )
+    is_covered_by = partial(request.is_covered_by, is_exact=match.match_policy == "Exact")
+    if match.resource_rules and not any(map(is_covered_by, match.resource_rules)):
+        return False
+    return not any(map(is_covered_by, match.exclude_resource_rules)) and request.is_selected_by(match)
 
 
 def _matching_scopes(
@@ -196,11 +193,8 @@ def _matching_scopes(
     name = request.document["metadata"].get("namespace")
     if not all(_matches(replace(match, match_policy="Exact"), request) for match in matches):
         doubt = "it is written for another API version"
-    if (
-        name
-        and not request.namespace
-        and any(m.namespace_selector and not m.namespace_selector.empty for m in matches)
-    ):
+    selectors = (match.namespace_selector for match in matches)
+    if name and not request.namespace and any(selector and not selector.empty for selector in selectors):
         doubt = f"the input lacks the labels of namespace {name}"
     attributes, labels = request.attributes(), request.namespace.metadata.labels if request.namespace else {}
     known: dict[str, tuple[str, ...]] = {"authorizer": ()}

@@ -43,18 +43,16 @@ def priority_problems(spec: PodSpec, context: AdmissionContext) -> list[FieldPro
     if priority_class is None and not context.missing_classes_refuse:
         return []
     if priority_class is None:
-        problem_text = f"no PriorityClass with name {class_name} was found"
-        return [FieldProblem("spec.priorityClassName", problem_text, missing_object_hint("PriorityClass", class_name))]
+        message = f"no PriorityClass with name {class_name} was found"
+        return [FieldProblem("spec.priorityClassName", message, missing_object_hint("PriorityClass", class_name))]
     problems = []
     if spec.priority is not None and spec.priority != priority_class.value:
-        problem_text = _conflict_message(f"the integer value of priority ({spec.priority})", str(priority_class.value))
-        problems.append(FieldProblem("spec.priority", problem_text))
+        message = _conflict_message(f"the integer value of priority ({spec.priority})", str(priority_class.value))
+        problems.append(FieldProblem("spec.priority", message))
     class_policy = _class_preemption_policy(priority_class)
     if spec.preemption_policy is not None and spec.preemption_policy != class_policy:
-        problem_text = _conflict_message(
-            f"the string value of PreemptionPolicy ({spec.preemption_policy})", class_policy
-        )
-        problems.append(FieldProblem("spec.preemptionPolicy", problem_text))
+        message = _conflict_message(f"the string value of PreemptionPolicy ({spec.preemption_policy})", class_policy)
+        problems.append(FieldProblem("spec.preemptionPolicy", message))
     return problems
 
 

@@ -50,9 +50,8 @@ class QuotaShortage(Struct, frozen=True):
     @property
     def formatted_amounts(self) -> tuple[str, str, str]:
         """`hard_limit`, `used_amount` and `requested_amount`, formatted for display."""
-        resource = (
-            self.name.partition(".")[2] if self.name.startswith((_LIMITS_PREFIX, _REQUESTS_PREFIX)) else self.name
-        )
+        has_prefix = self.name.startswith((_LIMITS_PREFIX, _REQUESTS_PREFIX))
+        resource = self.name.partition(".")[2] if has_prefix else self.name
         hard_limit, used_amount, requested_amount = (
             format_resource_amount(resource, to_resource_units(resource, amount))
             for amount in (self.hard, self.used, self.requested)

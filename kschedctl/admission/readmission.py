@@ -118,35 +118,26 @@ def _with_current_defaults(
     if template is None:
         return spec
     template = default_pod_spec(template)
-    explicit_resources, defaulted_resources = (
+    explicit, defaulted = (
         {c.name: c.resources for c in (*source_spec.containers, *source_spec.init_containers)}
         for source_spec in (template, apply_limit_ranges(template, limit_ranges))
     )
 
-    def merge_defaults(
-        existing_resources: ResourceList, explicit_amounts: ResourceList, current_amounts: ResourceList
-    ) -> ResourceList:
-        defaults = {name: value for name, value in current_amounts.items() if name not in explicit_amounts}
-        return {
-            **existing_resources,
-            **{
-                resource_name: value
-                for resource_name, value in defaults.items()
-                if allow_lowering or parse_quantity(value) > parse_quantity(existing_resources[resource_name])
-            },
+    def merge_defaults(existing: ResourceList, written: ResourceList, current: ResourceList) -> ResourceList:
+        defaults = {
+            name: value
+            for name, value in current.items()
+            if name not in written and (allow_lowering or parse_quantity(value) > parse_quantity(existing[name]))
         }
+        return {**existing, **defaults}
 
     def update_container(container: Container) -> Container:
-        if (name := container.name) not in explicit_resources:
+        if (name := container.name) not in explicit:
             return container
-        existing_resources = container.resources
-        requests = merge_defaults(
-            existing_resources.requests, explicit_resources[name].requests, defaulted_resources[name].requests
-        )
-        limits = merge_defaults(
-            existing_resources.limits, explicit_resources[name].limits, defaulted_resources[name].limits
-        )
-        return replace(container, resources=replace(existing_resources, requests=requests, limits=limits))
+        existing = container.resources
+        requests = merge_defaults(existing.requests, explicit[name].requests, defaulted[name].requests)
+        limits = merge_defaults(existing.limits, explicit[name].limits, defaulted[name].limits)
+        return replace(container, resources=replace(existing, requests=requests, limits=limits))
 
     return spec.map_containers(update_container)
 

@@ -51,14 +51,11 @@ def quota_settings(
 ) -> tuple[Setting, ...]:
     """Return each of a quota's `entries` with the field that it counts. `owner` is the pod's controller."""
     named = NamedObject(kind="ResourceQuota", namespace=quota.namespace, name=quota.name)
-    return tuple(
-        each
-        for entry in entries
-        for each in (
-            Setting(object=named, path=pointer("spec", "hard", entry)),
-            *_counted_fields(entry, spec, owner, are_unset=are_unset),
-        )
-    )
+    settings: list[Setting] = []
+    for entry in entries:
+        settings.append(Setting(object=named, path=pointer("spec", "hard", entry)))
+        settings += _counted_fields(entry, spec, owner, are_unset=are_unset)
+    return tuple(settings)
 
 
 def _counted_fields(entry: str, spec: PodSpec, owner: object, *, are_unset: bool) -> Iterator[Setting]:
@@ -71,10 +68,8 @@ def _counted_fields(entry: str, spec: PodSpec, owner: object, *, are_unset: bool
     if len(lacking) < len(containers):
         yield resource_setting(spec, side, resource)
     elif entry.endswith("requests.storage") and isinstance(owner, StatefulSet) and owner.spec.volume_claim_templates:
-        sizes = [
-            parse_quantity(each.spec.resources.requests.get("storage", 0))
-            for each in owner.spec.volume_claim_templates
-        ]
+        claims = owner.spec.volume_claim_templates
+        sizes = [parse_quantity(each.spec.resources.requests.get("storage", 0)) for each in claims]
         yield Setting(path=f"/spec/volumeClaimTemplates/{sizes.index(max(sizes))}/spec/resources/requests/storage")
     yield Setting(path="/spec/replicas")
 

@@ -47,12 +47,9 @@ def merge_tolerations(
     all_tolerations = (*first_tolerations, *second_tolerations)
     kept_tolerations: list[Toleration] = []
     for i, toleration in enumerate(all_tolerations):
-        if any(_is_superset(kept_toleration, toleration) for kept_toleration in kept_tolerations):
+        if any(_is_superset(kept, toleration) for kept in kept_tolerations):
             continue
-        if any(
-            later_toleration != toleration and _is_superset(later_toleration, toleration)
-            for later_toleration in all_tolerations[i + 1 :]
-        ):
+        if any(later != toleration and _is_superset(later, toleration) for later in all_tolerations[i + 1 :]):
             continue
         kept_tolerations.append(toleration)
     return tuple(kept_tolerations)

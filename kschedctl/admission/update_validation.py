@@ -94,9 +94,8 @@ def expansion_problem(
     if not ZERO < _size(old_claim) < _size(new_claim):
         return None
     if storage_class is not None and not storage_class.allow_volume_expansion:
-        return FieldProblem(
-            "", _UNEXPANDABLE_MESSAGE, f"Set allowVolumeExpansion on StorageClass {storage_class.name}"
-        )
+        hint = f"Set allowVolumeExpansion on StorageClass {storage_class.name}"
+        return FieldProblem("", _UNEXPANDABLE_MESSAGE, hint)
     return FieldProblem("", _UNEXPANDABLE_MESSAGE) if old_claim.spec.storage_class_name == "" else None
 
 
@@ -165,13 +164,6 @@ def _immutable_fields(obj: TopLevel, *, is_complete: bool) -> dict[str, object]:
 
 def _comparable_claim_template(claim: PersistentVolumeClaim) -> object:
     spec = claim.spec
-    storage_requests, volume_mode = (parse_quantities(spec.resources.requests), spec.volume_mode or "Filesystem")
-    return (
-        claim.name,
-        claim.metadata.labels,
-        spec.access_modes,
-        spec.storage_class_name,
-        storage_requests,
-        volume_mode,
-        spec.selector,
-    )
+    requests = parse_quantities(spec.resources.requests)
+    mode = spec.volume_mode or "Filesystem"
+    return claim.name, claim.metadata.labels, spec.access_modes, spec.storage_class_name, requests, mode, spec.selector

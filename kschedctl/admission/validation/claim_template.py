@@ -51,9 +51,7 @@ def _validate_access_modes(access_modes: Field) -> Problems:
     for access_mode in access_modes.strings:
         if access_mode not in _ACCESS_MODES:
             yield Field(access_modes.path, access_mode).unsupported(_ACCESS_MODES)
-    if _READ_WRITE_ONCE_POD in access_modes.strings and any(
-        access_mode in _ACCESS_MODES and access_mode != _READ_WRITE_ONCE_POD for access_mode in access_modes.strings
-    ):
+    if _READ_WRITE_ONCE_POD in access_modes.strings and len(set(access_modes.strings) & set(_ACCESS_MODES)) > 1:
         yield access_modes.forbidden(f"may not use {_READ_WRITE_ONCE_POD} with other access modes")
 
 
@@ -80,8 +78,7 @@ def _validate_data_sources(spec: Field) -> Problems:
     if namespace:
         yield spec.invalid_value({}, "may not be specified when dataSourceRef.namespace is specified")
     elif data_source_ref.is_set and any(
-        data_source[field_name].value != data_source_ref[field_name].value
-        for field_name in ("apiGroup", "kind", "name")
+        data_source[name].value != data_source_ref[name].value for name in ("apiGroup", "kind", "name")
     ):
         yield spec.invalid_value({}, "must match dataSourceRef")
 

@@ -47,15 +47,13 @@ def validate_container_security(security_context: Field, *, has_user_namespace: 
     yield from validate_apparmor(security_context["appArmorProfile"])
 
 
-def _validate_no_escalation(security_context: Field) -> Problems:
-    message_prefix = "cannot set `allowPrivilegeEscalation` to false and"
-    if security_context["privileged"].is_true:
-        yield security_context.invalid_value(_as_go_struct(security_context), f"{message_prefix} `privileged` to true")
-    for capability in security_context["capabilities"]["add"].strings:
+def _validate_no_escalation(context: Field) -> Problems:
+    prefix = "cannot set `allowPrivilegeEscalation` to false and"
+    if context["privileged"].is_true:
+        yield context.invalid_value(_as_go_struct(context), f"{prefix} `privileged` to true")
+    for capability in context["capabilities"]["add"].strings:
         if capability == "CAP_SYS_ADMIN":
-            yield security_context.invalid_value(
-                _as_go_struct(security_context), f"{message_prefix} `capabilities.Add` CAP_SYS_ADMIN"
-            )
+            yield context.invalid_value(_as_go_struct(context), f"{prefix} `capabilities.Add` CAP_SYS_ADMIN")
 
 
 def _as_go_struct(security_context: Field) -> dict[str, Any]:

@@ -71,16 +71,13 @@ def _merged_metadata(metadata: ObjectMeta, spec: PodSpec) -> Document:
 def _merged_spec(spec: PodSpec, manifest: Mapping[str, Any]) -> Document:
     document = _overlay_typed_fields(spec, PodSpec, manifest)
     for name, containers in {"containers": spec.containers, "initContainers": spec.init_containers}.items():
-        manifest_entries = _manifest_entries(manifest, name, [container.name for container in containers])
+        entries = _manifest_entries(manifest, name, [container.name for container in containers])
         document[name] = [
-            _overlay_typed_fields(container, Container, manifest_entry)
-            for container, manifest_entry in zip(containers, manifest_entries, strict=True)
+            _overlay_typed_fields(container, Container, entry)
+            for container, entry in zip(containers, entries, strict=True)
         ]
-    manifest_entries = _manifest_entries(manifest, "volumes", [volume.name for volume in spec.volumes])
-    document["volumes"] = [
-        _merged_volume(volume, manifest_entry)
-        for volume, manifest_entry in zip(spec.volumes, manifest_entries, strict=True)
-    ]
+    entries = _manifest_entries(manifest, "volumes", [volume.name for volume in spec.volumes])
+    document["volumes"] = [_merged_volume(volume, entry) for volume, entry in zip(spec.volumes, entries, strict=True)]
     return document
 
 
@@ -115,12 +112,9 @@ def _manifest_section(spec: PodSpec, name: str) -> Mapping[str, Any]:
 def _manifest_entries(manifest: Mapping[str, Any], name: str, expected_names: list[str]) -> list[Mapping[str, Any]]:
     """Match list entries to the manifest by position, or by name if entries were added or removed."""
     raw_entries = manifest.get(name)
-    mapping_entries = (
-        [manifest_entry if isinstance(manifest_entry, Mapping) else {} for manifest_entry in raw_entries]
-        if isinstance(raw_entries, list)
-        else []
-    )
-    entry_names = [str(manifest_entry.get("name") or "") for manifest_entry in mapping_entries]
+    entries = raw_entries if isinstance(raw_entries, list) else []
+    mapping_entries = [entry if isinstance(entry, Mapping) else {} for entry in entries]
+    entry_names = [str(entry.get("name") or "") for entry in mapping_entries]
     if entry_names == expected_names:
         return mapping_entries
     entry_by_name = dict(zip(entry_names, mapping_entries, strict=True))

@@ -201,9 +201,8 @@ def _validate_manual_selector(manifest: _Manifest) -> Problems:
         return
     try:
         if not parse_label_selector(msgspec.convert(selector.value, LabelSelector)).matches(labels):
-            yield manifest.spec["template"]["metadata"]["labels"].invalid(
-                "`selector` does not match template `labels`"
-            )
+            template_labels = manifest.spec["template"]["metadata"]["labels"]
+            yield template_labels.invalid("`selector` does not match template `labels`")
     except (SelectorError, msgspec.ValidationError):
         yield selector.invalid("invalid label selector")
 
@@ -221,10 +220,8 @@ def _validate_cron_job(manifest: _Manifest) -> Problems:
     yield from _validate_generated_labels(job_spec, None)
     if job_spec["selector"].is_set:
         yield job_spec["selector"].invalid("`selector` will be auto-generated")
-    if job_spec["manualSelector"].is_true:
-        yield FieldProblem(
-            job_spec["manualSelector"].path, 'Unsupported value: true: supported values: "nil", "false"'
-        )
+    if (manual_selector := job_spec["manualSelector"]).is_true:
+        yield FieldProblem(manual_selector.path, 'Unsupported value: true: supported values: "nil", "false"')
     if len(manifest.name.text) > _MAX_CRON_JOB_NAME and manifest.live is None:
         yield manifest.name.invalid(f"must be no more than {_MAX_CRON_JOB_NAME} characters")
 

@@ -148,14 +148,11 @@ def _validate_gang_policy(policy: Field) -> Problems:
 
 def _validate_workload(spec: Field, gates: AdmissionGates) -> Problems:
     leaf_templates, composite_templates = spec[_LEAF_TEMPLATES_FIELD], spec[_COMPOSITE_TEMPLATES_FIELD]
-    yield from _validate_globally_unique_names(
-        spec, {leaf_template["name"].text for leaf_template in leaf_templates.items}
-    )
+    yield from _validate_globally_unique_names(spec, {leaf["name"].text for leaf in leaf_templates.items})
     for template in composite_templates.items:
         if _template_depth(template) >= _MAX_TEMPLATE_DEPTH:
-            yield template.with_value_of(template[_COMPOSITE_TEMPLATES_FIELD]).invalid(
-                f"maximum template hierarchy depth is {_MAX_TEMPLATE_DEPTH}"
-            )
+            children = template.with_value_of(template[_COMPOSITE_TEMPLATES_FIELD])
+            yield children.invalid(f"maximum template hierarchy depth is {_MAX_TEMPLATE_DEPTH}")
     yield from _validate_priorities(spec)
     for template in _walk_composite_templates(composite_templates):
         if not template[_LEAF_TEMPLATES_FIELD].items and not template[_COMPOSITE_TEMPLATES_FIELD].items:
@@ -196,9 +193,7 @@ def _duplicate_name_errors(templates: Sequence[Field], seen_names: set[str]) -> 
 
 
 def _template_depth(template: Field) -> int:
-    return 1 + max(
-        (_template_depth(child_template) for child_template in template[_COMPOSITE_TEMPLATES_FIELD].items), default=0
-    )
+    return 1 + max((_template_depth(child) for child in template[_COMPOSITE_TEMPLATES_FIELD].items), default=0)
 
 
 def _walk_composite_templates(templates: Field) -> Iterator[Field]:
@@ -209,15 +204,12 @@ def _walk_composite_templates(templates: Field) -> Iterator[Field]:
 
 def _validate_priorities(spec: Field) -> Problems:
     """Check that all templates of a Workload have the same priority."""
-    priorities = [_priority(leaf_template) for leaf_template in spec[_LEAF_TEMPLATES_FIELD].items]
+    priorities = [_priority(leaf) for leaf in spec[_LEAF_TEMPLATES_FIELD].items]
     if len(set(priorities)) > 1:
         yield FieldProblem("spec", "Invalid value: null: detected multiple priority configurations")
         return
     for template in _walk_composite_templates(spec[_COMPOSITE_TEMPLATES_FIELD]):
-        priorities += [
-            _priority(template),
-            *(_priority(leaf_template) for leaf_template in template[_LEAF_TEMPLATES_FIELD].items),
-        ]
+        priorities += map(_priority, (template, *template[_LEAF_TEMPLATES_FIELD].items))
     if len(set(priorities)) > 1:
         error_detail = "all priority and priorityClassName values must be identical, detected multiple values"
         yield FieldProblem("spec", f"Invalid value: null: {error_detail}")
@@ -227,16 +219,14 @@ def _priority(template: Field) -> tuple[str, object]:
     return template["priorityClassName"].text, template["priority"].value
 
 
-def _validate_union(union_field: Field, member_names: Sequence[str]) -> Problems:
+def _validate_union(union: Field, member_names: Sequence[str]) -> Problems:
     """Check that exactly one member of a union is set."""
-    set_members = [name for name in member_names if union_field[name].is_set and union_field[name].value != []]
+    set_members = [name for name in member_names if union[name].is_set and union[name].value != []]
     choices_text = ", ".join(f"`{name}`" for name in member_names)
     if not set_members:
-        yield union_field.invalid_value("", f"must specify one of: {choices_text}")
+        yield union.invalid_value("", f"must specify one of: {choices_text}")
     elif len(set_members) > 1:
-        yield union_field.invalid_value(
-            f"{{{', '.join(set_members)}}}", f"must specify exactly one of: {choices_text}"
-        )
+        yield union.invalid_value(f"{{{', '.join(set_members)}}}", f"must specify exactly one of: {choices_text}")
 
 
 def _validate_dns_label(name: Field) -> Problems:

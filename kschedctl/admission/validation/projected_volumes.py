@@ -58,28 +58,21 @@ def validate_projected(volume: Field, gates: AdmissionGates) -> Problems:
     """Validate a projected volume. Paths must be unique across its sources."""
     yield from validate_file_mode(volume["defaultMode"])
     used_paths: set[str] = set()
-    for projection_source in volume["sources"].items:
-        yield from _validate_secret_and_config_map(projection_source, volume, used_paths)
-        for downward_api_file in projection_source["downwardAPI"]["items"].items:
-            yield from validate_downward_api_file(
-                projection_source["downwardAPI"].with_value_of(downward_api_file), VOLUME_FIELD_PATHS, gates
-            )
-            yield from _register_path(
-                volume, downward_api_file["path"].text, downward_api_file["path"].text, used_paths
-            )
-        if projection_source["serviceAccountToken"].is_set:
-            yield from _validate_token(projection_source["serviceAccountToken"], volume)
-        if projection_source["clusterTrustBundle"].is_set:
-            yield from _validate_bundle(projection_source["clusterTrustBundle"], gates)
-            path = projection_source["clusterTrustBundle"]["path"].text
+    for source in volume["sources"].items:
+        yield from _validate_secret_and_config_map(source, volume, used_paths)
+        for file in source["downwardAPI"]["items"].items:
+            yield from validate_downward_api_file(source["downwardAPI"].with_value_of(file), VOLUME_FIELD_PATHS, gates)
+            yield from _register_path(volume, file["path"].text, file["path"].text, used_paths)
+        if source["serviceAccountToken"].is_set:
+            yield from _validate_token(source["serviceAccountToken"], volume)
+        if source["clusterTrustBundle"].is_set:
+            yield from _validate_bundle(source["clusterTrustBundle"], gates)
+            path = source["clusterTrustBundle"]["path"].text
             yield from _register_path(volume, path, path, used_paths, include_empty=True)
-        if projection_source["podCertificate"].is_set:
-            yield from _validate_certificate(projection_source["podCertificate"], volume, used_paths, gates)
-        if (
-            isinstance(projection_source.value, dict)
-            and sum(value is not None for value in projection_source.value.values()) > 1
-        ):
-            yield projection_source.forbidden("may not specify more than 1 volume type per source")
+        if source["podCertificate"].is_set:
+            yield from _validate_certificate(source["podCertificate"], volume, used_paths, gates)
+        if sum(value is not None for value in source.mapping.values()) > 1:
+            yield source.forbidden("may not specify more than 1 volume type per source")
 
 
 def _register_path(
@@ -92,9 +85,9 @@ def _register_path(
         used_paths.add(path)
 
 
-def _validate_secret_and_config_map(projection_source: Field, volume: Field, used_paths: set[str]) -> Problems:
+def _validate_secret_and_config_map(source: Field, volume: Field, used_paths: set[str]) -> Problems:
     for kind in ("secret", "configMap"):
-        config_source = projection_source[kind]
+        config_source = source[kind]
         if not config_source.is_set:
             continue
         yield from validate_required_strings(config_source, "name")
@@ -116,12 +109,10 @@ def _validate_token(token: Field, volume: Field) -> Problems:
         yield from validate_local_non_reserved_path(volume["path"].with_value_of(path))
 
 
-def _validate_bundle(trust_bundle: Field, gates: AdmissionGates) -> Problems:
-    name, signer, selector = trust_bundle["name"], trust_bundle["signerName"], trust_bundle["labelSelector"]
+def _validate_bundle(bundle: Field, gates: AdmissionGates) -> Problems:
+    name, signer, selector = bundle["name"], bundle["signerName"], bundle["labelSelector"]
     if name.is_set and signer.is_set:
-        yield trust_bundle.invalid_value(
-            _bundle_as_go_struct(trust_bundle, gates), "only one of name and signerName may be used"
-        )
+        yield bundle.invalid_value(_bundle_as_go_struct(bundle, gates), "only one of name and signerName may be used")
     elif name.is_set:
         if not name.text:
             yield name.required("must be a valid object name")
@@ -136,17 +127,17 @@ def _validate_bundle(trust_bundle: Field, gates: AdmissionGates) -> Problems:
         yield from validate_signer_name(signer)
         yield from validate_label_selector(selector, gates)
     else:
-        yield trust_bundle.required("either name or signerName must be specified")
-    yield from validate_required_strings(trust_bundle, "path")
-    yield from validate_local_non_reserved_path(trust_bundle["path"])
+        yield bundle.required("either name or signerName must be specified")
+    yield from validate_required_strings(bundle, "path")
+    yield from validate_local_non_reserved_path(bundle["path"])
 
 
-def _bundle_as_go_struct(trust_bundle: Field, gates: AdmissionGates) -> dict[str, object]:
+def _bundle_as_go_struct(bundle: Field, gates: AdmissionGates) -> dict[str, object]:
     """Return the source with the internal field names, which is how the API server prints it."""
     field_names = ("name", "signerName", "labelSelector", "optional")
-    go_fields = {f"{name[0].upper()}{name[1:]}": trust_bundle[name].value for name in field_names}
-    user_field = {"User": trust_bundle["user"].value} if gates.facts.projected_sources_have_user else {}
-    return {**go_fields, "Path": trust_bundle["path"].text, **user_field}
+    go_fields = {f"{name[0].upper()}{name[1:]}": bundle[name].value for name in field_names}
+    user_field = {"User": bundle["user"].value} if gates.facts.projected_sources_have_user else {}
+    return {**go_fields, "Path": bundle["path"].text, **user_field}
 
 
 def _validate_certificate(certificate: Field, volume: Field, used_paths: set[str], gates: AdmissionGates) -> Problems:

@@ -81,103 +81,98 @@ def _validate_init_limits(resources: Field, spec: PodSpec) -> Problems:
     limits = resources["limits"].entries
     containers = Field(resources.path.removesuffix("resources") + "initContainers", None)
     for i, container in enumerate(spec.init_containers):
-        for resource_name, limit in sorted(parse_quantities(container.resources.limits).items()):
-            if resource_name in limits and limit > limits[resource_name].quantity:
-                error_detail = f"must be less than or equal to pod limits of {limits[resource_name].quantity}"
-                error_field = containers.at_index(i)["resources"]["limits"].at_key(resource_name)
+        for name, limit in sorted(parse_quantities(container.resources.limits).items()):
+            if name in limits and limit > limits[name].quantity:
+                error_detail = f"must be less than or equal to pod limits of {limits[name].quantity}"
+                error_field = containers.at_index(i)["resources"]["limits"].at_key(name)
                 yield error_field.invalid_value(str(limit), error_detail)
 
 
 def _validate_aggregates(resources: Field, spec: PodSpec) -> Problems:
     requests, limits = resources["requests"].entries, resources["limits"].entries
     container_sums = container_totals(spec, container_requests)
-    for resource_name, container_total in sorted(container_sums.items()):
-        if resource_name in requests and requests[resource_name].quantity < container_total:
+    for name, container_total in sorted(container_sums.items()):
+        if name in requests and requests[name].quantity < container_total:
             error_detail = f"must be greater than or equal to aggregate container requests of {container_total}"
-            yield _invalid_quantity(requests[resource_name], error_detail)
+            yield _invalid_quantity(requests[name], error_detail)
     container_sums = container_totals(spec, container_limits)
-    for resource_name, container_total in sorted(container_sums.items()):
-        if (
-            resource_name in limits
-            and _is_hugepages(resource_name)
-            and limits[resource_name].quantity < container_total
-        ):
+    for name, container_total in sorted(container_sums.items()):
+        if name in limits and _is_hugepages(name) and limits[name].quantity < container_total:
             error_detail = f"must be greater than or equal to aggregate container limits of {container_total}"
-            yield _invalid_quantity(limits[resource_name], error_detail)
+            yield _invalid_quantity(limits[name], error_detail)
     for i, container in enumerate(spec.containers):
-        for resource_name, limit in sorted(parse_quantities(container.resources.limits).items()):
-            if resource_name in limits and limit > limits[resource_name].quantity:
+        for name, limit in sorted(parse_quantities(container.resources.limits).items()):
+            if name in limits and limit > limits[name].quantity:
                 # The API server reports this path under the pod's resources, although no such field exists.
-                error_field = resources["containers"].at_index(i).at_key(resource_name)["limits"]
-                error_detail = f"must be less than or equal to pod limits of {limits[resource_name].quantity}"
+                error_field = resources["containers"].at_index(i).at_key(name)["limits"]
+                error_detail = f"must be less than or equal to pod limits of {limits[name].quantity}"
                 yield error_field.invalid_value(str(limit), error_detail)
 
 
 def _validate_requirements(resources: Field, name_rule: NameRule, gates: AdmissionGates) -> Problems:
     limits, requests = resources["limits"].entries, resources["requests"].entries
-    for resource_name, limit in limits.items():
-        yield from _validate_entry(resource_name, limit, name_rule, gates)
-    for resource_name, request in requests.items():
-        yield from _validate_entry(resource_name, request, name_rule, gates)
-        yield from _validate_request(resources, resource_name, request.quantity, limits.get(resource_name))
+    for name, limit in limits.items():
+        yield from _validate_entry(name, limit, name_rule, gates)
+    for name, request in requests.items():
+        yield from _validate_entry(name, request, name_rule, gates)
+        yield from _validate_request(resources, name, request.quantity, limits.get(name))
     resource_names = limits.keys() | requests.keys()
     if any(map(_is_hugepages, resource_names)) and not resource_names & {CPU, MEMORY}:
         yield resources.forbidden("HugePages require cpu or memory")
 
 
-def _validate_entry(resource_name: str, resource_field: Field, name_rule: NameRule, gates: AdmissionGates) -> Problems:
-    yield from name_rule(Field(resource_field.path, resource_name), gates)
-    quantity = resource_field.quantity
+def _validate_entry(name: str, field: Field, name_rule: NameRule, gates: AdmissionGates) -> Problems:
+    yield from name_rule(Field(field.path, name), gates)
+    quantity = field.quantity
     if quantity < ZERO:
-        yield _invalid_quantity(resource_field, _NOT_NEGATIVE)
-    if (resource_name in _OBJECT_COUNT_RESOURCES or is_extended_resource(resource_name)) and not _is_integer(
-        quantity, gates
-    ):
-        yield _invalid_quantity(resource_field, "must be an integer")
-    if _is_hugepages(resource_name) and not _is_whole_pages(resource_name, quantity):
-        yield _invalid_quantity(resource_field, f"{quantity} is not positive integer multiple of {resource_name}")
+        yield _invalid_quantity(field, _NOT_NEGATIVE)
+    must_be_integer = name in _OBJECT_COUNT_RESOURCES or is_extended_resource(name)
+    if must_be_integer and not _is_integer(quantity, gates):
+        yield _invalid_quantity(field, "must be an integer")
+    if _is_hugepages(name) and not _is_whole_pages(name, quantity):
+        yield _invalid_quantity(field, f"{quantity} is not positive integer multiple of {name}")
 
 
-def _validate_request(resources: Field, resource_name: str, request: Quantity, limit: Field | None) -> Problems:
+def _validate_request(resources: Field, name: str, request: Quantity, limit: Field | None) -> Problems:
     """Compare a request with its limit. Resources that cannot be overcommitted need an equal limit."""
-    can_overcommit = _is_native(resource_name) and not _is_hugepages(resource_name)
+    can_overcommit = _is_native(name) and not _is_hugepages(name)
     if limit is None:
         if not can_overcommit:
             yield resources["limits"].required("Limit must be set for non overcommitable resources")
     elif request != limit.quantity and not can_overcommit:
-        error_detail = f"must be equal to {resource_name} limit of {limit.quantity}"
+        error_detail = f"must be equal to {name} limit of {limit.quantity}"
         yield resources["requests"].invalid_value(str(request), error_detail)
     elif request > limit.quantity:
-        error_detail = f"must be less than or equal to {resource_name} limit of {limit.quantity}"
+        error_detail = f"must be less than or equal to {name} limit of {limit.quantity}"
         yield resources["requests"].invalid_value(str(request), error_detail)
 
 
-def _validate_container_resource_name(resource_field: Field, gates: AdmissionGates) -> Problems:
-    resource_name = resource_field.text
-    yield from _validate_resource_name(resource_field, gates)
-    if "/" not in resource_name:
-        if resource_name not in (CPU, MEMORY, EPHEMERAL_STORAGE) and not _is_hugepages(resource_name):
-            yield resource_field.invalid("must be a standard resource for containers")
-    elif not _is_native(resource_name) and not is_extended_resource(resource_name):
-        yield resource_field.invalid("doesn't follow extended resource name standard")
+def _validate_container_resource_name(field: Field, gates: AdmissionGates) -> Problems:
+    name = field.text
+    yield from _validate_resource_name(field, gates)
+    if "/" not in name:
+        if name not in (CPU, MEMORY, EPHEMERAL_STORAGE) and not _is_hugepages(name):
+            yield field.invalid("must be a standard resource for containers")
+    elif not _is_native(name) and not is_extended_resource(name):
+        yield field.invalid("doesn't follow extended resource name standard")
 
 
-def _validate_pod_level_name(resource_field: Field, gates: AdmissionGates) -> Problems:
-    problems = list(_validate_resource_name(resource_field, gates))
+def _validate_pod_level_name(field: Field, gates: AdmissionGates) -> Problems:
+    problems = list(_validate_resource_name(field, gates))
     yield from problems
-    if not problems and not is_pod_level_resource(resource_field.text):
-        yield resource_field.unsupported(_POD_LEVEL_NAMES)
+    if not problems and not is_pod_level_resource(field.text):
+        yield field.unsupported(_POD_LEVEL_NAMES)
 
 
-def _validate_resource_name(resource_field: Field, gates: AdmissionGates) -> Problems:
-    resource_name = resource_field.text
-    yield from label_key_errors(resource_field, gates)
-    if label_key_problems(resource_name) or "/" in resource_name:
+def _validate_resource_name(field: Field, gates: AdmissionGates) -> Problems:
+    name = field.text
+    yield from label_key_errors(field, gates)
+    if label_key_problems(name) or "/" in name:
         return
-    if resource_name in (CPU, MEMORY, EPHEMERAL_STORAGE) or resource_name in _QUOTA_NAMES:
+    if name in (CPU, MEMORY, EPHEMERAL_STORAGE) or name in _QUOTA_NAMES:
         return
-    if not _is_hugepages(resource_name.removeprefix("requests.")):
-        yield resource_field.invalid("must be a standard resource type or fully qualified")
+    if not _is_hugepages(name.removeprefix("requests.")):
+        yield field.invalid("must be a standard resource type or fully qualified")
 
 
 def _validate_claims(claims: Field, pod_claims: Collection[str]) -> Problems:
@@ -197,9 +192,7 @@ def _validate_claims(claims: Field, pod_claims: Collection[str]) -> Problems:
                 yield claim.duplicate(claim_request_key)
             seen_claim_keys.add(claim_request_key)
         else:
-            yield from (
-                claim.duplicate(claim_name) for seen_key in seen_claim_keys if seen_key.startswith(f"{claim_name}/")
-            )
+            yield from (claim.duplicate(claim_name) for key in seen_claim_keys if key.startswith(f"{claim_name}/"))
             seen_claim_keys.add(claim_name)
         if claim_name not in pod_claims:
             suffix = f": {', '.join(sorted(pod_claims))}" if pod_claims else " which is empty"
@@ -207,9 +200,9 @@ def _validate_claims(claims: Field, pod_claims: Collection[str]) -> Problems:
             yield Field(claim.path, claim_name).not_found(error_detail)
 
 
-def _invalid_quantity(resource_field: Field, error_detail: str) -> FieldProblem:
+def _invalid_quantity(field: Field, error_detail: str) -> FieldProblem:
     """Return an `Invalid value` error that prints the quantity in canonical form."""
-    return resource_field.invalid_value(str(resource_field.quantity), error_detail)
+    return field.invalid_value(str(field.quantity), error_detail)
 
 
 def _is_integer(quantity: Quantity, gates: AdmissionGates) -> bool:
@@ -218,17 +211,17 @@ def _is_integer(quantity: Quantity, gates: AdmissionGates) -> bool:
     return quantity.milli_value() % 1000 == 0
 
 
-def _is_native(resource_name: str) -> bool:
-    return "/" not in resource_name or "kubernetes.io/" in resource_name
+def _is_native(name: str) -> bool:
+    return "/" not in name or "kubernetes.io/" in name
 
 
-def _is_hugepages(resource_name: str) -> bool:
-    return resource_name.startswith(HUGEPAGES_PREFIX)
+def _is_hugepages(name: str) -> bool:
+    return name.startswith(HUGEPAGES_PREFIX)
 
 
-def _is_whole_pages(resource_name: str, quantity: Quantity) -> bool:
+def _is_whole_pages(name: str, quantity: Quantity) -> bool:
     try:
-        page_size = parse_quantity(resource_name.removeprefix(HUGEPAGES_PREFIX))
+        page_size = parse_quantity(name.removeprefix(HUGEPAGES_PREFIX))
     except QuantityError:
         return False
     return page_size.value() > 0 and page_size.milli_value() % 1000 == 0 and quantity.value() % page_size.value() == 0

@@ -100,23 +100,19 @@ def validate_annotations_match(spec: Field, annotations: Mapping[str, str], cont
             spec["securityContext"]["seccompProfile"], annotations[_SECCOMP_POD], "seccomp", _SECCOMP_DEFAULTS
         )
     for container in containers:
-        annotation_key = _SECCOMP_CONTAINER + container["name"].text
-        if annotation_key in annotations:
+        key = _SECCOMP_CONTAINER + container["name"].text
+        if key in annotations:
             profile = container["securityContext"]["seccompProfile"]
-            yield from _validate_profile_matches(profile, annotations[annotation_key], "seccomp", _SECCOMP_DEFAULTS)
+            yield from _validate_profile_matches(profile, annotations[key], "seccomp", _SECCOMP_DEFAULTS)
     if spec["os"]["name"].text == "windows":
         return
     for container in containers:
-        annotation_key = _APPARMOR_PREFIX + container["name"].text
-        container_profile = container["securityContext"]["appArmorProfile"]
+        key = _APPARMOR_PREFIX + container["name"].text
+        own_profile = container["securityContext"]["appArmorProfile"]
         pod_profile = spec["securityContext"]["appArmorProfile"]
-        if annotation_key in annotations:
-            profile = (
-                container_profile if container_profile.is_set else Field(container_profile.path, pod_profile.value)
-            )
-            yield from _validate_profile_matches(
-                profile, annotations[annotation_key], "apparmor", ("runtime/default",)
-            )
+        if key in annotations:
+            profile = own_profile if own_profile.is_set else Field(own_profile.path, pod_profile.value)
+            yield from _validate_profile_matches(profile, annotations[key], "apparmor", ("runtime/default",))
 
 
 def _validate_profile_matches(

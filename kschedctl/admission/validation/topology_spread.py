@@ -13,7 +13,7 @@ _NOT_POSITIVE = "must be greater than zero"
 
 def validate_spread_constraints(constraints: Field, gates: AdmissionGates) -> Problems:
     """Validate the constraints. Each `(topologyKey, whenUnsatisfiable)` pair must be unique."""
-    key_action_pairs = [(c["topologyKey"].text, c["whenUnsatisfiable"].text) for c in constraints.items]
+    pairs = [(c["topologyKey"].text, c["whenUnsatisfiable"].text) for c in constraints.items]
     for i, constraint in enumerate(constraints.items):
         if constraint["maxSkew"].number <= 0:
             yield constraint["maxSkew"].invalid_value(constraint["maxSkew"].number, _NOT_POSITIVE)
@@ -21,11 +21,9 @@ def validate_spread_constraints(constraints: Field, gates: AdmissionGates) -> Pr
             yield constraint["topologyKey"].required("can not be empty")
         if constraint["whenUnsatisfiable"].text not in _ACTIONS:
             yield constraint["whenUnsatisfiable"].unsupported(_ACTIONS)
-        if key_action_pairs[i] in key_action_pairs[i + 1 :]:
-            yield constraint["{topologyKey, whenUnsatisfiable}"].duplicate(
-                f"{{{key_action_pairs[i][0]}, {key_action_pairs[i][1]}}}"
-            )
-        yield from _validate_min_domains(constraint["minDomains"], key_action_pairs[i][1])
+        if pairs[i] in pairs[i + 1 :]:
+            yield constraint["{topologyKey, whenUnsatisfiable}"].duplicate(f"{{{pairs[i][0]}, {pairs[i][1]}}}")
+        yield from _validate_min_domains(constraint["minDomains"], pairs[i][1])
         yield from validate_enum(constraint["nodeAffinityPolicy"], _POLICIES)
         yield from validate_enum(constraint["nodeTaintsPolicy"], _POLICIES)
         validate_keys = validate_merged_keys if gates.merge_spread_selectors else validate_unmerged_keys

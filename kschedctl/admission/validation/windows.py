@@ -75,22 +75,16 @@ def _user_problems(run_as_user_name: str) -> list[str]:
 
 def validate_host_processes(spec: Field, containers: list[Field]) -> Problems:
     """Check that either all containers or none are HostProcess containers, which require `hostNetwork`."""
-    pod_host_process = spec["securityContext"]["windowsOptions"]["hostProcess"]
+    pod_setting = spec["securityContext"]["windowsOptions"]["hostProcess"]
     host_process_count = 0
     for container in containers:
-        container_host_process = container["securityContext"]["windowsOptions"]["hostProcess"]
-        if (
-            pod_host_process.is_set
-            and container_host_process.is_set
-            and pod_host_process.value != container_host_process.value
-        ):
-            pod_value_text = str(pod_host_process.is_true).lower()
-            yield container_host_process.invalid(
+        own_setting = container["securityContext"]["windowsOptions"]["hostProcess"]
+        if pod_setting.is_set and own_setting.is_set and pod_setting.value != own_setting.value:
+            pod_value_text = str(pod_setting.is_true).lower()
+            yield own_setting.invalid(
                 f"pod hostProcess value must be identical if both are specified, was {pod_value_text}"
             )
-        host_process_count += (
-            container_host_process.is_true if container_host_process.is_set else pod_host_process.is_true
-        )
+        host_process_count += own_setting.is_true if own_setting.is_set else pod_setting.is_true
     if not host_process_count:
         return
     if host_process_count != len(containers):
