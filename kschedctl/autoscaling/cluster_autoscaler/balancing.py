@@ -69,29 +69,25 @@ def are_nodes_similar(
     first_template: TemplateNodeInfo, second_template: TemplateNodeInfo, flags: AutoscalerFlags
 ) -> bool:
     """Return whether two groups are balanced against each other (upstream IsCloudProviderNodeInfoSimilar)."""
-    first_node, second_node = first_template.node, second_template.node
-    differing_keys = {key for key, _ in first_node.metadata.labels.items() ^ second_node.metadata.labels.items()}
-    equal_keys = first_node.metadata.labels.keys() - differing_keys
+    first, second = first_template.node, second_template.node
+    differing_keys = {key for key, _ in first.metadata.labels.items() ^ second.metadata.labels.items()}
+    equal_keys = first.metadata.labels.keys() - differing_keys
     if flags.balancing_label:
         return equal_keys.issuperset(flags.balancing_label)
     if not equal_keys.isdisjoint(AKS_POOL):
         return True
     return (
         differing_keys <= _IGNORED_LABELS.union(flags.balancing_ignore_label)
-        and node_capacity(first_node) | {"memory": 0} == node_capacity(second_node) | {"memory": 0}
-        and _within_tolerance(node_capacity(first_node), node_capacity(second_node), flags.memory_difference_ratio)
+        and node_capacity(first) | {"memory": 0} == node_capacity(second) | {"memory": 0}
+        and _within_tolerance(node_capacity(first), node_capacity(second), flags.memory_difference_ratio)
         and _within_tolerance(
-            node_allocatable(first_node), node_allocatable(second_node), flags.max_allocatable_difference_ratio
+            node_allocatable(first), node_allocatable(second), flags.max_allocatable_difference_ratio
         )
         and _within_tolerance(first_template.free, second_template.free, flags.max_free_difference_ratio)
     )
 
 
-def _within_tolerance(
-    first_amounts: Mapping[str, int], second_amounts: Mapping[str, int], max_difference_ratio: float
-) -> bool:
-    return first_amounts.keys() == second_amounts.keys() and all(
-        abs(first_amounts[resource_name] - second_amounts[resource_name])
-        <= max(first_amounts[resource_name], second_amounts[resource_name]) * max_difference_ratio
-        for resource_name in first_amounts
+def _within_tolerance(first: Mapping[str, int], second: Mapping[str, int], max_ratio: float) -> bool:
+    return first.keys() == second.keys() and all(
+        abs(first[name] - second[name]) <= max(first[name], second[name]) * max_ratio for name in first
     )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Final
 
 from msgspec import Struct
@@ -100,11 +100,9 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
 
     def filter_reasons(self, pod_class: int) -> list[str]:
         """Return the filter messages for a class that fits in none of the known zones."""
-        rejection_statuses = [
-            status for template_fit in self.known_fits if (status := template_fit.rejections[pod_class]) is not None
-        ]
-        reasons = dict.fromkeys(reason for status in rejection_statuses for reason in status.reasons)
-        return list(reasons) if len(rejection_statuses) == len(self.known_fits) else []
+        statuses = [status for fit in self.known_fits if (status := fit.rejections[pod_class]) is not None]
+        reasons = dict.fromkeys(reason for status in statuses for reason in status.reasons)
+        return list(reasons) if len(statuses) == len(self.known_fits) else []
 
     def _lacks_only_labels(self, pod_class: int) -> bool:
         """Return whether an empty, dedicated group rejects a class by its labels. Taints are checked before those."""
@@ -124,31 +122,28 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
 
     def no_scale_up_reason(self, pod_class: int) -> NoScaleUpReason:
         """Return why a class gets no node. Unlike upstream, name a limit only if the pods would otherwise fit."""
-        if self.skip_reason is not None and not self.filter_reasons(pod_class):
+        filter_reasons, remedy = self.filter_reasons(pod_class), ""
+        if self.skip_reason is not None and not filter_reasons:
             return self.skip_reason
-        message = ", ".join(self.filter_reasons(pod_class))
+        message = ", ".join(filter_reasons)
         if message and any(pod_class in fit.schedulable_classes for fit in self.zone_fits):
             zones = join_with_or([fit.template.zone for fit in self.known_fits])
             message += f", because the autoscaler expects a new node in {zones}; use one node group per zone"
-            reason = no_scale_up_reason(self.group.name, NoScaleUpCode.INCOMPATIBLE, message)
-            return replace(reason, remedy=f"Split node group {self.group.name} into one group per zone")
-        if self._lacks_only_labels(pod_class):
+            remedy = f"Split node group {self.group.name} into one group per zone"
+        elif self._lacks_only_labels(pod_class):
             message = "its template lacks the labels that the pod selects, although the pod tolerates its taints"
-            reason = no_scale_up_reason(self.group.name, NoScaleUpCode.INCOMPATIBLE, message)
-            return replace(reason, remedy=_DECLARE_LABELS.format(self.group.name))
-        if self._lacks_only_storage(pod_class):
+            remedy = _DECLARE_LABELS.format(self.group.name)
+        elif self._lacks_only_storage(pod_class):
             message = f"it is empty, and its template declares no {EPHEMERAL_STORAGE}"
-            reason = no_scale_up_reason(self.group.name, NoScaleUpCode.INCOMPATIBLE, message)
-            return replace(reason, remedy=_DECLARE_STORAGE.format(self.group.name))
-        if message:
+            remedy = _DECLARE_STORAGE.format(self.group.name)
+        elif message:
             message += ", even on a new node"
             overhead = next((fit.overheads[pod_class] for fit in self.known_fits if fit.overheads), "")
             message += f", because {overhead}" if overhead and message.startswith("Insufficient") else ""
         reason = no_scale_up_reason(self.group.name, NoScaleUpCode.INCOMPATIBLE, message)
         # NodeResourcesFit runs after the filters for taints and labels.
-        return replace(
-            reason, is_too_small=any(each.startswith("Insufficient") for each in self.filter_reasons(pod_class))
-        )
+        is_too_small = not remedy and any(each.startswith("Insufficient") for each in filter_reasons)
+        return replace(reason, remedy=remedy, is_too_small=is_too_small)
 
 
 def no_scale_up_reason(group: str, code: NoScaleUpCode, message: str, *limits: PoolLimit) -> NoScaleUpReason:
@@ -162,10 +157,8 @@ def no_scale_up_reasons(candidates: Sequence[GroupCandidate], pod_class: int) ->
     if any(reason.message == _MAX_NODES_MESSAGE for reason in skip_reasons):
         event_message = _NOT_TRIGGERED_PREFIX + _MAX_NODES_MESSAGE
     elif all(candidate.zone_fits for candidate in candidates):
-        filter_reason_lists = [
-            candidate.filter_reasons(pod_class) for candidate in candidates if not candidate.skip_reason
-        ]
-        event_message = not_triggered_message([*filter_reason_lists, *([reason.message] for reason in skip_reasons)])
+        filter_reasons = [candidate.filter_reasons(pod_class) for candidate in candidates if not candidate.skip_reason]
+        event_message = not_triggered_message([*filter_reasons, *([reason.message] for reason in skip_reasons)])
     else:
         event_message = ""
     return tuple(replace(candidate.no_scale_up_reason(pod_class), event=event_message) for candidate in candidates)
@@ -246,28 +239,23 @@ def _skip_reason(
     limits: Sequence[ClusterLimit],
     unavailable_reason: str,
 ) -> NoScaleUpReason | None:
+    reason = partial(no_scale_up_reason, group.name)
     if group.templates and not template_fits:
-        return no_scale_up_reason(
-            group.name, NoScaleUpCode.UNAVAILABLE, "its nodes would be in a failed zone or domain"
-        )
+        return reason(NoScaleUpCode.UNAVAILABLE, "its nodes would be in a failed zone or domain")
     if unavailable_reason:
-        return no_scale_up_reason(group.name, NoScaleUpCode.UNAVAILABLE, unavailable_reason)
+        return reason(NoScaleUpCode.UNAVAILABLE, unavailable_reason)
     if group_size.size >= group_size.maximum:
         code = NoScaleUpCode.LIMIT if template_fits else NoScaleUpCode.UNAVAILABLE
         size_limit = PoolLimit("nodes", str(group_size.maximum), str(group_size.size))
-        return no_scale_up_reason(group.name, code, "max node group size reached", size_limit)
+        return reason(code, "max node group size reached", size_limit)
     if not template_fits:
-        return no_scale_up_reason(
-            group.name, NoScaleUpCode.UNKNOWN, "no node to copy; describe one with --node-groups"
-        )
-    reached_limits = [
-        PoolLimit(
-            r := limit.resource, format_resource_amount(r, limit.maximum), format_resource_amount(r, limit.used), True
-        )
-        for limit in limits
-        if not all(limit.cap_node_count(1, template_fit.template.node) for template_fit in template_fits)
-    ]
+        return reason(NoScaleUpCode.UNKNOWN, "no node to copy; describe one with --node-groups")
+    reached_limits = []
+    for limit in limits:
+        if not all(limit.cap_node_count(1, fit.template.node) for fit in template_fits):
+            maximum, used = (format_resource_amount(limit.resource, each) for each in (limit.maximum, limit.used))
+            reached_limits.append(PoolLimit(limit.resource, maximum, used, cluster_wide=True))
     limited_resources = [limit.resource for limit in reached_limits]
     message = f'exceeded quota: "cluster-wide", resources: {", ".join(limited_resources)}'
     message = _MAX_NODES_MESSAGE if "nodes" in limited_resources else message
-    return no_scale_up_reason(group.name, NoScaleUpCode.LIMIT, message, *reached_limits) if reached_limits else None
+    return reason(NoScaleUpCode.LIMIT, message, *reached_limits) if reached_limits else None

@@ -74,8 +74,8 @@ class ClusterSnapshot:
         cluster, pool_zone_keys = self.cluster, [(template.pool, template.zone) for template in templates]
         has_new_template = any(pool_zone not in self._daemon_pods for pool_zone in pool_zone_keys)
         self._spare_nodes.hide_idle_nodes()
-        node_names, pending_daemon_pods = self._launch_nodes(templates, has_new_template)
-        for pod in sorted(pending_daemon_pods, key=lambda pod: -pod.priority):
+        node_names, pending = self._launch_nodes(templates, has_new_template)
+        for pod in sorted(pending, key=lambda pod: -pod.priority):
             self.place_anywhere(pod)
         # Admitting and filtering DaemonSet pods would dominate an estimate, so later nodes reuse the first one's.
         for pool_zone, name in zip(pool_zone_keys, node_names, strict=True):
@@ -83,10 +83,8 @@ class ClusterSnapshot:
             if not has_new_template:
                 for daemon_pod in self._daemon_pods[pool_zone]:
                     cluster.assume(cluster.add_pod(daemon_pod).id, row)
-            elif not any(pod.pod_class.has_own_claims for pod in pending_daemon_pods):
-                self._daemon_pods[pool_zone] = [
-                    pod.pod for pod in pending_daemon_pods if cluster.pods.node[pod.id] == row
-                ]
+            elif not any(pod.pod_class.has_own_claims for pod in pending):
+                self._daemon_pods[pool_zone] = [pod.pod for pod in pending if cluster.pods.node[pod.id] == row]
         self._template_repeats = 0
         return node_names
 

@@ -32,7 +32,7 @@ def has_cluster_autoscaler(autoscaling: AutoscalingSettings) -> bool:
 
 
 def _collect_autoscaler_objects(objects: Iterable[TopLevel]) -> AutoscalerObjects:
-    config_maps, autoscaler_commands, is_stopped = [], [], False
+    config_maps, commands, is_stopped = [], [], False
     for obj in objects:
         if type(obj) is AutoscalerConfigMap:
             config_maps.append(obj)
@@ -40,8 +40,6 @@ def _collect_autoscaler_objects(objects: Iterable[TopLevel]) -> AutoscalerObject
             if obj.spec.replicas == 0:
                 is_stopped = True  # its status may have been left behind
             else:
-                autoscaler_commands.append(obj.kschedctl_autoscaler)
+                commands.append(obj.kschedctl_autoscaler)
     has_status = any(config_map.kschedctl_status is not None for config_map in config_maps)
-    return AutoscalerObjects(
-        tuple(config_maps), tuple(autoscaler_commands), bool(autoscaler_commands) or (has_status and not is_stopped)
-    )
+    return AutoscalerObjects(tuple(config_maps), tuple(commands), bool(commands) or (has_status and not is_stopped))

@@ -63,14 +63,12 @@ def _discover(autoscaling: AutoscalingSettings, minor_version: int) -> ClusterAu
     command = next(iter(objects.commands), AutoscalerCommand())
     version_rules = AutoscalerBehavior.for_minor(command.minor or minor_version)
     default_flags = _default_flags(version_rules, () if objects.commands else nodes)
-    flags, invalid_flag_names = default_flags.with_flags([*command.flags, *groups_file.flags])
+    flags, invalid_flags = default_flags.with_flags([*command.flags, *groups_file.flags])
     groups, membership = _GroupFinder(objects, groups_file, nodes, flags).find()
-    unmodeled_notes = [
-        f"Cluster Autoscaler's --{name} could not be read; assuming its default" for name in invalid_flag_names
-    ]
-    unmodeled_notes += _unmodeled_features(objects, flags, groups, nodes)
+    unmodeled = [f"Cluster Autoscaler's --{name} could not be read; assuming its default" for name in invalid_flags]
+    unmodeled += _unmodeled_features(objects, flags, groups, nodes)
     assumes_flags = not (objects.commands or groups_file.flags)
-    return ClusterAutoscaler(groups, membership, flags, version_rules, tuple(unmodeled_notes), assumes_flags)
+    return ClusterAutoscaler(groups, membership, flags, version_rules, tuple(unmodeled), assumes_flags)
 
 
 def _default_flags(version_rules: AutoscalerBehavior, managed_nodes: Sequence[Node]) -> AutoscalerFlags:
@@ -115,12 +113,11 @@ class _GroupFinder:
         }
         self._group_matcher = GroupMatcher(self._status_by_group)
         self._entry_by_group: dict[str, GroupEntry] = {}
-        for group_entry in groups_file.groups:
-            name = self._group_matcher.group_by_name(group_entry.name) or short_group_name(group_entry.name)
-            if self._entry_by_group.setdefault(name, group_entry) is not group_entry:
-                raise groups_file.error(
-                    group_entry, f"{group_entry.name} and {self._entry_by_group[name].name} are the same node group"
-                )
+        for entry in groups_file.groups:
+            name = self._group_matcher.group_by_name(entry.name) or short_group_name(entry.name)
+            if self._entry_by_group.setdefault(name, entry) is not entry:
+                other_name = self._entry_by_group[name].name
+                raise groups_file.error(entry, f"{entry.name} and {other_name} are the same node group")
 
     def find(self) -> tuple[dict[str, AutoscaledGroup], GroupMembership]:
         selectors = {name: s for name in self._entry_by_group if (s := self._node_selector(name)) is not None}
@@ -130,8 +127,8 @@ class _GroupFinder:
         taken_over = {self._group_matcher.group_for_node(node) for name in selectors for node in nodes_by_group[name]}
         group_names = [
             name
-            for name in nodes_by_group
-            if nodes_by_group[name] or name in self._entry_by_group or name not in taken_over
+            for name, nodes in nodes_by_group.items()
+            if nodes or name in self._entry_by_group or name not in taken_over
         ]
         priorities = self._priorities(group_names)
         groups = {name: self._build_group(name, nodes_by_group[name], priorities.get(name)) for name in group_names}
@@ -140,10 +137,8 @@ class _GroupFinder:
     def _node_selector(self, name: str) -> Mapping[str, str] | None:
         if self._entry_by_group[name].node_selector is not None or name in self._status_by_group:
             return self._entry_by_group[name].node_selector
-        pool_label_keys = (
-            key for key in CLOUD_GROUP_LABELS for node in self._nodes if node.metadata.labels.get(key) == name
-        )
-        return next(({key: name} for key in pool_label_keys), None)
+        keys = (key for key in CLOUD_GROUP_LABELS for node in self._nodes if node.metadata.labels.get(key) == name)
+        return next(({key: name} for key in keys), None)
 
     def _priorities(self, group_names: Sequence[str]) -> dict[str, int]:
         if "priority" not in self._flags.expander:
@@ -157,54 +152,44 @@ class _GroupFinder:
         return {name_by_group_id[group]: rule.priority for rule in ascending_rules for group in rule.groups}
 
     def _build_group(self, name: str, member_nodes: Sequence[Node], priority: int | None) -> AutoscaledGroup:
-        group_entry = self._entry_by_group.get(name, GroupEntry(name))
+        entry = self._entry_by_group.get(name, GroupEntry(name))
         status = self._status_by_group.get(name, NodeGroupStatus())
         sample_nodes = member_nodes
-        if group_entry.like:
-            like_name = match_node_name([node.name for node in self._nodes], group_entry.like)
+        if entry.like:
+            like_name = match_node_name([node.name for node in self._nodes], entry.like)
             sample_nodes = [node for node in self._nodes if node.name == like_name]
-        templates = group_templates(replace(group_entry, name=name), sample_nodes, self._flags, self._cluster_labels)
-        self._validate_entry(
-            group_entry,
-            is_discovered=name in self._status_by_group,
-            has_sample_nodes=bool(sample_nodes),
-            has_templates=bool(templates),
-        )
+        templates = group_templates(replace(entry, name=name), sample_nodes, self._flags, self._cluster_labels)
+        self._validate_entry(entry, name, has_sample_nodes=bool(sample_nodes), has_templates=bool(templates))
+        copied_nodes = () if entry.template.allocatable else sample_nodes
         target_size = max(status.target or 0, len(member_nodes))
         registered_count = target_size if status.registered is None else max(status.registered, len(member_nodes))
         upcoming_count = max(target_size - registered_count - status.long_unregistered, 0)
         return AutoscaledGroup(
             name=name,
-            min_size=status.min_size if group_entry.min_size is None else group_entry.min_size,
-            max_size=status.max_size if group_entry.max_size is None else group_entry.max_size,
+            min_size=status.min_size if entry.min_size is None else entry.min_size,
+            max_size=status.max_size if entry.max_size is None else entry.max_size,
             templates=templates,
             sampled_zones=frozenset(map(node_zone, sample_nodes)),
             loaded_size=target_size - upcoming_count,
             instances_without_node=target_size - upcoming_count - len(member_nodes),
             upcoming_nodes=upcoming_count,
             unavailable_reason=NOT_READY if status.unhealthy else _BACKOFF if status.backoff else "",
-            priority=priority if group_entry.priority is None else group_entry.priority,
-            assumptions=tuple(
-                _group_assumptions(
-                    name, status, member_nodes, () if group_entry.template.allocatable else sample_nodes
-                )
-            ),
+            priority=priority if entry.priority is None else entry.priority,
+            assumptions=tuple(_group_assumptions(name, status, member_nodes, copied_nodes)),
         )
 
-    def _validate_entry(
-        self, group_entry: GroupEntry, *, is_discovered: bool, has_sample_nodes: bool, has_templates: bool
-    ) -> None:
-        groups_hint = (
-            f" The cluster's groups: {format_names(sorted(self._status_by_group))}." if self._status_by_group else ""
-        )
-        if group_entry.like and not has_sample_nodes:
-            raise self._groups_file.error(group_entry, f"like: node {group_entry.like!r} not found")
-        if not has_templates and (not is_discovered or group_entry.template != GroupEntry("").template):
+    def _validate_entry(self, entry: GroupEntry, name: str, *, has_sample_nodes: bool, has_templates: bool) -> None:
+        discovered = sorted(self._status_by_group)
+        is_discovered = name in discovered
+        groups_hint = f" The cluster's groups: {format_names(discovered)}." if discovered else ""
+        if entry.like and not has_sample_nodes:
+            raise self._groups_file.error(entry, f"like: node {entry.like!r} not found")
+        if not has_templates and (not is_discovered or entry.template != GroupEntry("").template):
             hint = f"Set nodeSelector, like, or cpu and memory in template.allocatable.{groups_hint}"
-            raise self._groups_file.error(group_entry, f"node group {group_entry.name!r} has no node to copy", hint)
-        if group_entry.max_size is None and not is_discovered:
-            message = f"maxSize is required, because the autoscaler's status does not list {group_entry.name!r}"
-            raise self._groups_file.error(group_entry, message, groups_hint.strip() or None)
+            raise self._groups_file.error(entry, f"node group {entry.name!r} has no node to copy", hint)
+        if entry.max_size is None and not is_discovered:
+            message = f"maxSize is required, because the autoscaler's status does not list {entry.name!r}"
+            raise self._groups_file.error(entry, message, groups_hint.strip() or None)
 
 
 def _group_assumptions(

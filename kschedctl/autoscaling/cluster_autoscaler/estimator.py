@@ -29,11 +29,7 @@ def estimate_nodes(
 
     def pod_score(pods: Sequence[PodRecord]) -> float:
         requests = pods[0].pod_class.requests
-        return sum(
-            requests.get(resource, 0) / allocatable[resource]
-            for resource in ("cpu", "memory")
-            if allocatable.get(resource)
-        )
+        return sum(requests.get(name, 0) / allocatable[name] for name in ("cpu", "memory") if allocatable.get(name))
 
     in_batches = not any(HOSTNAME in spread_keys(pods[0]) for pods in pod_groups)
     bin_packer = _BinPacker(snapshot, template, max_nodes, version_rules, in_batches=in_batches)
@@ -92,9 +88,8 @@ class _BinPacker:
 
     def _open_node(self) -> None:
         if self._opened_count == len(self._node_names):
-            batch_size = (
-                min(self._opened_count // 2 + 2, self._max_nodes - self._opened_count) if self._in_batches else 1
-            )
+            remaining = self._max_nodes - self._opened_count
+            batch_size = min(self._opened_count // 2 + 2, remaining) if self._in_batches else 1
             self._node_names += self._snapshot.add_some_nodes(self._template, batch_size)
             self._node_rows = np.array([self._snapshot.cluster.nodes.row_of[name] for name in self._node_names])
         self._opened_count += 1

@@ -26,9 +26,8 @@ def wasted_fraction(expansion_option: ExpansionOption) -> float:
     capacity, total_waste = node_capacity(expansion_option.template), 0.0
     for resource in ("cpu", "memory"):
         if total_capacity := len(expansion_option.nodes) * capacity.get(resource, 0):
-            total_requested = sum(
-                pod.pod_class.requests.get(resource, 0) for pods in expansion_option.nodes for pod in pods
-            )
+            pods = (pod for node_pods in expansion_option.nodes for pod in node_pods)
+            total_requested = sum(pod.pod_class.requests.get(resource, 0) for pod in pods)
             total_waste += (total_capacity - total_requested) / total_capacity
     return total_waste
 
@@ -41,8 +40,8 @@ def _priority_cost(expansion_option: ExpansionOption) -> float:
 
 _COST_BY_EXPANDER: Final[Mapping[str, Callable[[ExpansionOption], float]]] = {
     "least-waste": wasted_fraction,
-    "most-pods": lambda expansion_option: -sum(map(len, expansion_option.nodes)),
-    "least-nodes": lambda expansion_option: len(expansion_option.nodes),
+    "most-pods": lambda option: -sum(map(len, option.nodes)),
+    "least-nodes": lambda option: len(option.nodes),
     "priority": _priority_cost,
 }
 
@@ -52,10 +51,6 @@ def best_options(expansion_options: Sequence[ExpansionOption], expanders: str) -
     for expander_name in expanders.split(","):
         if expander_name not in _COST_BY_EXPANDER:  # its choice is random, or depends on an outside service
             break
-        option_costs = list(map(_COST_BY_EXPANDER[expander_name], expansion_options))
-        expansion_options = [
-            expansion_option
-            for expansion_option, cost in zip(expansion_options, option_costs, strict=True)
-            if cost == min(option_costs)
-        ]
+        costs = list(map(_COST_BY_EXPANDER[expander_name], expansion_options))
+        expansion_options = [each for each, cost in zip(expansion_options, costs, strict=True) if cost == min(costs)]
     return sorted(expansion_options, key=wasted_fraction)

@@ -83,20 +83,18 @@ def load_node_groups(path: str, stdin: BinaryIO | None = None) -> NodeGroupFile:
     except SchemaMismatchError as error:
         problems = [(mismatch.path, mismatch.message) for mismatch in error.mismatches]
     raise_all([InputError(message, place=document.place(*field_path)) for field_path, message in problems])
-    locations = {
-        group_entry.name: document.place("groups", index) for index, group_entry in enumerate(groups_document.groups)
-    }
+    locations = {entry.name: document.place("groups", index) for index, entry in enumerate(groups_document.groups)}
     return NodeGroupFile(groups_document.groups, groups_document.flags, locations)
 
 
 def _document_problems(groups_document: _GroupsDocument) -> Iterator[tuple[FieldPath, str]]:
     for index, flag in enumerate(groups_document.flags):
         yield from ((("flags", index), message) for message in _flag_problems(flag))
-    group_names = [group_entry.name for group_entry in groups_document.groups]
-    for index, group_entry in enumerate(groups_document.groups):
-        if group_entry.name in group_names[:index]:
-            yield ("groups", index, "name"), f"duplicate group name {group_entry.name}"
-        yield from ((("groups", index, *field_path), message) for field_path, message in _group_problems(group_entry))
+    group_names = [entry.name for entry in groups_document.groups]
+    for index, entry in enumerate(groups_document.groups):
+        if entry.name in group_names[:index]:
+            yield ("groups", index, "name"), f"duplicate group name {entry.name}"
+        yield from ((("groups", index, *field_path), message) for field_path, message in _group_problems(entry))
 
 
 def _flag_problems(flag: str) -> Iterator[str]:
@@ -116,23 +114,20 @@ def _flag_problems(flag: str) -> Iterator[str]:
             yield str(error)
 
 
-def _group_problems(group_entry: GroupEntry) -> Iterator[tuple[FieldPath, str]]:
-    template = group_entry.template
-    if group_entry.max_size is not None and group_entry.max_size < (group_entry.min_size or 0):
-        yield ("maxSize",), f"must be at least minSize ({group_entry.min_size}), got {group_entry.max_size}"
-    if not (group_entry.price_per_hour or 0) >= 0:
+def _group_problems(entry: GroupEntry) -> Iterator[tuple[FieldPath, str]]:
+    template = entry.template
+    if entry.max_size is not None and entry.max_size < (entry.min_size or 0):
+        yield ("maxSize",), f"must be at least minSize ({entry.min_size}), got {entry.max_size}"
+    if not (entry.price_per_hour or 0) >= 0:
         yield ("pricePerHour",), "expected a number, got NaN"
     label_entries: list[tuple[FieldPath, str, str]] = [
-        *(
-            (("nodeSelector", label_key), label_key, value)
-            for label_key, value in (group_entry.node_selector or {}).items()
-        ),
-        *((("template", "labels", label_key), label_key, value) for label_key, value in template.labels.items()),
+        *((("nodeSelector", key), key, value) for key, value in (entry.node_selector or {}).items()),
+        *((("template", "labels", key), key, value) for key, value in template.labels.items()),
         *((("template", "taints", i), t.key, t.value) for i, t in enumerate(template.taints or ())),
-        *((("zones", i), "zone", zone) for i, zone in enumerate(group_entry.zones)),
+        *((("zones", i), "zone", zone) for i, zone in enumerate(entry.zones)),
     ]
-    for field_path, label_key, value in label_entries:
-        for problem in (*label_key_problems(label_key), *label_value_problems(value))[:1]:
+    for field_path, key, value in label_entries:
+        for problem in (*label_key_problems(key), *label_value_problems(value))[:1]:
             yield field_path, problem
     for name, resources in (("allocatable", template.allocatable), ("capacity", template.capacity)):
         for resource, amount in resources.items():

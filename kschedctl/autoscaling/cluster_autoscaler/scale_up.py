@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from itertools import chain, combinations, count
+from itertools import chain, count, product
 from typing import Final
 
 from msgspec.structs import replace
@@ -57,9 +57,8 @@ def run_scale_up(
         if reason := _inactive_reason(autoscaler, snapshot):
             scale_up.reasons = {_pod_key(pod): (reason,) for pod in pods}
         elif pod_groups := pod_selection.equivalence_groups:
-            scale_up = ScaleUpRound(autoscaler, settings, snapshot, pod_groups).run_while_booting(
-                rank, max_booting_nodes
-            )
+            first_round = ScaleUpRound(autoscaler, settings, snapshot, pod_groups)
+            scale_up = first_round.run_while_booting(rank, max_booting_nodes)
     for pod, message in pod_selection.ignored:
         scale_up.reasons[_pod_key(pod)] = (no_scale_up_reason("", NoScaleUpCode.IGNORED, message),)
     scale_up.unmodeled += autoscaler.unmodeled
@@ -117,9 +116,8 @@ class ScaleUpRound:
         upcoming_nodes = list(scale_up.nodes)
         templates = [fit.template for candidate in self._candidates for fit in candidate.zone_fits]
         # Upstream sorts by priority only, so small pods can break up the capacity that was ordered for large ones.
-        waiting_pods = PodsWithoutNode(
-            sorted(chain(*self._equivalence_groups), key=lambda pod: (-pod.priority, rank(pod.id)))
-        )
+        in_order = sorted(chain(*self._equivalence_groups), key=lambda pod: (-pod.priority, rank(pod.id)))
+        waiting_pods = PodsWithoutNode(in_order)
         for round_count in count(1):
             if not upcoming_nodes or len(scale_up.nodes) >= max_nodes:
                 break
@@ -147,19 +145,18 @@ class ScaleUpRound:
         tied_options.sort(key=lambda option: rank(option.group.name))
         nodes = self.new_nodes(tied_options[0], rank)
         scale_up = ScaleUp(nodes, unmodeled=list(self._assumptions(nodes)))
-        chosen_candidate = self._usable_candidates[tied_options[0].group.name]
-        if chosen_candidate.upcoming_nodes:
-            node_count_text = plural(chosen_candidate.group.upcoming_nodes, "node")
-            scale_up.notes.append(f"node group {chosen_candidate.group.name} had already requested {node_count_text}")
+        chosen = self._usable_candidates[tied_options[0].group.name]
+        if chosen.upcoming_nodes:
+            node_count_text = plural(chosen.group.upcoming_nodes, "node")
+            scale_up.notes.append(f"node group {chosen.group.name} had already requested {node_count_text}")
         competing_options = [
-            tied_option
-            for tied_option in tied_options
-            if self._usable_candidates[tied_option.group.name].best_fit.schedulable_classes
-            & chosen_candidate.best_fit.schedulable_classes
+            option
+            for option in tied_options
+            if self._usable_candidates[option.group.name].best_fit.schedulable_classes
+            & chosen.best_fit.schedulable_classes
         ]
-        if not {tied_option.group for tied_option in competing_options} <= {
-            c.group for c in self._similar_groups(chosen_candidate)
-        }:
+        similar_groups = {candidate.group for candidate in self._similar_groups(chosen)}
+        if any(option.group not in similar_groups for option in competing_options):
             group_names_text = join_with_or(sorted(option.group.name for option in competing_options))
             choice_note = f"Cluster Autoscaler may choose {group_names_text}; assuming the least wasteful"
             (scale_up.unmodeled if self._choice_matters(competing_options) else scale_up.notes).append(choice_note)
@@ -171,9 +168,8 @@ class ScaleUpRound:
         for candidate in [c for c in usable_candidates if c.upcoming_nodes][:1] or usable_candidates:
             template = candidate.best_fit.template
             pod_groups = [self._equivalence_groups[index] for index in sorted(candidate.best_fit.schedulable_classes)]
-            if nodes := estimate_nodes(
-                self._snapshot, template, pod_groups, self._max_nodes(candidate), self._version_rules
-            ):
+            max_nodes = self._max_nodes(candidate)
+            if nodes := estimate_nodes(self._snapshot, template, pod_groups, max_nodes, self._version_rules):
                 options.append(ExpansionOption(candidate.group, template.node, nodes))
         return options
 
@@ -205,11 +201,11 @@ class ScaleUpRound:
         if not self._flags.balance_similar_node_groups or candidate.upcoming_nodes:
             return [candidate]
         return [candidate] + [
-            other_candidate
-            for other_candidate in self._usable_candidates.values()
-            if other_candidate is not candidate
-            and other_candidate.best_fit.schedulable_classes >= candidate.best_fit.schedulable_classes
-            and are_nodes_similar(candidate.best_fit.node_info, other_candidate.best_fit.node_info, self._flags)
+            other
+            for other in self._usable_candidates.values()
+            if other is not candidate
+            and other.best_fit.schedulable_classes >= candidate.best_fit.schedulable_classes
+            and are_nodes_similar(candidate.best_fit.node_info, other.best_fit.node_info, self._flags)
         ]
 
     def _max_nodes(self, candidate: GroupCandidate) -> int:
@@ -223,17 +219,13 @@ class ScaleUpRound:
 
     def _choice_matters(self, tied_options: Sequence[ExpansionOption]) -> bool:
         """Return whether one choice could use up capacity that other pods depend on."""
-        if any(
-            limit.cap_node_count(len(tied_option.nodes) + 1, tied_option.template) <= len(tied_option.nodes)
-            for tied_option in tied_options
-            for limit in self._limits
-        ):
-            return True
+        for option, limit in product(tied_options, self._limits):
+            if limit.cap_node_count(len(option.nodes) + 1, option.template) <= len(option.nodes):
+                return True
         candidates = [self._usable_candidates[option.group.name] for option in tied_options]
-        return any(
-            first_candidate.best_fit.schedulable_classes != second_candidate.best_fit.schedulable_classes
-            for first_candidate, second_candidate in combinations(candidates, 2)
-        ) and any(len(option.nodes) >= self._max_nodes(c) for option, c in zip(tied_options, candidates, strict=True))
+        if len({candidate.best_fit.schedulable_classes for candidate in candidates}) <= 1:
+            return False
+        return any(len(option.nodes) >= self._max_nodes(c) for option, c in zip(tied_options, candidates, strict=True))
 
     def _assumptions(self, nodes: Sequence[NewNode]) -> Iterator[str]:
         added_by_group = Counter(new_node.pool for new_node in nodes)

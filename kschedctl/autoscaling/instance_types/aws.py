@@ -77,10 +77,8 @@ def aws_instance_type(
     Raises:
         InputError: A kubelet setting is neither a quantity nor a percentage.
     """
-    labels = {
-        ARCH: ec2_type.arch,
-        OS: "windows" if node_class.is_windows else "linux",
-    } | aws_labels.labels_from_ec2_type(ec2_type)
+    labels = {ARCH: ec2_type.arch, OS: "windows" if node_class.is_windows else "linux"}
+    labels |= aws_labels.labels_from_ec2_type(ec2_type)
     if windows_build := _WINDOWS_BUILDS.get(node_class.ami_family.lower()):
         labels["node.kubernetes.io/windows-build"] = windows_build
     capacity = _capacity(ec2_type, node_class)

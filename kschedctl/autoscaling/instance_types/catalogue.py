@@ -72,19 +72,16 @@ def read_catalogue(document: Document, directory: Path) -> tuple[CatalogueEntry,
     return tuple(entry_by_name.values())
 
 
-def _parse_entry(
-    document: Document, shape_index: int, node_type: Mapping[str, Any], directory: Path
-) -> CatalogueEntry:
+def _parse_entry(document: Document, index: int, node_type: Mapping[str, Any], directory: Path) -> CatalogueEntry:
     source_fields = [name for name in _NODE_SOURCE_FIELDS if name in node_type]
     if len(source_fields) != 1:
-        raise InputError("expected exactly one of like, file or node", place=document.place("shapes", shape_index))
-    source_path, template = ("shapes", shape_index, source_fields[0]), None
+        raise InputError("expected exactly one of like, file or node", place=document.place("shapes", index))
+    source_path, template = ("shapes", index, source_fields[0]), None
     if "like" not in node_type:
-        nodes = (
-            load_node_templates(str(directory / node_type["file"]))
-            if "file" in node_type
-            else _inline_nodes(document, shape_index, node_type)
-        )
+        if "file" in node_type:
+            nodes = load_node_templates(str(directory / node_type["file"]))
+        else:
+            nodes = _inline_nodes(document, index, node_type)
         if len(nodes) != 1:
             raise InputError(f"expected one Node, found {len(nodes)}", place=document.place(*source_path))
         metadata = nodes[0].metadata
@@ -102,10 +99,10 @@ def _parse_entry(
     )
 
 
-def _inline_nodes(document: Document, shape_index: int, node_type: Mapping[str, Any]) -> list[Node]:
+def _inline_nodes(document: Document, index: int, node_type: Mapping[str, Any]) -> list[Node]:
     node = node_type["node"]
     if (unknown_field_message := unknown_field_text(node, Node)) is not None:
-        raise InputError(unknown_field_message, place=document.place("shapes", shape_index, "node"))
+        raise InputError(unknown_field_message, place=document.place("shapes", index, "node"))
     metadata = node.get("metadata") or {}
     if isinstance(metadata, Mapping):
         metadata = {"name": node_type["name"], **metadata}
@@ -113,6 +110,4 @@ def _inline_nodes(document: Document, shape_index: int, node_type: Mapping[str, 
     try:
         return [obj for obj in load(["-"], stdin=BytesIO(manifest.encode())).objects if isinstance(obj, Node)]
     except KschedError as error:
-        raise InputError(
-            error.message, place=document.place("shapes", shape_index, "node"), hint=error.hint
-        ) from error
+        raise InputError(error.message, place=document.place("shapes", index, "node"), hint=error.hint) from error

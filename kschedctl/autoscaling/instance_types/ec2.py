@@ -133,9 +133,7 @@ def read_ec2_types(document: Document) -> tuple[Ec2InstanceType, ...]:
     try:
         ec2_types = decode(document.data, _Ec2Response).instance_types
     except SchemaMismatchError as error:
-        raise_all(
-            [InputError(mismatch.message, place=document.place(*mismatch.path)) for mismatch in error.mismatches]
-        )
+        raise_all([InputError(each.message, place=document.place(*each.path)) for each in error.mismatches])
     for index, ec2_type in enumerate(ec2_types):
         required_fields = {
             "InstanceType": ec2_type.instance_type,

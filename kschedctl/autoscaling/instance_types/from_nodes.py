@@ -52,17 +52,13 @@ def instance_types_from_nodes(nodes: Iterable[Node], csi_nodes: Iterable[CsiNode
             type_and_class = (type_name, node_class)
             sample_nodes[type_and_class] = max(sample_nodes.get(type_and_class, node), node, key=_resource_count)
             offerings_by_type.setdefault(type_name, set()).add(_offering(node))
-    instance_types = (
-        replace(
-            instance_type_from_node(type_name, node, csi_nodes_by_name.get(node.name)),
-            offerings=tuple(
-                sorted(offerings_by_type[type_name], key=lambda offering: (offering.zone, offering.capacity_type))
-            ),
-            node_class=node_class,
-            like=node.name,
+    instance_types = []
+    for (type_name, node_class), node in sorted(sample_nodes.items()):
+        instance_type = instance_type_from_node(type_name, node, csi_nodes_by_name.get(node.name))
+        offerings = sorted(offerings_by_type[type_name], key=lambda offering: (offering.zone, offering.capacity_type))
+        instance_types.append(
+            replace(instance_type, offerings=tuple(offerings), node_class=node_class, like=node.name)
         )
-        for (type_name, node_class), node in sorted(sample_nodes.items())
-    )
     return InstanceTypes(tuple(instance_types), partial=True)
 
 
@@ -105,10 +101,8 @@ def _capacity_and_overhead(node: Node) -> tuple[ResourceList, ResourceList]:
 
 def _offering(node: Node) -> Offering:
     labels = node.metadata.labels
-    return Offering(
-        zone_from_labels(labels),
-        SPOT if any(labels.get(label_key) == label_value for label_key, label_value in _SPOT_LABELS) else ON_DEMAND,
-    )
+    is_spot = any(labels.get(key) == value for key, value in _SPOT_LABELS)
+    return Offering(zone_from_labels(labels), SPOT if is_spot else ON_DEMAND)
 
 
 def _resource_count(node: Node) -> int:

@@ -48,11 +48,10 @@ class InstanceTypeFile(Struct, frozen=True):
             InputErrors: Several nodes were not found.
         """
         node_class = node_class or AwsNodeClass()
-        instance_types = (
-            self._resolve_ec2_types(nodes, node_class)
-            if self.ec2_types
-            else self._resolve_catalogue(nodes, csi_nodes, node_class.zones)
-        )
+        if self.ec2_types:
+            instance_types = self._resolve_ec2_types(nodes, node_class)
+        else:
+            instance_types = self._resolve_catalogue(nodes, csi_nodes, node_class.zones)
         return InstanceTypes(tuple(instance_types), self.is_partial, self.path)
 
     def _resolve_ec2_types(self, nodes: Sequence[Node], node_class: AwsNodeClass) -> Iterator[InstanceType]:
@@ -73,26 +72,24 @@ class InstanceTypeFile(Struct, frozen=True):
         cluster_labels, csi_nodes_by_name = (ClusterLabels(nodes), {csi_node.name: csi_node for csi_node in csi_nodes})
         sorted_nodes = sorted(nodes, key=lambda node: node.name)
         problems: list[KschedError] = []
-        for catalogue_entry in self.entries:
+        for entry in self.entries:
             try:
-                node = catalogue_entry.template or select_nodes(sorted_nodes, catalogue_entry.like_node)[0]
+                node = entry.template or select_nodes(sorted_nodes, entry.like_node)[0]
             except KschedError as error:
-                problems.append(InputError(error.message, place=catalogue_entry.location, hint=error.hint))
+                problems.append(InputError(error.message, place=entry.location, hint=error.hint))
                 continue
-            like_node = node.name if catalogue_entry.like_node else ""
-            instance_type = instance_type_from_node(catalogue_entry.name, node, csi_nodes_by_name.get(like_node))
+            like_node = node.name if entry.like_node else ""
+            instance_type = instance_type_from_node(entry.name, node, csi_nodes_by_name.get(like_node))
             (offering,) = instance_type.offerings
-            zones = catalogue_entry.zones or (
-                default_zones if default_zones and not offering.zone else [offering.zone]
-            )
+            zones = entry.zones or (default_zones if default_zones and not offering.zone else [offering.zone])
             kubelet_labels = cluster_labels.with_kubelet_labels(node.metadata.labels)
             yield replace(
                 instance_type,
                 labels=instance_type.labels | {OS: kubelet_labels[OS], ARCH: kubelet_labels[ARCH]},
-                offerings=tuple(replace(offering, zone=zone, price=catalogue_entry.price) for zone in zones),
+                offerings=tuple(replace(offering, zone=zone, price=entry.price) for zone in zones),
                 like=like_node,
                 template=node,
-                limit=catalogue_entry.limit,
+                limit=entry.limit,
             )
         raise_all(problems)
 
@@ -106,7 +103,6 @@ def load_instance_types(path: str, stdin: BinaryIO | None = None) -> InstanceTyp
     """
     document = load_document(path, stdin)
     if isinstance(document.data, Mapping) and "InstanceTypes" in document.data:
-        return InstanceTypeFile(
-            path, ec2_types=read_ec2_types(document), is_partial=bool(document.data.get("NextToken"))
-        )
+        is_partial = bool(document.data.get("NextToken"))
+        return InstanceTypeFile(path, ec2_types=read_ec2_types(document), is_partial=is_partial)
     return InstanceTypeFile(path, read_catalogue(document, Path(path).parent))

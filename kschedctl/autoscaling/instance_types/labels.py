@@ -40,20 +40,17 @@ class ClusterLabels:
             arch_counts[labels.get(ARCH, "amd64")] += 1
             if zone := zone_from_labels(labels):
                 zone_counts[zone] += 1
-                for label_key in filter(_is_location_key, labels):
-                    labeled_node_counts[label_key, zone] += 1
-                    if (
-                        self._values_by_zone.setdefault(label_key, {}).setdefault(zone, labels[label_key])
-                        != labels[label_key]
-                    ):
-                        self._non_zonal_keys.add(label_key)
+                for key in filter(_is_location_key, labels):
+                    labeled_node_counts[key, zone] += 1
+                    if self._values_by_zone.setdefault(key, {}).setdefault(zone, labels[key]) != labels[key]:
+                        self._non_zonal_keys.add(key)
         # A CSI driver may skip some nodes, but `security-zone: dmz` on some nodes describes a pool.
         self._non_zonal_keys.update(
-            label_key
-            for (label_key, zone), labeled_count in labeled_node_counts.items()
+            key
+            for (key, zone), labeled_count in labeled_node_counts.items()
             if labeled_count < zone_counts[zone]
-            and self._values_by_zone[label_key][zone] != zone
-            and not label_key.startswith(("topology.", "failure-domain."))
+            and self._values_by_zone[key][zone] != zone
+            and not key.startswith(("topology.", "failure-domain."))
         )
         self.zones = tuple(sorted(zone_counts))
         self.architectures = tuple(sorted(arch_counts, key=lambda name: (-arch_counts[name], name)))

@@ -91,9 +91,8 @@ class InstanceTypes(Struct, frozen=True):
     @property
     def has_prices(self) -> bool:
         """Whether every offering has a price."""
-        return bool(self.types) and all(
-            offering.price is not None for instance_type in self.types for offering in instance_type.offerings
-        )
+        offerings = (offering for instance_type in self.types for offering in instance_type.offerings)
+        return bool(self.types) and all(offering.price is not None for offering in offerings)
 
     def for_node_class(self, node_class: str) -> tuple[InstanceType, ...]:
         """Return one type per name, preferring the figures observed with a node class."""

@@ -24,8 +24,7 @@ def cluster_caveats(api: ApiReader) -> Iterator[str]:
         if api.all(kind):
             yield f"{kind.__name__} objects are not simulated"
     if any(
-        not (node_claim.status.provider_id or node_claim.status.node_name or node_claim.is_deleting)
-        for node_claim in api.all(NodeClaim)
+        not (claim.status.provider_id or claim.status.node_name or claim.is_deleting) for claim in api.all(NodeClaim)
     ):
         yield "NodeClaims that have not launched yet are ignored; Karpenter waits for them"
     for pool in api.all(NodePool):
@@ -46,12 +45,9 @@ def launch_caveats(
     pool = claim.template.pool
     spec = pool.spec.template.spec
     kubelet = (api.find(Ec2NodeClass, spec.node_class_ref.name) or Ec2NodeClass()).spec.kubelet
-    has_kubelet_overrides = (
-        kubelet.kube_reserved or kubelet.system_reserved or kubelet.eviction_hard or kubelet.pods_per_core
-    )
-    if new_node.instance_type in class_types.borrowed_types and (
-        has_kubelet_overrides or EPHEMERAL_STORAGE in claim.requested
-    ):
+    has_overrides = kubelet.kube_reserved or kubelet.system_reserved or kubelet.eviction_hard or kubelet.pods_per_core
+    is_borrowed = new_node.instance_type in class_types.borrowed_types
+    if is_borrowed and (has_overrides or EPHEMERAL_STORAGE in claim.requested):
         yield f"the disk size and reserved resources of {new_node.instance_type} come from another node class"
     if spec.node_class_ref.is_ec2 and _is_within_memory_margin(api, claim, class_types, new_node):
         yield (
@@ -78,10 +74,8 @@ def launch_caveats(
         yield "no DaemonSets in the input (kubectl get daemonsets -A), so new nodes lack their pods"
     if class_types.assumes_defaults:
         yield f"node class {spec.node_class_ref.name} is not in the input; assuming default kubelet settings"
-    daemon_specs = [
-        *(daemon_set.spec.template.spec for daemon_set in api.all(DaemonSet)),
-        *(pod.spec for pod in class_types.sample_daemon_pods),
-    ]
+    daemon_specs = [daemon_set.spec.template.spec for daemon_set in api.all(DaemonSet)]
+    daemon_specs += [pod.spec for pod in class_types.sample_daemon_pods]
     for taint in spec.startup_taints:
         if all(first_untolerated_taint(daemon_spec.tolerations, [taint]) for daemon_spec in daemon_specs):
             yield f"NodePool {pool.name}: no DaemonSet tolerates startup taint {taint}; assuming it is removed"
@@ -108,9 +102,8 @@ def _is_device_plugin(daemon_set: DaemonSet, new_node: NewNode) -> bool:
     """Ignore node selectors, because feature discovery adds the labels that device plugins select later."""
     spec = daemon_set.spec.template.spec
     name_and_images = (daemon_set.name, *(container.image for container in spec.containers))
-    return any("device-plugin" in name for name in name_and_images) and not first_untolerated_taint(
-        spec.tolerations, new_node.node.spec.taints
-    )
+    is_plugin = any("device-plugin" in name for name in name_and_images)
+    return is_plugin and not first_untolerated_taint(spec.tolerations, new_node.node.spec.taints)
 
 
 def launch_notes(class_types: NodeClassTypes, new_node: NewNode) -> Iterator[str]:

@@ -47,11 +47,8 @@ class ExpectedDaemonPod:
         matched_types = 0
         while True:
             terms = self._node_term_alternatives[0]
-            passing_types = (
-                type_table.compatible_types(terms)
-                if conflicting_key(requirements, terms, is_well_known) is None
-                else 0
-            )
+            is_compatible = conflicting_key(requirements, terms, is_well_known) is None
+            passing_types = type_table.compatible_types(terms) if is_compatible else 0
             failing_types = type_mask & ~passing_types
             if not failing_types or len(self._node_term_alternatives) == 1:
                 return matched_types | (type_mask & passing_types)

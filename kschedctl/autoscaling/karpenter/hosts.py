@@ -63,8 +63,8 @@ class PlannedHost(ABC):
         """Plan a pod here, with the requirements and options that this leaves."""
         self.pods.append(pod)
         self.options = type_options
-        for resource_name, amount in pod_data.requests.items():
-            self.requested[resource_name] = self.requested.get(resource_name, 0) + amount
+        for name, amount in pod_data.requests.items():
+            self.requested[name] = self.requested.get(name, 0) + amount
         self._ports += pod_data.ports
         if pod_data.volumes:
             self.volumes |= pod_data.volumes
@@ -84,12 +84,10 @@ class PlannedClaim(PlannedHost):
 
     def options_fitting(self, pod: PodData) -> int:
         """Return the options that have the resources and host ports for another pod."""
-        template, requested_amounts = self.template, self.requested
+        template, requested = self.template, self.requested
         type_options = self.options & template.types_fitting_daemons
-        for resource_name, amount in pod.requests.items():
-            type_options &= template.available(resource_name).at_least(
-                requested_amounts.get(resource_name, 0) + amount
-            )
+        for name, amount in pod.requests.items():
+            type_options &= template.available(name).at_least(requested.get(name, 0) + amount)
             if not type_options:
                 return 0
         if pod.ports:
@@ -134,9 +132,9 @@ class ExistingHost(PlannedHost):
 
     def options_fitting(self, pod: PodData) -> int:
         """Return 1 if the node has the resources and host ports for another pod."""
-        free_amounts, requested_amounts = self._available_amounts, self.requested
-        for resource_name, amount in pod.requests.items():
-            if requested_amounts.get(resource_name, 0) + amount > free_amounts.get(resource_name, 0):
+        free_amounts, requested = self._available_amounts, self.requested
+        for name, amount in pod.requests.items():
+            if requested.get(name, 0) + amount > free_amounts.get(name, 0):
                 return 0
         if not self._is_loaded:
             self._load_details()
@@ -172,16 +170,11 @@ class ExistingHost(PlannedHost):
         self._is_loaded = True
         labels = dict(build_terms(self.state.labels | {HOSTNAME: self.hostname}))
         self.labels = PossibleLabels(labels)
-        expected_daemon_requests = sum_amounts(
-            daemon.requests for daemon in self._daemons if daemon.runs_on(self.taints, labels)
-        )
-        running_daemon_requests = sum_amounts(
-            pod_request_amounts(pod) for pod in self._running_pods if is_owned_by_kind(pod, "DaemonSet")
-        )
-        for resource_name in self._available_amounts:
-            self._available_amounts[resource_name] -= max(
-                expected_daemon_requests.get(resource_name, 0) - running_daemon_requests.get(resource_name, 0), 0
-            )
+        expected = sum_amounts(daemon.requests for daemon in self._daemons if daemon.runs_on(self.taints, labels))
+        running_daemons = (pod for pod in self._running_pods if is_owned_by_kind(pod, "DaemonSet"))
+        running = sum_amounts(map(pod_request_amounts, running_daemons))
+        for name in self._available_amounts:
+            self._available_amounts[name] -= max(expected.get(name, 0) - running.get(name, 0), 0)
         for pod in self._running_pods:
             self._ports += host_ports(pod.spec)
             if pod.spec.volumes:

@@ -129,42 +129,33 @@ class InstanceTypeTable:
         """Return the types whose labels can satisfy the terms."""
         return reduce(and_, (self._compatible_for_key(*term) for term in terms), self.all_types)
 
-    def _compatible_for_key(self, label_key: str, values: ValueSet) -> int:
-        if (label_key, values) not in self._compatible_cache:
-            masks = self.types_by_label_values(label_key)
+    def _compatible_for_key(self, key: str, values: ValueSet) -> int:
+        if (key, values) not in self._compatible_cache:
+            masks = self.types_by_label_values(key)
             mask = sum(type_mask for type_values, type_mask in masks.items() if type_values.overlaps(values))
-            if (
-                self._zone_labels is None
-                or values.allows_absence
-                or label_key == NODE_POOL
-                or not is_well_known(label_key)
-            ):
-                mask |= self.types_without_label(label_key)
-            self._compatible_cache[label_key, values] = mask
-        return self._compatible_cache[label_key, values]
+            if self._zone_labels is None or values.allows_absence or key == NODE_POOL or not is_well_known(key):
+                mask |= self.types_without_label(key)
+            self._compatible_cache[key, values] = mask
+        return self._compatible_cache[key, values]
 
     def launchable(self, requirements: Requirements) -> int:
         """Return the types that satisfy the requirements and have an available offering that does too."""
-        offered_types = reduce(
-            or_, (self._types_by_offering[key] for key in self._matching_offering_keys(requirements)), 0
-        )
-        return offered_types & self.compatible_types(requirements.items())
+        offered = (self._types_by_offering[key] for key in self._matching_offering_keys(requirements))
+        return reduce(or_, offered, 0) & self.compatible_types(requirements.items())
 
     def cheapest_offerings(self, type_mask: int, requirements: Requirements) -> list[tuple[int, Offering]]:
         """Return each type's index and its cheapest available offering that satisfies the requirements.
 
         The result is sorted by price and name. Offerings without a price come last, in input order.
         """
-        offering_keys = frozenset(self._matching_offering_keys(requirements))
-        if offering_keys not in self._cheapest_offering_cache:
+        keys = frozenset(self._matching_offering_keys(requirements))
+        if keys not in self._cheapest_offering_cache:
             cheapest_by_type: dict[int, Offering] = {}
             for type_index, offering in self._offerings_by_price:
-                if (offering.zone, offering.capacity_type) in offering_keys:
+                if (offering.zone, offering.capacity_type) in keys:
                     cheapest_by_type.setdefault(type_index, offering)
-            self._cheapest_offering_cache[offering_keys] = [
-                (1 << entry[0], entry) for entry in cheapest_by_type.items()
-            ]
-        return [entry for bit, entry in self._cheapest_offering_cache[offering_keys] if bit & type_mask]
+            self._cheapest_offering_cache[keys] = [(1 << entry[0], entry) for entry in cheapest_by_type.items()]
+        return [entry for bit, entry in self._cheapest_offering_cache[keys] if bit & type_mask]
 
     def allowed_offerings(self, type_index: int, requirements: Requirements) -> list[Offering]:
         """Return the available offerings of one type that satisfy the requirements."""

@@ -104,11 +104,9 @@ def _choose_offering(claim: PlannedClaim) -> tuple[InstanceType, Offering]:
     for capacity_type in CAPACITY_TYPES:
         requirements = intersect(claim.labels.requirements, [(CAPACITY_TYPE, single_value(capacity_type))])
         candidate_offerings += type_table.cheapest_offerings(type_options, requirements)[:1]
-    type_index, offering = (
-        min(candidate_offerings, key=lambda indexed_offering: indexed_offering[1].price or 0)
-        if is_filtered
-        else candidate_offerings[0]
-    )
+    if is_filtered:
+        candidate_offerings.sort(key=lambda indexed_offering: indexed_offering[1].price or 0)
+    type_index, offering = candidate_offerings[0]
     return type_table.types[type_index], offering
 
 

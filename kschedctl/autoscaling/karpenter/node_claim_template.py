@@ -110,9 +110,8 @@ class NodePoolTemplate:
             unmet_requirements = self._unmet_cache[labels, type_mask] = {}
             for label_key in self.min_values_keys:
                 allowed_values = labels.requirements[label_key]
-                if (distinct_count := len(self.table.distinct_values(type_mask, label_key, allowed_values))) < (
-                    allowed_values.min_values or 0
-                ):
+                distinct_count = len(self.table.distinct_values(type_mask, label_key, allowed_values))
+                if distinct_count < (allowed_values.min_values or 0):
                     unmet_requirements[label_key] = replace(allowed_values, min_values=distinct_count)
         return self._unmet_cache[labels, type_mask]
 

@@ -135,10 +135,8 @@ class NodeClassTypes:
         labels = {OS: kubelet_labels[OS], ARCH: kubelet_labels[ARCH]}
         if node_class_ref.is_ec2:
             labels[f"{aws_labels.PREFIX}cpu"] = str(parse_quantity(instance_type.capacity.get(CPU, 0)).value())
-        sample_node = api.find(Node, instance_type.like)
-        like_node = (
-            sample_node.name if sample_node and sample_node.metadata.first_label(_CONTROL_PLANE) is None else ""
-        )
+        sample = api.find(Node, instance_type.like)
+        like_node = sample.name if sample and sample.metadata.first_label(_CONTROL_PLANE) is None else ""
         return replace(instance_type, labels=labels | instance_type.labels, like=like_node)
 
     def _with_all_offerings(self, instance_type: InstanceType, aws_settings: AwsNodeClass) -> InstanceType:

@@ -71,14 +71,10 @@ class _Diagnosis:
         required_groups: Collection[TopologyGroup],
     ) -> None:
         self._pod, self._constraints, self._rules, self._required_groups = pod, constraints, rules, required_groups
+        required_terms = constraints.node_term_alternatives()[0]
         self._label_terms = (
             (PinKind.NODE_LABEL, "nodeSelector", "spec.nodeSelector", build_terms(constraints.node_selector)),
-            (
-                PinKind.NODE_LABEL,
-                "node affinity",
-                "spec.affinity.nodeAffinity",
-                constraints.node_term_alternatives()[0],
-            ),
+            (PinKind.NODE_LABEL, "node affinity", "spec.affinity.nodeAffinity", required_terms),
             (PinKind.PREFERENCE, "preferred node affinity", "spec.affinity.nodeAffinity", constraints.active_terms()),
         )
 
@@ -104,11 +100,11 @@ class _Diagnosis:
         labels = next((narrowed for narrowed in alternatives if not isinstance(narrowed, str)), labels)
         for rule in self._rules:
             key = rule.group.key
-            if not (
-                rule.allows_host(host.hostname)
-                if key == HOSTNAME
-                else rule.next_domain_choices(labels.requirements.get(key, ANY_VALUE))
-            ):
+            if key == HOSTNAME:
+                is_allowed = rule.allows_host(host.hostname)
+            else:
+                is_allowed = bool(rule.next_domain_choices(labels.requirements.get(key, ANY_VALUE)))
+            if not is_allowed:
                 yield self._topology_pin(rule.group)
 
     def _topology_pin(self, group: TopologyGroup) -> Pin:

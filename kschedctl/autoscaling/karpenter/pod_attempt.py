@@ -118,11 +118,8 @@ class PodAttempt:
             if not self._adds_requirements and not pod_data.volumes:
                 return host, labels, type_options
             if labels not in narrowing_cache:
-                narrowing_cache[labels] = [
-                    narrowing
-                    for narrowing in self._narrowed_requirements(labels)
-                    if isinstance(narrowing, PossibleLabels)
-                ]
+                narrowings = self._narrowed_requirements(labels)
+                narrowing_cache[labels] = [each for each in narrowings if isinstance(each, PossibleLabels)]
             for narrowed_labels in narrowing_cache[labels]:
                 attaching_types = host.options_attaching(pod_data.volumes) if pod_data.volumes else type_options
                 if remaining_types := _remaining_instance_types(host, narrowed_labels, type_options & attaching_types):

@@ -65,9 +65,8 @@ class PodBatch:
             else:
                 self.pods.append((pod, pod_data))
         if deleting_nodes:
-            self.pods += [
-                (pod, self._pod_data(pod)) for pod in api.pods_on(deleting_nodes) if self._is_reschedulable(pod)
-            ]
+            reschedulable = filter(self._is_reschedulable, api.pods_on(deleting_nodes))
+            self.pods += [(pod, self._pod_data(pod)) for pod in reschedulable]
 
     def in_queue_order(self) -> list[tuple[Pod, PodData]]:
         """Return the pods by descending CPU and memory, then oldest first."""
@@ -177,13 +176,10 @@ def _selector_problem(constraints: PodConstraints) -> str:
         return f"the pod avoids nodes with the label {NODE_POOL}"
     if any(term.match_fields for term in constraints.node_terms):
         return "node affinity with matchFields is not supported"
-    selector_requirements = [
-        NodeSelectorRequirement(label_key, "In", (v,)) for label_key, v in (constraints.node_selector or {}).items()
-    ]
-    for expression in (
-        *selector_requirements,
-        *(match_expression for term in constraints.node_terms for match_expression in term.match_expressions),
-    ):
+    node_selector = constraints.node_selector or {}
+    expressions = [NodeSelectorRequirement(key, "In", (value,)) for key, value in node_selector.items()]
+    expressions += [expression for term in constraints.node_terms for expression in term.match_expressions]
+    for expression in expressions:
         if is_restricted(expression.key):
             return f"the pod selects nodes by the restricted label {expression.key}"
         if problem := requirement_problem(expression.key, expression.operator, expression.values):

@@ -69,10 +69,8 @@ class Provisioner:
             NodePoolTemplate(pool, type_table, active_nodes, daemons, relax_min_values=settings.relax_min_values)
             for pool, type_table in sorted(pools, key=lambda p: (p[0].spec.weight or 0, p[0].name), reverse=True)
         ]
-        type_table_by_pool = {template.pool.name: template.table for template in self.templates}
-        self.existing_nodes = [
-            ExistingHost(node, api, daemons, _volume_limits(node, type_table_by_pool)) for node in active_nodes
-        ]
+        tables = {template.pool.name: template.table for template in self.templates}
+        self.existing_nodes = [ExistingHost(node, api, daemons, _volume_limits(node, tables)) for node in active_nodes]
         self.new_claims: list[PlannedClaim] = []
         self.errors: dict[str, list[ClaimStep]] = {}
         self.node_pins: dict[str, Pin | None] = {}
@@ -133,9 +131,8 @@ class Provisioner:
             return [ClaimStep.DRA]
         failed_steps: list[ClaimStep] = []
         for attempt in self._relaxations(pod_data):
-            fit_or_failures = attempt.first_fit(
-                chain(self.existing_nodes, self._claim_order.items)
-            ) or self._new_claim(attempt)
+            hosts = chain(self.existing_nodes, self._claim_order.items)
+            fit_or_failures = attempt.first_fit(hosts) or self._new_claim(attempt)
             if isinstance(fit_or_failures, tuple):
                 if self._finds_pins and isinstance(host := fit_or_failures[0], PlannedClaim):
                     self._record_pins(pod, pod_data, attempt, host)
@@ -168,14 +165,11 @@ class Provisioner:
             if not template.instance_types:
                 continue
             failed_step, type_options = ClaimStep.LIMITS, template.within_limits()
-            for outcome in (
-                attempt.try_new_claim(PlannedClaim(template, len(self.new_claims), type_options))
-                if type_options
-                else ()
-            ):
-                if not isinstance(outcome, ClaimFailure):
-                    return outcome
-                failed_step = outcome.step
+            if type_options:
+                for outcome in attempt.try_new_claim(PlannedClaim(template, len(self.new_claims), type_options)):
+                    if not isinstance(outcome, ClaimFailure):
+                        return outcome
+                    failed_step = outcome.step
             failed_steps.append(failed_step)
         return failed_steps
 
@@ -198,9 +192,8 @@ class Provisioner:
             return True
         truncation_key = claim.labels, claim.options
         if truncation_key not in self._truncated_options:
-            self._truncated_options[truncation_key] = sum(
-                1 << index for index, _ in claim.cheapest_offerings()[:_MAX_INSTANCE_TYPES]
-            )
+            cheapest = claim.cheapest_offerings()[:_MAX_INSTANCE_TYPES]
+            self._truncated_options[truncation_key] = sum(1 << index for index, _ in cheapest)
         claim.options = self._truncated_options[truncation_key]
         if self._settings.relax_min_values or not claim.template.unmet_min_values(claim.labels, claim.options):
             return True

@@ -90,12 +90,10 @@ class PoolDiagnosis:
         ]
 
     def _limit_reason(self, resources: Sequence[str]) -> NoScaleUpReason:
-        maxima, used = self._template.pool.spec.limits, self._template.used
+        maxima = self._template.pool.spec.limits
+        used = {name: in_scheduler_units(name, self._template.used.get(name, 0)) for name in resources}
         limits = tuple(
-            PoolLimit(
-                name, str(maxima[name]), format_resource_amount(name, in_scheduler_units(name, used.get(name, 0)))
-            )
-            for name in resources
+            PoolLimit(name, str(maxima[name]), format_resource_amount(name, used[name])) for name in resources
         )
         limits_text = ", ".join(
             f"limits.{limit.resource} ({limit.used} of {format_quantity(limit.resource, limit.maximum)} in use)"
@@ -111,12 +109,9 @@ class PoolDiagnosis:
             return self._explain_conflict(failure)
         if failure.step is ClaimStep.TOPOLOGY and self._class_types.table.types:
             message = f"no new node satisfies the {failure.kind or 'topology constraints'} on {key}"
-            depends_on_types = is_well_known(key) and key not in (ZONE, CAPACITY_TYPE, NODE_POOL)
-            return (
-                self._reason_with_partial_caveat(message, requirements)
-                if depends_on_types
-                else self._new_reason(message)
-            )
+            if is_well_known(key) and key not in (ZONE, CAPACITY_TYPE, NODE_POOL):  # it depends on the types
+                return self._reason_with_partial_caveat(message, requirements)
+            return self._new_reason(message)
         if failure.step is ClaimStep.VOLUME_LIMIT:
             return self._reason_with_partial_caveat("no instance type can attach that many volumes", requirements)
         if failure.step is ClaimStep.MIN_VALUES:
@@ -165,9 +160,8 @@ class PoolDiagnosis:
             subnet_zones = format_names(sorted(self._class_types.subnet_zones))
             node_class = self._template.pool.spec.template.spec.node_class_ref
             subnet_step = f"a subnet in a required zone (subnetSelectorTerms of {node_class.kind} {node_class.name})"
-            reason = self._new_reason(
-                f"the node class has no subnet for zone {_values_text(zones)}, only for {subnet_zones}"
-            )
+            message = f"the node class has no subnet for zone {_values_text(zones)}, only for {subnet_zones}"
+            reason = self._new_reason(message)
             pool_zones = self._template.labels.requirements.get(ZONE, ANY_VALUE)
             if any(zone in pool_zones for zone in self._class_types.subnet_zones):
                 return replace(reason, remedy=f"Select {subnet_step}")
@@ -175,15 +169,11 @@ class PoolDiagnosis:
         if unstated_label := self._unstated_label(requirements):
             message = f"some instance types do not state the label {unstated_label}; {_INSTANCE_TYPES_HINT}"
             return self._new_reason(message, NoScaleUpCode.UNKNOWN)
-        if launchable_types & self._template.instance_types:
-            if unlisted_resources := self._pod.requests.keys() & self._class_types.unlisted_resources:
-                message = (
-                    f"the EC2 file does not state {min(unlisted_resources)}; use a catalogue or omit --instance-types"
-                )
+        if usable_types := launchable_types & self._template.instance_types:
+            if unlisted := self._pod.requests.keys() & self._class_types.unlisted_resources:
+                message = f"the EC2 file does not state {min(unlisted)}; use a catalogue or omit --instance-types"
                 return self._new_reason(message, NoScaleUpCode.UNKNOWN)
-            reason = self._reason_with_partial_caveat(
-                self._shortage_message(launchable_types & self._template.instance_types), requirements
-            )
+            reason = self._reason_with_partial_caveat(self._shortage_message(usable_types), requirements)
             has_free_ports = launchable_types & self._template.with_free_ports(self._pod.ports)
             if reason.code is NoScaleUpCode.UNKNOWN or not has_free_ports:
                 return reason
@@ -235,10 +225,8 @@ class PoolDiagnosis:
             if values := sorted(table.distinct_values(1 << index, key, ANY_VALUE)):
                 example = f" (for {table.types[index].name})" * (key != INSTANCE_TYPE)
                 options[key] = f"{key}={values[0]}{example}"
-        reason = self._with_remedy(
-            reason, " or ".join(options.values()) or "instance types that fit the pod", alternative
-        )
-        return replace(reason, requirement=next(iter(options), ""))
+        allowed = " or ".join(options.values()) or "instance types that fit the pod"
+        return replace(self._with_remedy(reason, allowed, alternative), requirement=next(iter(options), ""))
 
     def _unstated_label(self, requirements: Requirements) -> str:
         """Return a required label whose value is unknown for a type that matches in every other respect."""
@@ -258,9 +246,8 @@ class PoolDiagnosis:
         for resource_name, amount in self._pod.requests.items():
             largest_free = self._template.available(resource_name).largest(type_mask)
             if amount > largest_free:
-                required_text, free_text = format_distinct_amounts(
-                    resource_name, (in_scheduler_units(resource_name, a) for a in (amount, max(largest_free, 0)))
-                )
+                amounts = (in_scheduler_units(resource_name, each) for each in (amount, max(largest_free, 0)))
+                required_text, free_text = format_distinct_amounts(resource_name, amounts)
                 message = f"no instance type has {required_text} {resource_name} free (at most {free_text})"
                 return message + self._overhead_clause(resource_name, amount, type_mask)
         return "no instance type fits all requests together with the DaemonSet pods"
@@ -284,10 +271,9 @@ class PoolDiagnosis:
         return self._new_reason(message)
 
     def _may_have_other_types(self, requirements: Requirements) -> bool:
-        allowed_type_names = requirements.get(INSTANCE_TYPE, ANY_VALUE)
-        return self._class_types.is_partial and (
-            allowed_type_names.is_complement or not allowed_type_names.values <= self._class_types.table.by_name.keys()
-        )
+        allowed = requirements.get(INSTANCE_TYPE, ANY_VALUE)
+        known_names = self._class_types.table.by_name.keys()
+        return self._class_types.is_partial and (allowed.is_complement or not allowed.values <= known_names)
 
     @property
     def _setting(self) -> str:

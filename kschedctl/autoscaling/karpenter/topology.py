@@ -74,25 +74,23 @@ class TopologyTracker:
                     group.record(domain)
 
     def _spread_group(
-        self, pod: PodData, constraints: PodConstraints, spread_constraint: TopologySpreadConstraint
+        self, pod: PodData, constraints: PodConstraints, spread: TopologySpreadConstraint
     ) -> TopologyGroup:
-        selector = spread_constraint.label_selector
+        selector = spread.label_selector
         if selector is not None:
-            present_label_keys = [key for key in spread_constraint.match_label_keys if key in pod.labels]
-            added_requirements = tuple(
-                LabelSelectorRequirement(key, "In", (pod.labels[key],)) for key in present_label_keys
-            )
-            selector = replace(selector, match_expressions=selector.match_expressions + added_requirements)
+            keys = [key for key in spread.match_label_keys if key in pod.labels]
+            added = tuple(LabelSelectorRequirement(key, "In", (pod.labels[key],)) for key in keys)
+            selector = replace(selector, match_expressions=selector.match_expressions + added)
         node_term_alternatives = constraints.node_term_alternatives()
-        honors_affinity = spread_constraint.node_affinity_policy != "Ignore"
-        honors_taints = spread_constraint.node_taints_policy == "Honor"
+        honors_affinity = spread.node_affinity_policy != "Ignore"
+        honors_taints = spread.node_taints_policy == "Honor"
         topology_group = TopologyGroup(
             TopologyKind.SPREAD,
-            spread_constraint.topology_key,
+            spread.topology_key,
             frozenset((pod.namespace,)),
             lenient_selector(selector),
-            spread_constraint.max_skew,
-            spread_constraint.min_domains or 0,
+            spread.max_skew,
+            spread.min_domains or 0,
             node_term_alternatives if honors_affinity and all(node_term_alternatives) else (),
             constraints.tolerations if honors_taints else None,
         )
@@ -125,14 +123,9 @@ class TopologyTracker:
             return existing_group
         self._groups_counting_pod.clear()
         self._add_pool_domains(group, tolerations)
-        for state_node in self._nodes if group.key != HOSTNAME else ():
-            domain = state_node.labels.get(group.key)
-            if (
-                domain is not None
-                and domain not in group.counts
-                and state_node.node
-                and self._counts_node(group, state_node.node)
-            ):
+        for each in self._nodes if group.key != HOSTNAME else ():
+            domain = each.labels.get(group.key)
+            if domain is not None and domain not in group.counts and each.node and self._counts_node(group, each.node):
                 group.counts[domain] = 0
         for namespace in group.namespaces:
             # A missing selector counts every existing pod, although it selects no new one.
@@ -178,23 +171,19 @@ class TopologyTracker:
                 continue
             affinity_key = pod.namespace, id(affinity)  # replicas share the object
             if affinity_key not in groups_by_affinity:
-                groups_by_affinity[affinity_key] = self._inverse_groups(
-                    pod.namespace, PodConstraints.from_spec(pod.spec)
-                )
+                constraints = PodConstraints.from_spec(pod.spec)
+                groups_by_affinity[affinity_key] = self._inverse_groups(pod.namespace, constraints)
             for topology_group in groups_by_affinity[affinity_key]:
                 if topology_group.key in node.metadata.labels:
                     topology_group.record(node.metadata.labels[topology_group.key])
 
 
-def _group_hash_key(topology_group: TopologyGroup, selector: LabelSelector | None) -> Hashable:
+def _group_hash_key(group: TopologyGroup, selector: LabelSelector | None) -> Hashable:
     selector_key = selector and (
         frozenset(selector.match_labels.items()),
-        frozenset(
-            (expression.key, expression.operator, _odd_count_items(expression.values))
-            for expression in selector.match_expressions
-        ),
+        frozenset((each.key, each.operator, _odd_count_items(each.values)) for each in selector.match_expressions),
     )
-    return (topology_group.kind, topology_group.key, topology_group.namespaces, topology_group.max_skew, selector_key)
+    return (group.kind, group.key, group.namespaces, group.max_skew, selector_key)
 
 
 def _odd_count_items(items: Iterable[Hashable]) -> frozenset[Hashable]:

@@ -98,10 +98,8 @@ class TopologyRule(Struct, frozen=True):
         if matching_domains := frozenset(domain for domain in domains if bool(pods_by_domain[domain]) == is_affinity):
             return [ValueSet(matching_domains)]
         if is_affinity and self._is_first_affinity_pod():
-            return [
-                single_value(domain)
-                for domain in sorted(domains or (d for d in pods_by_domain if d in self.pod_domains))
-            ]
+            choices = domains or (domain for domain in pods_by_domain if domain in self.pod_domains)
+            return [single_value(domain) for domain in sorted(choices)]
         return []
 
     def _least_populated(self, domains: Sequence[str]) -> list[ValueSet]:
