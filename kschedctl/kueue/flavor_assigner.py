@@ -68,9 +68,8 @@ class FlavorAssigner:
         low, high = 0, total_delta and total_delta + 1
         while low < high:
             middle = (low + high) // 2
-            reduced = self._assign(
-                [ps.count - delta * middle // total_delta for ps, delta in zip(pod_sets, deltas, strict=True)]
-            )
+            counts = [ps.count - delta * middle // total_delta for ps, delta in zip(pod_sets, deltas, strict=True)]
+            reduced = self._assign(counts)
             if not reduced.waiting or reduced.targets:
                 best, high = reduced, middle
             else:
@@ -217,10 +216,9 @@ class _FlavorChoice(Struct):
 
 def check_flavor(spec: PodSpec, flavor: ResourceFlavor) -> FlavorMismatch | None:
     """Return why a pod cannot use a flavor. Only requirements on the flavor's own label keys count."""
+    tolerations = (*spec.tolerations, *flavor.spec.tolerations)
     for taint in flavor.spec.node_taints:
-        if taint.is_hard and not is_tolerated(
-            (*spec.tolerations, *flavor.spec.tolerations), taint, allow_comparison=True
-        ):
+        if taint.is_hard and not is_tolerated(tolerations, taint, allow_comparison=True):
             return FlavorMismatch(flavor.name, taint)
     labels = flavor.spec.node_labels
     if spec.node_selector and any(labels.get(key, value) != value for key, value in spec.node_selector.items()):
@@ -229,12 +227,8 @@ def check_flavor(spec: PodSpec, flavor: ResourceFlavor) -> FlavorMismatch | None
     required = affinity and affinity.required_during_scheduling_ignored_during_execution
     if not required or not required.node_selector_terms:
         return None
-    matches = any(
-        all(
-            Requirement(rule.key, rule.operator, rule.values).accepts(labels[rule.key])
-            for rule in term.match_expressions
-            if rule.key in labels
-        )
-        for term in required.node_selector_terms
-    )
-    return None if matches else FlavorMismatch(flavor.name)
+    for term in required.node_selector_terms:
+        rules = (rule for rule in term.match_expressions if rule.key in labels)
+        if all(Requirement(rule.key, rule.operator, rule.values).accepts(labels[rule.key]) for rule in rules):
+            return None
+    return FlavorMismatch(flavor.name)

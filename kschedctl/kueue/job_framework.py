@@ -54,10 +54,9 @@ def _extract_priority(
     job_labels: Mapping[str, str], pod_sets: Sequence[KueuePodSet], objects: ObjectLister
 ) -> int | Waiting:
     if name := job_labels.get(PRIORITY_CLASS_LABEL):
-        workload_class = objects.find(WorkloadPriorityClass, name)
-        return (
-            workload_class.value if workload_class else Waiting(WaitCode.NO_WORKLOAD, f"WorkloadPriorityClass {name}")
-        )
+        if workload_class := objects.find(WorkloadPriorityClass, name):
+            return workload_class.value
+        return Waiting(WaitCode.NO_WORKLOAD, f"WorkloadPriorityClass {name}")
     if name := next(filter(None, (pod_set.template.spec.priority_class_name for pod_set in pod_sets)), None):
         if pod_class := objects.find(PriorityClass, name):
             return pod_class.value

@@ -149,9 +149,8 @@ class QueueManager:
         reasons = {preemption.reason for workload in self.workloads.values() for preemption in workload.preemptions}
         if reasons <= {IN_CLUSTER_QUEUE}:  # within one queue, the preemptor stays first in line
             return []
-        trial = QueueManager(
-            self.objects, [workload.source for workload in self.workloads.values()], retries_early=True
-        )
+        sources = [workload.source for workload in self.workloads.values()]
+        trial = QueueManager(self.objects, sources, retries_early=True)
         trial.settle()
         return [self.workloads[victim.source.namespace, victim.source.name] for victim in trial.endless]
 

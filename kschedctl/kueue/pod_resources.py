@@ -74,10 +74,8 @@ def _problems(spec: PodSpec, pod_total: Amounts, limit_ranges: list[LimitRange])
         for c in (*spec.init_containers, *spec.containers)
     ]
     pod_level = spec.resources or ResourceRequirements()
-    for name, requests, limits in (
-        *containers,
-        ("the pod", to_amounts(pod_level.requests), to_amounts(pod_level.limits)),
-    ):
+    pod = ("the pod", to_amounts(pod_level.requests), to_amounts(pod_level.limits))
+    for name, requests, limits in (*containers, pod):
         for resource in _greater_keys(requests, limits):
             yield Waiting(WaitCode.INVALID_RESOURCES, f"{name} requests more {resource} than its limit")
     for limit_range in limit_ranges:

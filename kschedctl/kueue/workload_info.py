@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.kueue.pod_resources import Amounts, PodResources, to_amounts
 from kschedctl.kueue.waiting import WaitCode, Waiting
 from kschedctl.objects.kueue import KueueAdmission, KueueWorkload, PodSetAssignment
-from kschedctl.objects.meta import TimedCondition
+from kschedctl.objects.meta import ResourceList, TimedCondition
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.times import epoch_seconds
 
@@ -113,15 +113,12 @@ class WorkloadInfo:
         admission = None
         conditions: tuple[TimedCondition, ...] = ()
         if self.assigned is not None:
-            assignments = (
-                PodSetAssignment(
-                    pod_set.name,
-                    pod_set.flavors,
-                    {name: f"{amount}m" if name == "cpu" else amount for name, amount in pod_set.amounts.items()},
-                    pod_set.count,
-                )
-                for pod_set in self.assigned
-            )
+            assignments = []
+            for pod_set in self.assigned:
+                amounts: ResourceList = {
+                    name: f"{amount}m" if name == "cpu" else amount for name, amount in pod_set.amounts.items()
+                }
+                assignments.append(PodSetAssignment(pod_set.name, pod_set.flavors, amounts, pod_set.count))
             admission = KueueAdmission(self.cluster_queue, tuple(assignments))
             reserved_time = _to_timestamp(self.reserved_at)
             conditions = (TimedCondition("QuotaReserved", "True", last_transition_time=reserved_time),)

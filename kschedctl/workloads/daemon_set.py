@@ -69,10 +69,8 @@ def matches_node(spec: PodSpec, node: Node) -> bool:
     labels = node.metadata.labels
     if any(labels.get(key) != value for key, value in (spec.node_selector or {}).items()):
         return False
-    required_affinity = spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
-    return required_affinity is None or any(
-        t.matches(labels, node.name) for t in lenient_node_terms(required_affinity)
-    )
+    required = spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
+    return required is None or any(t.matches(labels, node.name) for t in lenient_node_terms(required))
 
 
 def _tolerates(spec: PodSpec, node: Node, *taint_effects: str) -> bool:
@@ -116,14 +114,5 @@ def pinned_node(pod: Pod | AdmittedPod) -> str:
     affinity = pod.spec.affinity
     required_affinity = affinity.node_affinity.required if affinity and affinity.node_affinity else None
     terms = required_affinity.node_selector_terms if required_affinity else ()
-    name_requirements = [
-        match_field
-        for t in terms
-        for match_field in t.match_fields
-        if match_field.key == _NODE_NAME and match_field.operator == "In"
-    ]
-    return (
-        name_requirements[0].values[0]
-        if len(name_requirements) == 1 and name_requirements[0].values
-        else pod.spec.node_name
-    )
+    pins = [each for term in terms for each in term.match_fields if each.key == _NODE_NAME and each.operator == "In"]
+    return pins[0].values[0] if len(pins) == 1 and pins[0].values else pod.spec.node_name

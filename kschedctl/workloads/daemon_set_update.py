@@ -33,11 +33,9 @@ def update_limits(daemon_set: DaemonSet, desired_pod_count: int) -> DaemonUpdate
     Percentages are relative to `desired_pod_count`, the number of nodes that should run the pod, and are rounded up.
     """
     strategy = daemon_set.spec.update_strategy
-    rolling_update = strategy.rolling_update if strategy else None
-    max_unavailable = (
-        1 if rolling_update is None or rolling_update.max_unavailable is None else rolling_update.max_unavailable
-    )
-    max_surge = 0 if rolling_update is None or rolling_update.max_surge is None else rolling_update.max_surge
+    rolling = strategy.rolling_update if strategy else None
+    max_unavailable = 1 if rolling is None or rolling.max_unavailable is None else rolling.max_unavailable
+    max_surge = 0 if rolling is None or rolling.max_surge is None else rolling.max_surge
     limits = DaemonUpdateLimits(
         scaled_value(max_unavailable, desired_pod_count, round_up=True),
         scaled_value(max_surge, desired_pod_count, round_up=True),

@@ -49,10 +49,7 @@ def fails_after_evictions(job: Job, eviction_count: int) -> bool:
     """Return whether evicting some pods fails a Job. An unset limit is ignored, as older snapshots lack it."""
     spec = job.spec
     for rule in spec.pod_failure_policy.rules if spec.pod_failure_policy else ():
-        if any(
-            condition_pattern.type == "DisruptionTarget" and condition_pattern.status in ("", "True")
-            for condition_pattern in rule.on_pod_conditions
-        ):
+        if any(each.type == "DisruptionTarget" and each.status in ("", "True") for each in rule.on_pod_conditions):
             if rule.action != "Count":
                 return rule.action != "Ignore"
             break
@@ -76,9 +73,7 @@ def expand_job(job: Job, used_names: Container[str] = frozenset(), max_pods: int
     labels = generated_labels(job)
     pod_count, omitted_count = split_pod_count(concurrent_pods(job), max_pods, job)
     if job.spec.completion_mode == "Indexed":
-        pods = tuple(
-            _indexed_pod(job, completion_index, labels) for completion_index in _first_pending_indexes(job, pod_count)
-        )
+        pods = tuple(_indexed_pod(job, index, labels) for index in _first_pending_indexes(job, pod_count))
         return Expansion(pods, counted=omitted_count)
     pod_names = islice(generated_names(f"{job.name}-", used_names), pod_count)
     pods = tuple(pod_from_template(job.spec.template, job, name, labels=labels) for name in pod_names)
@@ -134,11 +129,8 @@ def _indexed_pod(job: Job, completion_index: int, labels: dict[str, str]) -> Pod
 
 def _first_pending_indexes(job: Job, pod_count: int) -> list[int]:
     """Return the lowest indexes that have neither succeeded nor permanently failed."""
-    finished_intervals = [
-        *_parse_intervals(job.status.completed_indexes),
-        *_parse_intervals(job.status.failed_indexes),
-    ]
-    return list(islice(_gaps(sorted(finished_intervals), job.spec.completions or 0), pod_count))
+    finished = sorted([*_parse_intervals(job.status.completed_indexes), *_parse_intervals(job.status.failed_indexes)])
+    return list(islice(_gaps(finished, job.spec.completions or 0), pod_count))
 
 
 def _gaps(intervals: Iterable[tuple[int, int]], index_limit: int) -> Iterator[int]:

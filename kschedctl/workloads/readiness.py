@@ -34,14 +34,10 @@ def is_starting(pod: Pod, now: float | None) -> bool:
     if status.phase != "Pending" or not pod.spec.node_name or pod.is_terminating or now is None:
         return False
     created_at = epoch_seconds(pod.metadata.creation_timestamp)
-    return (
-        created_at is not None
-        and now - created_at < _MAX_STARTUP_SECONDS
-        and all(
-            container.waiting_reason in _STARTUP_REASONS
-            for container in (*status.init_container_statuses, *status.container_statuses)
-        )
-    )
+    if created_at is None or now - created_at >= _MAX_STARTUP_SECONDS:
+        return False
+    containers = (*status.init_container_statuses, *status.container_statuses)
+    return all(container.waiting_reason in _STARTUP_REASONS for container in containers)
 
 
 def revision_of(pod: Pod) -> Revision | None:
@@ -66,10 +62,6 @@ def unready_revisions(objects: Iterable[TopLevel], now: float | None) -> frozens
         and not (is_ready(pod) or pod.is_terminating or pod.is_terminal or is_starting(pod, now))
         and pod.spec.node_name not in failed_nodes
     }
-    namespaces = {revision[0] for revision in revisions if revision}
-    revisions -= (
-        {revision_of(pod) for pod in bound_pods if pod.namespace in namespaces and is_ready(pod)}
-        if namespaces
-        else set()
-    )
+    if namespaces := {revision[0] for revision in revisions if revision}:
+        revisions -= {revision_of(pod) for pod in bound_pods if pod.namespace in namespaces and is_ready(pod)}
     return frozenset(filter(None, revisions))

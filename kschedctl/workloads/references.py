@@ -70,19 +70,17 @@ def match_reference(
 def _controlled_by(owner: ResolvedReference, objects: Sequence[TopLevel]) -> ResolvedReference | None:
     owner_key = (owner.kind.lower().partition(".")[0], owner.name)
     controlled = [
-        api_object
-        for api_object in objects
-        if api_object.namespace == owner.namespace
-        and isinstance(api_object, (Pod, *WORKLOAD_TYPES))
-        and (controller := api_object.metadata.controller) is not None
+        obj
+        for obj in objects
+        if obj.namespace == owner.namespace
+        and isinstance(obj, (Pod, *WORKLOAD_TYPES))
+        and (controller := obj.metadata.controller) is not None
         and (controller.kind.lower(), controller.name) == owner_key
     ]
-    workloads = [api_object for api_object in controlled if not isinstance(api_object, Pod)]
+    workloads = [obj for obj in controlled if not isinstance(obj, Pod)]
     # An Argo Rollout keeps the empty ReplicaSets of its old revisions.
-    active = [
-        workload for workload in workloads if not isinstance(workload, ReplicaSet) or workload.spec.replicas != 0
-    ]
-    references = [ResolvedReference.of(api_object) for api_object in active or workloads or controlled]
+    active = [each for each in workloads if not isinstance(each, ReplicaSet) or each.spec.replicas != 0]
+    references = [ResolvedReference.of(obj) for obj in active or workloads or controlled]
     if len(references) > 1:
         raise UsageError(
             f"{owner.kind}/{owner.name} controls {len(references)} {'workloads' if workloads else 'pods'}",

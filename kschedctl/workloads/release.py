@@ -135,9 +135,8 @@ class Release:
             step.objects.append(obj)
             if self.tool.has_waves:
                 step.awaited.append(obj)
-                if isinstance(obj, Job) or (
-                    isinstance(obj, Pod) and obj.spec.restart_policy in ("Never", "OnFailure")
-                ):
+                is_finite_pod = isinstance(obj, Pod) and obj.spec.restart_policy in ("Never", "OnFailure")
+                if is_finite_pod or isinstance(obj, Job):
                     step.finishing.append(obj)
 
     def _add_hooks(self, hooks: Iterable[TopLevel]) -> None:

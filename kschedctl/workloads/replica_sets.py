@@ -47,13 +47,11 @@ def expand_replicas(
         used_names: Pod names already used in the namespace.
         max_pods: See `split_pod_count`.
     """
-    generated_count, omitted_count = split_pod_count(
-        (replica_count(owner) or 0) if desired_count is None else desired_count, max_pods, owner
-    )
+    count = (replica_count(owner) or 0) if desired_count is None else desired_count
+    generated_count, omitted_count = split_pod_count(count, max_pods, owner)
     pod_names = islice(generated_names(f"{owner.name}-", used_names), generated_count)
-    return Expansion(
-        tuple(pod_from_template(owner.spec.template, owner, name) for name in pod_names), counted=omitted_count
-    )
+    pods = tuple(pod_from_template(owner.spec.template, owner, name) for name in pod_names)
+    return Expansion(pods, counted=omitted_count)
 
 
 def expand_deployment(
@@ -72,9 +70,8 @@ def expand_deployment(
         used_names: Pod names already used in the namespace.
         max_pods: See `split_pod_count`.
     """
-    generated_count, omitted_count = split_pod_count(
-        (replica_count(deployment) or 0) if desired_count is None else desired_count, max_pods, deployment
-    )
+    count = (replica_count(deployment) or 0) if desired_count is None else desired_count
+    generated_count, omitted_count = split_pod_count(count, max_pods, deployment)
     replica_set = current_replica_set(deployment, replica_sets)
     pods = expand_replicas(replica_set, generated_count, used_names).pods
     return Expansion(pods, (replica_set,), omitted_count)
@@ -82,23 +79,17 @@ def expand_deployment(
 
 def current_replica_set(deployment: Deployment, replica_sets: Iterable[ReplicaSet] = ()) -> ReplicaSet:
     """Find or create the ReplicaSet for a Deployment's current template."""
-    owned_replica_sets = [
-        replica_set for replica_set in replica_sets if is_owned_by_deployment(replica_set, deployment)
-    ]
-    # Revisions that differ only in ignored fields look identical. The current one has the replicas.
-    for replica_set in sorted(owned_replica_sets, key=lambda replica_set: replica_set.spec.replicas == 0):
-        if is_same_template(deployment.spec.template, replica_set.spec.template):
-            # Annotations may differ even so, and they control sidecar injection.
-            metadata = replace(
-                replica_set.spec.template.metadata, annotations=deployment.spec.template.metadata.annotations
-            )
-            template = replace(replica_set.spec.template, metadata=metadata)
-            return replace(
-                replica_set, spec=replace(replica_set.spec, replicas=deployment.spec.replicas, template=template)
-            )
-    hash_value = template_hash(replace(deployment.spec.template, kschedctl_digest=""))
-    hash_labels = {HASH_LABEL: hash_value}
     template = deployment.spec.template
+    owned = [each for each in replica_sets if is_owned_by_deployment(each, deployment)]
+    # Revisions that differ only in ignored fields look identical. The current one has the replicas.
+    for replica_set in sorted(owned, key=lambda replica_set: replica_set.spec.replicas == 0):
+        if is_same_template(template, live := replica_set.spec.template):
+            # Annotations may differ even so, and they control sidecar injection.
+            live = replace(live, metadata=replace(live.metadata, annotations=template.metadata.annotations))
+            spec = replace(replica_set.spec, replicas=deployment.spec.replicas, template=live)
+            return replace(replica_set, spec=spec)
+    hash_value = template_hash(replace(template, kschedctl_digest=""))
+    hash_labels = {HASH_LABEL: hash_value}
     hashed_metadata = replace(template.metadata, labels={**template.metadata.labels, **hash_labels})
     selector = deployment.spec.selector or LabelSelector(match_labels=template.metadata.labels)
     return ReplicaSet(
@@ -122,18 +113,14 @@ def with_rollback_template(
     live_deployment: Deployment, template: PodTemplateSpec, replica_sets: Iterable[ReplicaSet]
 ) -> Deployment:
     """Give a Deployment the template of the earlier, still scaled-up ReplicaSet that `template` returns to, if any."""
-    active_replica_sets = [
-        replica_set
-        for replica_set in replica_sets
-        if replica_set.spec.replicas != 0 and is_owned_by_deployment(replica_set, live_deployment)
+    active = [
+        each for each in replica_sets if each.spec.replicas != 0 and is_owned_by_deployment(each, live_deployment)
     ]
-    for replica_set in active_replica_sets if len(active_replica_sets) > 1 else ():
-        earlier_template = replica_set.spec.template
+    for replica_set in active if len(active) > 1 else ():
+        earlier, live = replica_set.spec.template, live_deployment.spec.template
         # ReplicaSets have no digest, so one that looks like the live template is no evidence of a rollback.
-        if is_same_template(template, earlier_template) and _comparable_template(
-            earlier_template
-        ) != _comparable_template(live_deployment.spec.template):
-            return replace(live_deployment, spec=replace(live_deployment.spec, template=earlier_template))
+        if is_same_template(template, earlier) and _comparable_template(earlier) != _comparable_template(live):
+            return replace(live_deployment, spec=replace(live_deployment.spec, template=earlier))
     return live_deployment
 
 
@@ -144,22 +131,17 @@ def is_same_template(template: PodTemplateSpec, other_template: PodTemplateSpec)
 
 def template_changed(old_template: PodTemplateSpec, new_template: PodTemplateSpec) -> bool | None:
     """Return whether a template changed, or None if only fields that the input lacks can differ."""
-    if [container.image for container in old_template.spec.containers] != [
-        container.image for container in new_template.spec.containers
-    ]:
+    if [each.image for each in old_template.spec.containers] != [each.image for each in new_template.spec.containers]:
         return True  # the usual change, and cheap to see
-    if new_template.kschedctl_digest == CHANGED_DIGEST or _comparable_template(old_template) != _comparable_template(
-        new_template
-    ):
+    is_marked = new_template.kschedctl_digest == CHANGED_DIGEST
+    if is_marked or _comparable_template(old_template) != _comparable_template(new_template):
         return True
     old_digest, new_digest = _template_digest(old_template), _template_digest(new_template)
     if old_digest and new_digest and UNKNOWN_DIGEST not in (old_digest, new_digest):
         return old_digest != new_digest
     # A snapshot drops most annotations, so only those on both sides can be compared.
-    annotations = new_template.metadata.annotations
-    return (
-        any(annotations.get(key, value) != value for key, value in old_template.metadata.annotations.items()) or None
-    )
+    old_annotations, new_annotations = old_template.metadata.annotations, new_template.metadata.annotations
+    return any(new_annotations.get(key, value) != value for key, value in old_annotations.items()) or None
 
 
 def with_changed_template(workload: _Rolled) -> _Rolled:
@@ -190,9 +172,8 @@ def _comparable_template(template: PodTemplateSpec) -> tuple[dict[str, str], obj
     labels = {key: value for key, value in template.metadata.labels.items() if key != HASH_LABEL}
     spec = default_pod_spec(reduce_object(Pod(spec=without_manifest(template.spec))).spec)
     # The digest covers local storage and the ServiceAccount, which older snapshots lack.
-    spec = replace(
-        spec, service_account_name="", volumes=tuple(volume for volume in spec.volumes if volume.has_source)
-    )
+    volumes = tuple(volume for volume in spec.volumes if volume.has_source)
+    spec = replace(spec, service_account_name="", volumes=volumes)
     grace_seconds = spec.termination_grace_period_seconds
     spec = replace(spec, termination_grace_period_seconds=_GRACE_SECONDS if grace_seconds is None else grace_seconds)
     return labels, canonical_spec(spec)

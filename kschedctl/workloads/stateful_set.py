@@ -50,9 +50,8 @@ def expand_missing_replicas(
     ordinals, present_ordinals = desired_ordinals(stateful_set), {*existing_ordinals}
     missing_count = ordinals.stop - ordinals.start - sum(i in ordinals for i in present_ordinals)
     generated_count, omitted_count = split_pod_count(missing_count, max_pods, stateful_set)
-    expansion = expand_stateful_set(
-        stateful_set, islice((i for i in ordinals if i not in present_ordinals), generated_count)
-    )
+    missing_ordinals = (i for i in ordinals if i not in present_ordinals)
+    expansion = expand_stateful_set(stateful_set, islice(missing_ordinals, generated_count))
     return Expansion(expansion.pods, expansion.others, omitted_count)
 
 
@@ -79,13 +78,8 @@ def pod_ordinal(name: str) -> int:
 def _new_pod(stateful_set: StatefulSet, ordinal: int, revision: str) -> Pod:
     name = f"{stateful_set.name}-{ordinal}"
     labels = {NAME_LABEL: name, INDEX_LABEL: str(ordinal), REVISION_LABEL: revision}
-    return pod_from_template(
-        stateful_set.spec.template,
-        stateful_set,
-        name,
-        labels=labels,
-        spec=_replica_spec(stateful_set, ordinal, stateful_set.spec.template.spec),
-    )
+    spec = _replica_spec(stateful_set, ordinal, stateful_set.spec.template.spec)
+    return pod_from_template(stateful_set.spec.template, stateful_set, name, labels=labels, spec=spec)
 
 
 def _replica_spec(stateful_set: StatefulSet, ordinal: int, spec: PodSpec) -> PodSpec:

@@ -73,11 +73,8 @@ def _derived_uid(key: str) -> str:
 def controller_references(obj: TopLevel) -> tuple[OwnerReference, ...]:
     """Return the owner references for an object that `obj` controls."""
     kind = KIND_BY_TYPE[type(obj)]
-    return (
-        OwnerReference(
-            api_version=kind.api_versions[0], kind=kind.kind, name=obj.name, uid=object_uid(obj), controller=True
-        ),
-    )
+    owner = OwnerReference(kind.api_versions[0], kind.kind, obj.name, object_uid(obj), controller=True)
+    return (owner,)
 
 
 def replica_count(workload: Workload) -> int | None:
