@@ -97,19 +97,14 @@ def _parses(parse: Callable[..., object], *arguments: object) -> bool:
 
 
 def _declare(name: str, overloads: Overloads, *, is_member_function: bool = True) -> Any:
-    return cel.FunctionDecl(
-        name,
-        [
-            cel.Overload(
-                f"k8s_{name.replace('.', '_')}_{i}",
-                result_type,
-                list(parameters),
-                is_member_function,
-                BUDGET.with_cost_tracking(name, implementation),
-            )
-            for i, (result_type, parameters, implementation) in enumerate(overloads)
-        ],
-    )
+    prefix = f"k8s_{name.replace('.', '_')}"
+    declared = [
+        cel.Overload(
+            f"{prefix}_{i}", result, list(parameters), is_member_function, BUDGET.with_cost_tracking(name, run)
+        )
+        for i, (result, parameters, run) in enumerate(overloads)
+    ]
+    return cel.FunctionDecl(name, declared)
 
 
 def _decode_quantity(encoded_quantity: dict[int, str]) -> int:
@@ -140,63 +135,43 @@ def _as_integer(encoded_quantity: dict[int, str]) -> int:
 
 
 def _quantity_functions() -> list[Any]:
-    def quantity_overload(
-        implementation: Callable[[int, int], Any], result_type: Any = _Type.BOOL
-    ) -> tuple[Any, Sequence[Any], Callable[..., Any]]:
-        return (
-            result_type,
-            [_QUANTITY, _QUANTITY],
-            lambda a, b: implementation(_decode_quantity(a), _decode_quantity(b)),
-        )
-
-    def semver_overload(
-        implementation: Callable[..., Any], result_type: Any = _Type.BOOL
-    ) -> tuple[Any, Sequence[Any], Callable[..., Any]]:
-        return (result_type, [_SEMVER, _SEMVER], lambda a, b: implementation(_decode_semver(a), _decode_semver(b)))
+    def comparisons(compare: Callable[[Any, Any], Any], result_type: Any = _Type.BOOL) -> Overloads:
+        return [
+            (result_type, [_QUANTITY, _QUANTITY], lambda a, b: compare(_decode_quantity(a), _decode_quantity(b))),
+            (result_type, [_SEMVER, _SEMVER], lambda a, b: compare(_decode_semver(a), _decode_semver(b))),
+        ]
 
     def sum_overloads(sign: int) -> Overloads:
+        def add(quantity: dict[int, str], nano: int) -> dict[int, str]:
+            return {0: str(_decode_quantity(quantity) + sign * nano)}
+
         return [
-            (
-                _QUANTITY,
-                [_QUANTITY, _QUANTITY],
-                lambda a, b: {0: str(_decode_quantity(a) + sign * _decode_quantity(b))},
-            ),
-            (_QUANTITY, [_QUANTITY, _Type.INT], lambda a, b: {0: str(_decode_quantity(a) + sign * _to_nano(b))}),
+            (_QUANTITY, [_QUANTITY, _QUANTITY], lambda a, b: add(a, _decode_quantity(b))),
+            (_QUANTITY, [_QUANTITY, _Type.INT], lambda a, b: add(a, _to_nano(b))),
         ]
 
     return [
         _declare("quantity", [(_QUANTITY, [_Type.STRING], _quantity)], is_member_function=False),
         _declare("isQuantity", [(_Type.BOOL, [_Type.STRING], is_quantity)], is_member_function=False),
-        _declare(
-            "isInteger",
-            [(_Type.BOOL, [_QUANTITY], lambda encoded_quantity: _decode_quantity(encoded_quantity) % 10**9 == 0)],
-        ),
+        _declare("isInteger", [(_Type.BOOL, [_QUANTITY], lambda value: _decode_quantity(value) % 10**9 == 0)]),
         _declare("asInteger", [(_Type.INT, [_QUANTITY], _as_integer)]),
-        _declare(
-            "asApproximateFloat",
-            [(_Type.DOUBLE, [_QUANTITY], lambda encoded_quantity: _decode_quantity(encoded_quantity) / 10**9)],
-        ),
+        _declare("asApproximateFloat", [(_Type.DOUBLE, [_QUANTITY], lambda value: _decode_quantity(value) / 10**9)]),
         _declare_sign(),
         _declare("add", sum_overloads(1)),
         _declare("sub", sum_overloads(-1)),
-        _declare("isLessThan", [quantity_overload(lambda a, b: a < b), semver_overload(lambda a, b: a < b)]),
-        _declare("isGreaterThan", [quantity_overload(lambda a, b: a > b), semver_overload(lambda a, b: a > b)]),
-        _declare("compareTo", [quantity_overload(_compare, _Type.INT), semver_overload(_compare, _Type.INT)]),
+        _declare("isLessThan", comparisons(lambda a, b: a < b)),
+        _declare("isGreaterThan", comparisons(lambda a, b: a > b)),
+        _declare("compareTo", comparisons(_compare, _Type.INT)),
     ]
 
 
 def _declare_sign() -> Any:
     """Declare both `q.sign()` (as documented) and `sign(q)` (as declared upstream), to accept either."""
-    overloads = [
-        cel.Overload(
-            f"k8s_sign_{is_member_function}",
-            _Type.INT,
-            [_QUANTITY],
-            is_member_function,
-            lambda encoded_quantity: _compare(_decode_quantity(encoded_quantity), 0),
-        )
-        for is_member_function in (False, True)
-    ]
+
+    def sign(quantity: dict[int, str]) -> int:
+        return _compare(_decode_quantity(quantity), 0)
+
+    overloads = [cel.Overload(f"k8s_sign_{each}", _Type.INT, [_QUANTITY], each, sign) for each in (False, True)]
     return cel.FunctionDecl("sign", overloads)
 
 
@@ -206,15 +181,10 @@ def _semver(text: str, normalize: bool = False) -> bytes:
 
 def _semver_functions() -> list[Any]:
     signatures: tuple[Sequence[Any], ...] = ([_Type.STRING], [_Type.STRING, _Type.BOOL])
+    is_semver = partial(_parses, semver.parse)
     return [
-        _declare(
-            "semver", [(_SEMVER, parameter_types, _semver) for parameter_types in signatures], is_member_function=False
-        ),
-        _declare(
-            "isSemver",
-            [(_Type.BOOL, parameter_types, partial(_parses, semver.parse)) for parameter_types in signatures],
-            is_member_function=False,
-        ),
+        _declare("semver", [(_SEMVER, types, _semver) for types in signatures], is_member_function=False),
+        _declare("isSemver", [(_Type.BOOL, types, is_semver) for types in signatures], is_member_function=False),
         _declare("major", [(_Type.INT, [_SEMVER], lambda encoded_version: _decode_semver(encoded_version).major)]),
         _declare("minor", [(_Type.INT, [_SEMVER], lambda encoded_version: _decode_semver(encoded_version).minor)]),
         _declare("patch", [(_Type.INT, [_SEMVER], lambda encoded_version: _decode_semver(encoded_version).patch)]),
@@ -374,16 +344,11 @@ def _regex_matches(text: str, pattern: str) -> Iterator[str]:
 def _other_functions() -> list[Any]:
     list_type = _Type.List(_Type.DYN)
     two_lists = [list_type, list_type]
+    scalars = (*_SCALARS, _SEMVER)
+    in_list: Overloads = [(_Type.BOOL, [list_type, item], _includes) for item in scalars]
+    in_scalar: Overloads = [(_Type.BOOL, [left, right], _cel_equals) for left in scalars for right in scalars]
     return [
-        _declare(
-            "includes",
-            [(_Type.BOOL, [list_type, item], _includes) for item in (*_SCALARS, _SEMVER)]
-            + [
-                (_Type.BOOL, [left_type, right_type], _cel_equals)
-                for left_type in (*_SCALARS, _SEMVER)
-                for right_type in (*_SCALARS, _SEMVER)
-            ],
-        ),
+        _declare("includes", [*in_list, *in_scalar]),
         _declare(ITERATION_FUNCTION, [(_Type.BOOL, [_Type.BOOL], _on_iteration)], is_member_function=False),
         _declare(EQUAL, [(_Type.BOOL, [list_type], _equal)], is_member_function=False),
         _declare(UNEQUAL, [(_Type.BOOL, [list_type], _unequal)], is_member_function=False),

@@ -67,9 +67,8 @@ class PolicyScope(Struct, frozen=True):
                 self.results[expression] = ExpressionFailure("cel-expr-python is not installed")
             except (RuntimeError, MemoryError, OverflowError, ValueError, UnsupportedError) as error:
                 name = re.search(r"undeclared reference to '(\w+)' .*\n.*\b\1\(", str(error))
-                self.results[expression] = ExpressionFailure(
-                    f"{name[1] + '()' if name else 'its CEL'} is not supported"
-                )
+                feature = f"{name[1]}()" if name else "its CEL"
+                self.results[expression] = ExpressionFailure(f"{feature} is not supported")
         return self.results[expression]
 
     def _run(self, expression: str) -> Any:
@@ -85,9 +84,8 @@ class PolicyScope(Struct, frozen=True):
             return ExpressionFailure(f"it reads {_unknown_reads[0]}")
         for pattern, wording in _CERTAIN_ERRORS:
             if match := re.search(pattern, result.value()):
-                return ExpressionFailure(
-                    f"expression '{expression}' resulted in error: {match.expand(wording)}", False
-                )
+                text = f"expression '{expression}' resulted in error: {match.expand(wording)}"
+                return ExpressionFailure(text, is_unknown=False)
         return ExpressionFailure(f"an expression fails here ({result.value().partition(': ')[2][:80]})")
 
     def _rewrite(self, expression: str, variables: dict[str, Any]) -> str:

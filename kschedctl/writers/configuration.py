@@ -57,17 +57,12 @@ def configuration_table(configuration: SchedulerConfiguration, display: DisplayO
     if configuration.gates.changed:
         gate_settings = (f"{name}={str(enabled).lower()}" for name, enabled in configuration.gates.changed.items())
         lines.append(f"feature gates: {', '.join(gate_settings)}")
-    plugin_config_by_profile = {
-        profile_data["schedulerName"]: profile_data["pluginConfig"]
-        for profile_data in effective_configuration(configuration)["profiles"]
-    }
+    profiles = effective_configuration(configuration)["profiles"]
+    plugin_configs = {each["schedulerName"]: each["pluginConfig"] for each in profiles}
     for profile in configuration.profiles:
         lines += ["", f"profile {profile.scheduler_name}"]
         lines += _align_rows(list(_extension_point_rows(profile)), display.width)
-        lines += [
-            "",
-            *_align_rows(list(_argument_rows(plugin_config_by_profile[profile.scheduler_name])), display.width),
-        ]
+        lines += ["", *_align_rows(list(_argument_rows(plugin_configs[profile.scheduler_name])), display.width)]
     for extender in configuration.extenders:
         lines += ["", f"extender {extender.url_prefix}"]
     return escape_workflow_commands("\n".join(map(safe_text, lines)))
@@ -85,15 +80,11 @@ def _extension_point_rows(profile: Profile) -> Iterator[tuple[str, str]]:
 def _argument_rows(plugin_configs: list[dict[str, Any]]) -> Iterator[tuple[str, str]]:
     """Format each plugin's nonempty arguments."""
     for plugin_config in plugin_configs:
-        plugin_args = plugin_config["args"]
-        if isinstance(plugin_args, dict):
-            plugin_args = {
-                key: value
-                for key, value in plugin_args.items()
-                if key not in _TYPE_META_KEYS and value not in ([], "")
-            }
-        if plugin_args:
-            yield plugin_config["name"], json.dumps(plugin_args, ensure_ascii=False)
+        args = plugin_config["args"]
+        if isinstance(args, dict):
+            args = {key: value for key, value in args.items() if key not in _TYPE_META_KEYS and value not in ([], "")}
+        if args:
+            yield plugin_config["name"], json.dumps(args, ensure_ascii=False)
 
 
 def _align_rows(rows: list[tuple[str, str]], width: int) -> Iterator[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator
+from functools import partial
 from xml.etree import ElementTree as Xml
 
 from kschedctl.reports.document import CAVEAT_LABEL
@@ -25,16 +26,14 @@ def junit_pieces(reports: Iterable[Gate], display: DisplayOptions) -> Iterator[s
     output of the suite. GitLab does not show that, so each unknown is also a skipped case, or an error if strict mode
     does not accept it.
     """
-    testsuites_element = Xml.Element("testsuites", name="kschedctl gate")
+    root = Xml.Element("testsuites", name="kschedctl gate")
     for report in map(with_safe_text, reports):
         for scenario in report.scenarios:
-            testsuites_element.append(_build_test_suite(scenario, display.allowed_caveats))
-    for counter_attribute in ("tests", "failures", "errors"):
-        testsuites_element.set(
-            counter_attribute, str(sum(int(suite.get(counter_attribute, "0")) for suite in testsuites_element))
-        )
-    Xml.indent(testsuites_element)
-    yield ('<?xml version="1.0" encoding="UTF-8"?>\n' + Xml.tostring(testsuites_element, encoding="unicode") + "\n")
+            root.append(_build_test_suite(scenario, display.allowed_caveats))
+    for counter in ("tests", "failures", "errors"):
+        root.set(counter, str(sum(int(suite.get(counter, "0")) for suite in root)))
+    Xml.indent(root)
+    yield ('<?xml version="1.0" encoding="UTF-8"?>\n' + Xml.tostring(root, encoding="unicode") + "\n")
 
 
 def _build_test_suite(scenario: ScenarioResult, allowed_caveats: Collection[str] | None) -> Xml.Element:
@@ -43,33 +42,26 @@ def _build_test_suite(scenario: ScenarioResult, allowed_caveats: Collection[str]
         suite.set("file", scenario.source.file)
     for expectation in scenario.expectations:
         suite.append(_build_test_case(scenario, expectation))
+    add_case = partial(Xml.SubElement, suite, "testcase")
+    class_name = _xml_safe(scenario.name)
     if scenario.error is not None:
-        test_case = Xml.SubElement(suite, "testcase", name="runs", classname=_xml_safe(scenario.name))
-        error = Xml.SubElement(test_case, "error", message=_xml_safe(scenario.error), type="error")
-        error.text = _xml_safe(scenario.error)
+        text = _xml_safe(scenario.error)
+        Xml.SubElement(add_case(name="runs", classname=class_name), "error", message=text, type="error").text = text
     for caveat in scenario.caveats:
         if caveat.blocks:
-            test_case = Xml.SubElement(
-                suite, "testcase", name=_xml_safe(caveat.summary), classname=_xml_safe(scenario.name)
-            )
+            test_case = add_case(name=_xml_safe(caveat.summary), classname=class_name)
             text = _xml_safe(_located(scenario, caveat.source or scenario.source, caveat.message))
             Xml.SubElement(test_case, "failure", message=_xml_safe(caveat.message), type=caveat.code).text = text
         elif caveat.may_change_answer:
             text = _xml_safe(f"{CAVEAT_LABEL}: {caveat.message}")
-            test_case = Xml.SubElement(suite, "testcase", name=text, classname=_xml_safe(scenario.name))
-            is_accepted = (
-                caveat.accepted
-                or allowed_caveats is None
-                or caveat.code in (*allowed_caveats, *scenario.allowed_caveats)
-            )
-            Xml.SubElement(test_case, "skipped" if is_accepted else "error", message=text).text = text
+            test_case = add_case(name=text, classname=class_name)
+            is_allowed = allowed_caveats is None or caveat.code in (*allowed_caveats, *scenario.allowed_caveats)
+            tag = "skipped" if caveat.accepted or is_allowed else "error"
+            Xml.SubElement(test_case, tag, message=text).text = text
     suite.set("tests", str(len(suite)))
-    system_out_lines = [
-        advice_text(scenario),
-        *(f"{CAVEAT_LABEL}: {text}" for _, text in caveat_facts(scenario.caveats)),
-    ]
-    if any(system_out_lines):
-        Xml.SubElement(suite, "system-out").text = _xml_safe("\n".join(filter(None, system_out_lines)))
+    output = [advice_text(scenario), *(f"{CAVEAT_LABEL}: {text}" for _, text in caveat_facts(scenario.caveats))]
+    if any(output):
+        Xml.SubElement(suite, "system-out").text = _xml_safe("\n".join(filter(None, output)))
     suite.set("failures", str(len(suite.findall("testcase/failure"))))
     suite.set("errors", str(len(suite.findall("testcase/error"))))
     suite.set("skipped", str(len(suite.findall("testcase/skipped"))))

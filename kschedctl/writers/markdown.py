@@ -115,9 +115,8 @@ def _render_block(block: RenderableBlock) -> Iterator[str]:
             if block.heading:
                 yield escape_markdown(block.heading)
             if block.no_wrap:
-                yield "\n".join(
-                    ["```shell", *(line.replace("```", "") for line in map(safe_text, block.lines)), "```"]
-                )
+                commands = (line.replace("```", "") for line in map(safe_text, block.lines))
+                yield "\n".join(["```shell", *commands, "```"])
                 return
             lines = list(map(escape_markdown, block.lines[: block.limits.get(OutputMedium.MARKDOWN)]))
             yield from lines if block.dim else ["\n".join(f"- {line}" for line in lines)]

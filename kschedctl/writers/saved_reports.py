@@ -52,16 +52,11 @@ def read_saved_reports(path: str, stdin: BinaryIO | None = None) -> SavedReports
     raw_reports = extract_reports(source.read())
     if raw_reports is None:
         raw_reports = _read_raw_reports(source, source_location)
-    elif not all(
-        isinstance(raw_report, Mapping) and raw_report.get("apiVersion") == API_VERSION for raw_report in raw_reports
-    ):
+    elif not all(isinstance(each, Mapping) and each.get("apiVersion") == API_VERSION for each in raw_reports):
         raise InputError(f"the page contains no {API_VERSION} report", place=source_location, hint=_HINT)
-    report_kind_names = (
-        {str(raw_report.get("kind")) for raw_report in raw_reports if isinstance(raw_report, Mapping)}
-        if isinstance(raw_reports, list)
-        else set()
-    )
-    kind = REPORT_KINDS.get(report_kind_names.pop()) if len(report_kind_names) == 1 else None
+    items = raw_reports if isinstance(raw_reports, list) else []
+    kind_names = {str(each.get("kind")) for each in items if isinstance(each, Mapping)}
+    kind = REPORT_KINDS.get(kind_names.pop()) if len(kind_names) == 1 else None
     if kind is None:
         raise InputError(f"unknown report kind; expected one of {', '.join(REPORT_KINDS)}", place=source_location)
     return SavedReports(kind, _decode_reports(raw_reports, kind, source_location), source_location)

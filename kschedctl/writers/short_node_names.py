@@ -59,10 +59,8 @@ class _Shortener:
             case list() | tuple():
                 return type(document_part)(map(self.apply, document_part))
             case Table():
-                return replace(
-                    self._shorten_fields(document_part, "columns", "notes"),
-                    rows=LazyRows(document_part.rows, self.apply),
-                )
+                table = self._shorten_fields(document_part, "columns", "notes")
+                return replace(table, rows=LazyRows(document_part.rows, self.apply))
             case Section():
                 blocks = list(blocks_for_medium(document_part.blocks, self._medium))
                 return Section(self.apply(document_part.title), self.apply(blocks), document_part.is_folded)

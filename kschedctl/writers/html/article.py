@@ -87,12 +87,8 @@ def _summary_end(blocks: Sequence[RenderableBlock]) -> int:
     counting from the reasons table if there is one. An essential table right after the facts is the result, so it
     belongs to the summary too.
     """
-    reasons_block_index = next(
-        (index for index, report_block in enumerate(blocks) if isinstance(report_block, ReasonsTable)), 0
-    )
-    end = 1 + next(
-        (i for i in range(reasons_block_index, len(blocks)) if isinstance(blocks[i], FactList)), reasons_block_index
-    )
+    start = next((index for index, each in enumerate(blocks) if isinstance(each, ReasonsTable)), 0)
+    end = 1 + next((i for i in range(start, len(blocks)) if isinstance(blocks[i], FactList)), start)
     for index, block in enumerate(blocks):
         if not isinstance(block, FactList):
             return max(end, index + 1) if isinstance(block, Table) and block.is_essential else end

@@ -252,12 +252,10 @@ def _checklist(checklist: Checklist) -> Markup:
     for check in sorted(checklist.checks, key=lambda check: check.passed):
         tone = Tone.YES if check.passed else Tone.NO
         findings = [
-            element("li", finding, element("span", f" at {location}", class_="dim"))
-            for finding, location in check.findings
+            element("li", each, element("span", f" at {place}", class_="dim")) for each, place in check.findings
         ]
-        list_items.append(
-            element("li", render_mark(tone), check.text, *([element("ul", *findings)] if findings else []))
-        )
+        finding_list = [element("ul", *findings)] if findings else []
+        list_items.append(element("li", render_mark(tone), check.text, *finding_list))
     description_elements = [element("p", checklist.description, class_="dim")] if checklist.description else []
     checks = element("ul", *list_items, class_="checks")
     if verdict.tone is Tone.YES:

@@ -65,14 +65,9 @@ def html_pieces(
 
 def _page_start(title: str) -> str:
     """Render everything that precedes the first document."""
-    content_security_policy = "; ".join(
-        (
-            "default-src 'none'",
-            f"style-src '{_digest(*_STYLES)}'",
-            f"script-src '{_digest(*_SCRIPTS)}'",
-            "base-uri 'none'",
-            "form-action 'none'",
-        )
+    content_security_policy = (
+        f"default-src 'none'; style-src '{_digest(*_STYLES)}'; script-src '{_digest(*_SCRIPTS)}'; "
+        "base-uri 'none'; form-action 'none'"
     )
     head_elements = [
         void_element("meta", charset="utf-8"),

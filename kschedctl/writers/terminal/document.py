@@ -107,9 +107,8 @@ def _on_one_screen(document: ReportDocument, display: DisplayOptions, seen_cavea
     display, medium = replace(display, width=max(display.width, SCREEN_WIDTH), color=False), OutputMedium.TABLE
 
     def height(renderables: Iterable[RenderableType]) -> int:
-        return sum(
-            ceil(cell_len(line) / display.width) or 1 for line in render_to_string(renderables, display).splitlines()
-        )
+        lines = render_to_string(renderables, display).splitlines()
+        return sum(ceil(cell_len(line) / display.width) or 1 for line in lines)
 
     if len(document.changes) > 1 and len("; ".join(document.changes)) > _MAX_CHANGES_LINES * display.width:
         document = replace(document, changes=[f"{plural(len(document.changes), 'change')}, see -o wide"])
@@ -194,9 +193,8 @@ def _checklist(block: Checklist) -> Iterator[RenderableType]:
     mark = _MARKS[block.headline.tone]
     indent = _INDENT if block.headline.text else 0
     if block.headline.text:
-        yield Text.assemble(
-            mark, " ", (safe_text(block.headline.text), "bold"), ("  " + safe_text(block.description), "dim")
-        )
+        description = ("  " + safe_text(block.description), "dim")
+        yield Text.assemble(mark, " ", (safe_text(block.headline.text), "bold"), description)
     if block.outcome:
         yield _indented(WrappedText(safe_text(block.outcome)), indent)
     for check in block.checks:

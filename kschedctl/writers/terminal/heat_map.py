@@ -43,15 +43,8 @@ def render_heat_map(heat_map: HeatMap, display: DisplayOptions, medium: OutputMe
             heading = "".join(f"{column_names[index]:>{cell_width}} " for index in column_range)
             lines.append(Text(f"{safe_text(heat_map.row_title):<{row_label_width}}{heading}".rstrip(), "dim"))
             for index, name in zip(row_indexes, row_names, strict=True):
-                lines.append(
-                    Text.assemble(
-                        f"{name:<{row_label_width}}",
-                        *(
-                            _cell_with_value(heat_map.cells[index][column_index], cell_width, display)
-                            for column_index in column_range
-                        ),
-                    )
-                )
+                cells = (_cell_with_value(heat_map.cells[index][each], cell_width, display) for each in column_range)
+                lines.append(Text.assemble(f"{name:<{row_label_width}}", *cells))
     else:
         lines += _shade_only_lines(heat_map, row_indexes, row_names, row_label_width, display)
     if omitted_count := len(heat_map.rows) - len(row_indexes):
@@ -72,11 +65,9 @@ def _shade_only_lines(
     columns_per_line = max(display.width - row_label_width, 1)
     for start in range(0, len(heat_map.columns), columns_per_line):
         column_range = range(start, min(start + columns_per_line, len(heat_map.columns)))
-        first_column_name = safe_text(heat_map.columns[column_range[0]])
-        last_column_name = safe_text(heat_map.columns[column_range[-1]])
-        yield Text(
-            f"{safe_text(heat_map.row_title):<{row_label_width}}{first_column_name} to {last_column_name}", "dim"
-        )
+        first = safe_text(heat_map.columns[column_range[0]])
+        last = safe_text(heat_map.columns[column_range[-1]])
+        yield Text(f"{safe_text(heat_map.row_title):<{row_label_width}}{first} to {last}", "dim")
         for index, name in zip(row_indexes, names, strict=True):
             shade_marks = [_shade(heat_map.cells[index][column_index], display) for column_index in column_range]
             yield Text.assemble(f"{name:<{row_label_width}}", *shade_marks)

@@ -61,9 +61,8 @@ def short_names(names: Collection[str], width: int, display: DisplayOptions) -> 
     ellipsis = "…" if display.unicode else ".."
     short_name_by_name = {name: name for name in names if len(name) <= width}
     for similar_names in _group_by_pattern(name for name in names if len(name) > width):
-        short_name_by_name |= _truncate_family(
-            similar_names, width - len(ellipsis), ellipsis, set(short_name_by_name.values())
-        )
+        used = set(short_name_by_name.values())
+        short_name_by_name |= _truncate_family(similar_names, width - len(ellipsis), ellipsis, used)
     return short_name_by_name
 
 
@@ -76,9 +75,7 @@ def _group_by_pattern(names: Iterable[str]) -> list[list[str]]:
     return list(names_by_pattern.values())
 
 
-def _truncate_family(
-    similar_names: list[str], max_width: int, ellipsis: str, used_short_names: Set[str]
-) -> dict[str, str]:
+def _truncate_family(similar_names: list[str], max_width: int, ellipsis: str, used: Set[str]) -> dict[str, str]:
     for truncate_name in (
         _drop_domain,
         _keep_outer_words,
@@ -90,11 +87,7 @@ def _truncate_family(
     ):
         short_name_by_name = {name: truncate_name(name, max_width, ellipsis) for name in similar_names}
         short_forms = set(short_name_by_name.values())
-        if (
-            "" not in short_forms
-            and len(short_forms) == len(similar_names)
-            and short_forms.isdisjoint(used_short_names)
-        ):
+        if "" not in short_forms and len(short_forms) == len(similar_names) and short_forms.isdisjoint(used):
             return short_name_by_name
     return {name: name for name in similar_names}
 
@@ -114,10 +107,8 @@ def _drop_domain(name: str, max_width: int, ellipsis: str) -> str:
 def _keep_outer_words(name: str, max_width: int, ellipsis: str) -> str:
     """Keep whole words from both ends, favoring the end, where a pool's nodes differ."""
     words = _WORDS.split(name)
-    kept_suffix = _longest_join(words[::-1], max_width * 2 // 3, lambda kept_words: "".join(reversed(kept_words)))
-    kept_prefix = _longest_join(
-        words, max_width - len(kept_suffix), lambda kept_words: "".join(kept_words).rstrip(_SEPARATORS)
-    )
+    kept_suffix = _longest_join(words[::-1], max_width * 2 // 3, lambda kept: "".join(reversed(kept)))
+    kept_prefix = _longest_join(words, max_width - len(kept_suffix), lambda kept: "".join(kept).rstrip(_SEPARATORS))
     return f"{kept_prefix}{ellipsis}{kept_suffix}" if kept_prefix and kept_suffix else ""
 
 
@@ -160,7 +151,5 @@ def _keep_start(name: str, max_width: int, ellipsis: str) -> str:
     return _keep_both_ends(name, max_width - 1, 1, ellipsis)
 
 
-def _keep_both_ends(name: str, prefix_length: int, suffix_length: int, ellipsis: str) -> str:
-    return (
-        f"{name[:prefix_length]}{ellipsis}{name[-suffix_length:]}" if prefix_length > 0 and suffix_length > 0 else ""
-    )
+def _keep_both_ends(name: str, head_length: int, tail_length: int, ellipsis: str) -> str:
+    return f"{name[:head_length]}{ellipsis}{name[-tail_length:]}" if head_length > 0 and tail_length > 0 else ""

@@ -99,9 +99,8 @@ class _Widths(Struct, frozen=True):
             () if len(", ".join(row.nodes)) <= nodes_width else _summarize_nodes(row.nodes, reasons) for row in rows
         ]
         nodes_to_name = [() if summary else row.nodes for row, summary in zip(rows, node_summaries, strict=True)]
-        cells = node_cells(
-            [[(name, "") for name in nodes] for nodes in nodes_to_name], nodes_width, display, wide=is_wide
-        )
+        entries = [[(name, "") for name in nodes] for nodes in nodes_to_name]
+        cells = node_cells(entries, nodes_width, display, wide=is_wide)
         node_count_texts = [str(len(row.nodes)) if row.nodes else "" for row in rows]
         node_column_texts = [summary or cell for summary, cell in zip(node_summaries, cells, strict=True)]
         reason_column = TextColumn(

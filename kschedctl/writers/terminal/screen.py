@@ -140,9 +140,8 @@ class _Screen:
 
     def _needs_footer(self) -> bool:
         """Whether a part is left out, and no other part points to `-o wide` already."""
-        return (self._is_shortened or any(not part.shown for part in self._parts)) and all(
-            part.shown in (0, part.size) for part in self._parts
-        )
+        is_cut = self._is_shortened or any(not part.shown for part in self._parts)
+        return is_cut and all(part.shown in (0, part.size) for part in self._parts)
 
     def _split_causes(self) -> list[_Part]:
         """Show and return the causes that leave the first next step on the screen. The others follow the steps."""

@@ -34,19 +34,16 @@ _WEIGHTS: Final = {CellKind.TEXT: 2, CellKind.NAME_CUT: 2, CellKind.NAMES: 1}
 def render_table(table: Table, display: DisplayOptions, medium: OutputMedium) -> RenderableType:
     """Render a table, or a list if the columns cannot fit without breaking names."""
     rows = list(table.rows[: table.limits.get(medium)])
-    columns, dropped_columns = _select_columns(
-        _to_columns(table.columns, rows), display.width, wide=medium is OutputMedium.WIDE
-    )
-    omitted_columns = [] if medium is OutputMedium.WIDE else _details_to_omit(columns, display.width)
+    wide = medium is OutputMedium.WIDE
+    columns, dropped = _select_columns(_to_columns(table.columns, rows), display.width, wide=wide)
+    omitted_columns = [] if wide else _details_to_omit(columns, display.width)
     columns = [column for column in columns if column not in omitted_columns]
     widths = _fit_column_widths(columns, display.width)
     if widths is None:
         body = _render_as_list(columns, rows, display)
     else:
-        body = _render_as_columns(columns, widths, rows, display, wide=medium is OutputMedium.WIDE)
-    constant_values = ", ".join(
-        f"{data.column.name} {data.texts[0]}" for data in dropped_columns if not data.is_all_zero
-    )
+        body = _render_as_columns(columns, widths, rows, display, wide=wide)
+    constant_values = ", ".join(f"{data.column.name} {data.texts[0]}" for data in dropped if not data.is_all_zero)
     footer = [*([f"Same in all rows: {constant_values}"] if constant_values else []), *table.notes]
     footer += [f"For the {column.title} column, see -o wide" for column in omitted_columns]
     if omitted_count := len(table.rows) - len(rows):
@@ -173,12 +170,10 @@ def _select_columns(
 
 def _details_to_omit(columns: Sequence[_ColumnData], width: int) -> list[_ColumnData]:
     readable_widths = [
-        min(column.untruncated_width, _READABLE_NODE)
-        if column.column.kind is CellKind.NAMES
-        else column.untruncated_width
-        for column in columns
+        min(data.untruncated_width, _READABLE_NODE) if data.column.kind is CellKind.NAMES else data.untruncated_width
+        for data in columns
     ]
-    return [] if _total_width(readable_widths) <= width else [column for column in columns if column.column.is_detail]
+    return [] if _total_width(readable_widths) <= width else [data for data in columns if data.column.is_detail]
 
 
 def _total_width(widths: Sequence[int]) -> int:
@@ -202,18 +197,16 @@ def _fit_column_widths(columns: Sequence[_ColumnData], width: int) -> list[int] 
 
 
 def _distribute_width(
-    natural_widths: Sequence[int], minimum_widths: Sequence[int], column_weights: Sequence[int], max_width: int
+    natural_widths: Sequence[int], minimum_widths: Sequence[int], weights: Sequence[int], max_width: int
 ) -> list[int]:
     """Give each column its minimum, then share the rest by weight up to its natural width."""
     widths = list(minimum_widths)
     while spare_width := max_width - sum(widths):
-        growable_indexes = [
-            index for index, weight in enumerate(column_weights) if weight and widths[index] < natural_widths[index]
-        ]
-        total_weight = sum(column_weights[index] for index in growable_indexes)
+        growable = [index for index, weight in enumerate(weights) if weight and widths[index] < natural_widths[index]]
+        total_weight = sum(weights[index] for index in growable)
         extra_width_by_column = {
-            index: min(spare_width * column_weights[index] // total_weight, natural_widths[index] - widths[index])
-            for index in growable_indexes
+            index: min(spare_width * weights[index] // total_weight, natural_widths[index] - widths[index])
+            for index in growable
         }
         if not any(extra_width_by_column.values()):
             break
@@ -245,10 +238,8 @@ def _fit_cell_texts(
     columns: Sequence[_ColumnData], widths: Sequence[int], rows: Sequence[Row], display: DisplayOptions, *, wide: bool
 ) -> list[Sequence[str]]:
     """Shorten names to fit, using the same form for a node in all node lists."""
-    node_list_columns = [
-        (data, width) for data, width in zip(columns, widths, strict=True) if data.column.kind is CellKind.NAMES
-    ]
-    names = iter(_node_lists(node_list_columns, display, wide=wide))
+    lists = [(data, width) for data, width in zip(columns, widths, strict=True) if data.column.kind is CellKind.NAMES]
+    names = iter(_node_lists(lists, display, wide=wide))
     texts: list[Sequence[str]] = []
     for data, width in zip(columns, widths, strict=True):
         match data.column.kind:

@@ -27,15 +27,11 @@ class WrappedText:
             hanging = self.hanging if all(len(word) + self.hanging <= width for word in unindented_line.split()) else 0
             if continuation_lines and hanging:
                 continuation_lines = wrap_text(unindented_line.lstrip()[len(first_line) :], width - hanging)
-            lines += [
-                " " * indent + first_line,
-                *(" " * (indent + hanging) + continuation_line for continuation_line in continuation_lines),
-            ]
+            lines += [" " * indent + first_line, *(" " * (indent + hanging) + each for each in continuation_lines)]
         yield Text("\n".join(lines), self.style, overflow="fold")
 
     def __rich_measure__(self, console: Console, options: ConsoleOptions) -> Measurement:
         longest_line_width = max(map(len, self.text.split("\n")))
-        longest_piece_width = max(
-            (len(piece) for word in self.text.split() for piece in split_at_separators(word)), default=1
-        )
+        pieces = (piece for word in self.text.split() for piece in split_at_separators(word))
+        longest_piece_width = max(map(len, pieces), default=1)
         return Measurement(longest_piece_width, longest_line_width).with_maximum(options.max_width)

@@ -23,10 +23,8 @@ def wrap_text(text: str, width: int, hanging: int = 0) -> list[str]:
     """
     if hanging and len(text) > width and max(map(len, text.split())) <= width - hanging:
         first_line = wrap_text(text, width)[0]
-        return [
-            first_line,
-            *(" " * hanging + line for line in wrap_text(text.lstrip()[len(first_line) :], width - hanging)),
-        ]
+        later_lines = wrap_text(text.lstrip()[len(first_line) :], width - hanging)
+        return [first_line, *(" " * hanging + line for line in later_lines)]
     wrapped_lines = [""]
     for word in _WORD.findall(text):
         if len(word.rstrip()) <= width:

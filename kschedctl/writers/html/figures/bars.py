@@ -43,16 +43,12 @@ def _bar(bar_segments: Sequence[tuple[str, int, int]], axis_max: int) -> Markup:
     offset, segment_rects, segment_labels = 0, [], []
     for series_label, color, segment_value in bar_segments:
         if segment_value > 0:
-            bar_rect = element(
-                "rect",
-                element("title", f"{series_label} {segment_value}"),
-                class_=f"k{color}",
-                x=f"{1000 * offset / axis_max:.1f}",
-                width=f"{1000 * segment_value / axis_max:.1f}",
-                height=10,
+            label = f"{series_label} {segment_value}"
+            x, width = (f"{1000 * value / axis_max:.1f}" for value in (offset, segment_value))
+            segment_rects.append(
+                element("rect", element("title", label), class_=f"k{color}", x=x, width=width, height=10)
             )
-            segment_rects.append(bar_rect)
-            segment_labels.append(f"{series_label} {segment_value}")
+            segment_labels.append(label)
             offset += segment_value
     return stretched_svg(*segment_rects, width=1000, height=10, label=", ".join(segment_labels) or "none")
 

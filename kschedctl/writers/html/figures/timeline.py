@@ -29,13 +29,12 @@ def render_timeline(chart: TimelineChart) -> Markup:
         _render_lane(lane, chart, colors, duration, is_first=index == 0) for index, lane in enumerate(chart.lanes)
     ]
     time_axis = element("div", element("span"), x_axis(ticks(0, duration), "seconds"))
+    legend = [(label, colors[index], "") for index, (label, _) in enumerate(chart.states) if index in used_states]
     notes = [element("p", chart.note, class_="dim")] if chart.note else []
     return element(
         "figure",
         element("figcaption", chart.title),
-        legend_line(
-            [(label, colors[index], "") for index, (label, _) in enumerate(chart.states) if index in used_states]
-        ),
+        legend_line(legend),
         element("p", _HINT, class_="told", aria_live="polite"),
         element("div", *lane_rows, time_axis, class_="lanes"),
         *notes,
