@@ -89,49 +89,41 @@ class Agreement(Struct):
 
     def add(self, category: str, case_result: CaseResult) -> None:
         """Count one case. Cases without golden results are skipped."""
-        expected_results = case_result.case.expected
-        if expected_results is None:
+        case = case_result.case
+        if case.expected is None:
             return
         self.cases += 1
-        self.karpenter_cases += case_result.case.karpenter is not None
-        self.kueue_cases += case_result.case.kueue is not None
+        self.karpenter_cases += case.karpenter is not None
+        self.kueue_cases += case.kueue is not None
         tallies = (self.total, self.categories.setdefault(category, Tally()))
         other_values = case_result.other_values
-        unexpected_keys = (
-            other_values.keys() - case_result.case.other_expectations.keys() if case_result.failure is None else set()
-        )
-        pod_count = len(expected_results) + len(case_result.case.other_expectations) + len(unexpected_keys)
+        unexpected_keys = other_values.keys() - case.other_expectations if case_result.failure is None else set()
+        pod_count = len(case.expected) + len(case.other_expectations) + len(unexpected_keys)
         for tally in tallies:
             tally.pods += pod_count
         if case_result.failure is not None:
             self._add_failure(case_result, pod_count, tallies)
             return
-        for expected_value, actual_value in zip_longest(
-            expected_results, case_result.results[: len(expected_results)]
-        ):
-            difference = compare(expected_value, actual_value)
+        for expected, actual in zip_longest(case.expected, case_result.results[: len(case.expected)]):
+            difference = compare(expected, actual)
             if difference is None:
                 for tally in tallies:
                     tally.agreeing += 1
                 continue
-            self._add_difference(category, case_result.case.name, expected_value["pod"], difference)
+            self._add_difference(category, case.name, expected["pod"], difference)
             for tally in tallies:
                 tally.preemption_only += difference.preemption_only
-        for expectation_key in [*case_result.case.other_expectations, *sorted(unexpected_keys)]:
-            expected_value = case_result.case.other_expectations.get(expectation_key)
-            actual_value = other_values.get(expectation_key)
-            if expectation_key not in unexpected_keys and expected_value == actual_value:
+        for key in [*case.other_expectations, *sorted(unexpected_keys)]:
+            expected, actual = case.other_expectations.get(key), other_values.get(key)
+            if key not in unexpected_keys and expected == actual:
                 for tally in tallies:
                     tally.agreeing += 1
                 continue
-            kind, name = expectation_key
-            if (case_result.case.karpenter or case_result.case.kueue) and expected_value and actual_value:
-                kind, expected_value, actual_value = next(
-                    (fact, expected_value[fact], actual_value[fact])
-                    for fact in expected_value
-                    if expected_value[fact] != actual_value[fact]
-                )
-            self._add_difference(category, case_result.case.name, name, Difference(kind, expected_value, actual_value))
+            kind, name = key
+            if (case.karpenter or case.kueue) and expected and actual:
+                kind = next(fact for fact in expected if expected[fact] != actual[fact])
+                expected, actual = expected[kind], actual[kind]
+            self._add_difference(category, case.name, name, Difference(kind, expected, actual))
 
     def _add_failure(self, case_result: CaseResult, pod_count: int, tallies: Sequence[Tally]) -> None:
         assert case_result.failure is not None

@@ -109,14 +109,12 @@ def _normalize_value(value: Any) -> Any:
     match value:
         case dict():
             return {
-                field_name: _normalize_value(
-                    sorted(nested_value) if field_name in _UNORDERED_FIELDS and nested_value else nested_value
-                )
-                for field_name, nested_value in sorted(value.items())
-                if nested_value not in (None, "", [], {}, False) or field_name == "pods"
+                name: _normalize_value(sorted(item) if name in _UNORDERED_FIELDS and item else item)
+                for name, item in sorted(value.items())
+                if item not in (None, "", [], {}, False) or name == "pods"
             }
         case list():
-            return [_normalize_value(nested_value) for nested_value in value]
+            return [_normalize_value(item) for item in value]
         case _:
             return value
 

@@ -42,10 +42,8 @@ def filter_statuses(decision: Decision) -> GoldenResult:
         golden_fields["preFilter"] = _golden_status(decision.pre_filter)
     if decision.filters is not None and decision.examined is not None and decision.feasible is not None:
         node_names = decision.cluster.nodes.names
-        rejected_mask = decision.examined & (decision.filters.codes != 0)
-        failures = {
-            node_names[row]: _golden_status(decision.row_status(row)) for row in rejected_mask.nonzero()[0].tolist()
-        }
+        rejected_rows = (decision.examined & (decision.filters.codes != 0)).nonzero()[0].tolist()
+        failures = {node_names[row]: _golden_status(decision.row_status(row)) for row in rejected_rows}
         extender_statuses = {} if decision.extender_result is None else decision.extender_result.statuses
         failures |= {node: _golden_status(replace(status, plugin="")) for node, status in extender_statuses.items()}
         if failures:

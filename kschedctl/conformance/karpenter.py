@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any, Final, Literal
 
 from msgspec import Struct, field
@@ -69,16 +70,14 @@ def replay_karpenter(scenario: KarpenterScenario) -> dict[str, Any]:
     provisioner.run()
     return {
         "nodeClaims": [_golden_node_claim(claim) for claim in provisioner.new_claims],
-        "existing": {
-            existing_host.state.name: [pod.full_name for pod in existing_host.pods]
-            for existing_host in provisioner.existing_nodes
-            if existing_host.pods
-        },
-        "errors": {
-            pod: {"reasons": sorted(set(map(str, failed_steps)))} for pod, failed_steps in provisioner.errors.items()
-        },
+        "existing": {host.state.name: _pod_names(host.pods) for host in provisioner.existing_nodes if host.pods},
+        "errors": {pod: {"reasons": sorted(set(map(str, steps)))} for pod, steps in provisioner.errors.items()},
         "ignored": provisioner.batch.ignored,
     }
+
+
+def _pod_names(pods: Iterable[Pod]) -> list[str]:
+    return [pod.full_name for pod in pods]
 
 
 def _is_usable(pool: NodePool) -> bool:
@@ -93,7 +92,7 @@ def _golden_node_claim(claim: PlannedClaim) -> dict[str, Any]:
     requests = sum_amounts([claim.requested, claim.template.min_overhead(claim.options)])
     return {
         "nodePool": claim.template.pool.name,
-        "pods": [pod.full_name for pod in claim.pods],
+        "pods": _pod_names(claim.pods),
         "requirements": {
             key: _golden_requirement(values)
             for key, values in sorted(claim.labels.requirements.items())

@@ -18,11 +18,8 @@ PassFacts: TypeAlias = dict[tuple[str, str], Any]
 
 def extract_facts(objects: Sequence[TopLevel], pass_result: Mapping[str, Any]) -> PassFacts:
     """Return the facts of a result in the recorded format."""
-    app_by_pod = {
-        api_object.full_name: f"{api_object.namespace}/{api_object.metadata.labels.get('app', api_object.name)}"
-        for api_object in objects
-        if isinstance(api_object, Pod)
-    }
+    pod_objects = (obj for obj in objects if isinstance(obj, Pod))
+    app_by_pod = {pod.full_name: f"{pod.namespace}/{pod.metadata.labels.get('app', pod.name)}" for pod in pod_objects}
     facts: PassFacts = {}
     counts_by_app: dict[tuple[str, str], Counter[Any]] = defaultdict(Counter)
     reported_pods = []
@@ -89,11 +86,7 @@ def _outcomes(
         }
         is_decided = zones.get("operator") == "In" and len(zones["values"]) == 1
         yield claim["pods"], zones["values"][0] if is_decided else None, outcome_details
-    zone_by_node = {
-        api_object.name: api_object.metadata.labels.get(ZONE)
-        for api_object in objects
-        if isinstance(api_object, Node | NodeClaim)
-    }
+    zone_by_node = {obj.name: obj.metadata.labels.get(ZONE) for obj in objects if isinstance(obj, Node | NodeClaim)}
     for node, pods in pass_result.get("existing", {}).items():
         yield pods, zone_by_node.get(node), {"outcome": "existing", "node": node}
     for pod, error in pass_result.get("errors", {}).items():

@@ -105,17 +105,12 @@ class _CycleRecorder(Struct, frozen=True):
         elif decision.outcome is Outcome.ERROR:
             self._store_result(pod, {"outcome": str(Outcome.ERROR), "error": decision.message})
         else:
-            message_text = decision.event
-            nomination_fields = {"nominated": node} if (node := self._nominated_node(decision)) else {}
-            self._store_result(
-                pod, {"outcome": str(Outcome.UNSCHEDULABLE), "event": message_text} | statuses | nomination_fields
-            )
+            golden_fields: GoldenResult = {"outcome": str(Outcome.UNSCHEDULABLE), "event": decision.event, **statuses}
+            if decision.preemption is not None and decision.preemption.nominated is not None:
+                golden_fields["nominated"] = self._node_name(decision.preemption.nominated)
+            self._store_result(pod, golden_fields)
             if self.effects.evicted:
                 self.output.results[pod.full_name]["victims"] = self._pod_names(self.effects.evicted)
-
-    def _nominated_node(self, decision: Decision) -> str:
-        preemption = decision.preemption
-        return "" if preemption is None or preemption.nominated is None else self._node_name(preemption.nominated)
 
     def _record_member(self, member_decision: MemberDecision) -> None:
         pod = member_decision.pod
@@ -179,36 +174,30 @@ class _CycleRecorder(Struct, frozen=True):
 
 
 def _golden_placement(result: PlacementResult) -> GoldenResult:
-    fields: GoldenResult = {
-        "name": result.placement.name,
-        "feasible": result.feasible,
-        "message": result.message,
-    }
+    fields: GoldenResult = {"name": result.placement.name, "feasible": result.feasible, "message": result.message}
     if result.scores is not None:
         fields |= {"scores": dict(result.scores), "total": result.total}
     return fields
 
 
-def _record_gated(session: Session, replay_output: _ReplayOutput, queued_pods: Sequence[PodRecord]) -> None:
+def _record_gated(session: Session, output: _ReplayOutput, queued_pods: Sequence[PodRecord]) -> None:
     """Record the pods and groups that never had a cycle, with their PreEnqueue messages."""
     messages_by_group: dict[tuple[str, str], str] = {}
-    unattempted_pods = [pod for pod in queued_pods if pod.full_name not in replay_output.results]
+    unattempted_pods = [pod for pod in queued_pods if pod.full_name not in output.results]
     for pod in unattempted_pods:
         framework = session.scheduler.framework(pod.pod.spec.scheduler_name)
         assert framework is not None
-        message_text = framework.pre_enqueue(pod, session.cluster) or ""
-        replay_output.results[pod.full_name] = {"outcome": str(Outcome.GATED), "gated": message_text}
+        message = framework.pre_enqueue(pod, session.cluster) or ""
+        output.results[pod.full_name] = {"outcome": str(Outcome.GATED), "gated": message}
         if (group_key := pod_group_key(pod)) is not None:
-            messages_by_group[group_key] = messages_by_group.get(group_key) or message_text
+            messages_by_group[group_key] = messages_by_group.get(group_key) or message
     for pod in unattempted_pods:
-        golden_fields = replay_output.results[pod.full_name]
+        golden_fields = output.results[pod.full_name]
         if not golden_fields["gated"] and (group_key := pod_group_key(pod)) is not None:
             golden_fields["gated"] = messages_by_group[group_key]
-    recorded_groups = {group["group"] for group in replay_output.groups}
-    for group_key, message_text in messages_by_group.items():
+    recorded_groups = {group["group"] for group in output.groups}
+    for group_key, message in messages_by_group.items():
         name = "/".join(group_key)
         if name not in recorded_groups:
             pods = {pod.full_name: None for pod in queued_pods if pod_group_key(pod) == group_key}
-            replay_output.groups.append(
-                {"group": name, "cycle": 0, "outcome": "Gated", "message": message_text, "pods": pods}
-            )
+            output.groups.append({"group": name, "cycle": 0, "outcome": "Gated", "message": message, "pods": pods})

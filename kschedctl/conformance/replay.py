@@ -74,10 +74,10 @@ def replay(scenario: GoldenScenario) -> dict[str, Any]:
     extender_urls = [extender["urlPrefix"] for extender in (scenario.config or {}).get("extenders", ())]
     scheduler = ExtenderScheduler(configuration, without_sampling(configuration), options, scripted_extender)
     session.scheduler = scheduler
-    pod_results = _replay_pods(scenario, session, scheduler.bind)
-    return {"results": pod_results} | (
-        {"extenderCalls": scripted_extender.told(extender_urls)} if scripted_extender.calls else {}
-    )
+    output = {"results": _replay_pods(scenario, session, scheduler.bind)}
+    if scripted_extender.calls:
+        output["extenderCalls"] = scripted_extender.told(extender_urls)
+    return output
 
 
 def _place_and_bind(decision: Decision, bind: Bind) -> str | None:

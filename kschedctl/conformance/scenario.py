@@ -93,14 +93,12 @@ def parse_cases(lines: IO[bytes] | Iterator[bytes], source_name: str) -> Iterato
     for line_number, line in enumerate(lines, 1):
         if not line.strip():
             continue
-        source_location = Place(file=source_name, line=line_number)
+        place = Place(file=source_name, line=line_number)
         try:
             yield _parse_case(parse_json(line))
         except (ValueError, KeyError, TypeError, AttributeError, msgspec.ValidationError) as error:
             hint = 'each line must have the form {"scenario": ..., "expected": ...}'
-            raise InputError(
-                f"not a golden case: {_describe_parse_error(error)}", place=source_location, hint=hint
-            ) from error
+            raise InputError(f"not a golden case: {_describe_parse_error(error)}", place=place, hint=hint) from error
 
 
 def _describe_parse_error(error: Exception) -> str:
@@ -156,9 +154,8 @@ def _parse_karpenter_case(raw_case: Mapping[str, Any]) -> GoldenCase:
         msgspec.convert(scenario.get("settings") or {}, RecordedSettings),
         tuple(facts),
     )
-    return GoldenCase(
-        scenario["name"], None, () if facts else None, group_by_decision(facts, facts), karpenter=karpenter
-    )
+    decisions = group_by_decision(facts, facts)
+    return GoldenCase(scenario["name"], None, () if facts else None, decisions, karpenter=karpenter)
 
 
 def _parse_scenario(raw_scenario: Mapping[str, Any]) -> GoldenScenario:

@@ -63,14 +63,9 @@ class ScriptedExtender:
     def send(self, call: ExtenderCall) -> HttpReply:
         """Answer a call from the rules."""
         pod = call.request["Pod"]["metadata"]
-        logged_call: dict[str, Any] = {
-            "url": call.extender.url_prefix,
-            "verb": str(call.verb),
-            "pod": f"{pod['namespace']}/{pod['name']}",
-        }
-        logged_call |= (
-            _requested_victims(call.request) if call.verb is ExtenderVerb.PREEMPT else _requested_nodes(call.request)
-        )
+        read_subject = _requested_victims if call.verb is ExtenderVerb.PREEMPT else _requested_nodes
+        header = {"url": call.extender.url_prefix, "verb": str(call.verb), "pod": _full_name(call.request["Pod"])}
+        logged_call: dict[str, Any] = header | read_subject(call.request)
         if call.verb in self._logged_verbs:
             self.calls.append(logged_call)
         reply_rule = self._find_rule(call.extender, call.verb, pod["name"], pod.get("labels") or {})
@@ -123,17 +118,14 @@ class ScriptedExtender:
                 failed_nodes[node_name] = node_rule["fail"]
             if node_rule.get("unresolvable"):
                 unresolvable_nodes[node_name] = node_rule["unresolvable"]
-            if node_rule.get("keep") or not (
-                node_rule.get("fail") or node_rule.get("unresolvable") or node_rule.get("drop")
-            ):
+            is_rejected = node_rule.get("fail") or node_rule.get("unresolvable") or node_rule.get("drop")
+            if node_rule.get("keep") or not is_rejected:
                 passed_nodes.append(node_name)
         passed_nodes += reply_rule.get("extra") or ()
         if reply_rule.get("order") == "reverse":
             passed_nodes.reverse()
         response_form = reply_rule.get("form") or logged_call["form"]
-        nodes_by_name = {
-            node_object["metadata"]["name"]: node_object for node_object in (request["Nodes"] or {}).get("items", ())
-        }
+        nodes_by_name = {node["metadata"]["name"]: node for node in (request["Nodes"] or {}).get("items", ())}
         node_objects = [nodes_by_name.get(node_name, {"metadata": {"name": node_name}}) for node_name in passed_nodes]
         return {
             "Nodes": {"metadata": {}, "items": node_objects} if response_form == "nodes" else None,
@@ -195,14 +187,10 @@ def _requested_nodes(request: Json) -> dict[str, Any]:
 
 def _requested_victims(request: Json) -> dict[str, Any]:
     meta_victims = request["NodeNameToMetaVictims"]
-    victims = {
-        node: {
-            "pods": [pod["UID"] if meta_victims is not None else _full_name(pod) for pod in node_victims["Pods"]]
-            or None,
-            "pdbViolations": node_victims["NumPDBViolations"],
-        }
-        for node, node_victims in (request["NodeNameToVictims"] if meta_victims is None else meta_victims).items()
-    }
+    victims = {}
+    for node, entry in (request["NodeNameToVictims"] if meta_victims is None else meta_victims).items():
+        pods = [_full_name(pod) if meta_victims is None else pod["UID"] for pod in entry["Pods"]]
+        victims[node] = {"pods": pods or None, "pdbViolations": entry["NumPDBViolations"]}
     return {"form": "pods" if meta_victims is None else "meta", "victims": victims}
 
 

@@ -34,9 +34,8 @@ def _report_lines(report: ConformanceReport, display_options: DisplayOptions) ->
     lines += ["", *_category_lines(report)]
     lines += _count_lines("first difference in", list(report.fields.items()))
     lines += _count_lines("plugin that differs", list(report.plugins.items()))
-    lines += _count_lines(
-        "no results", [(f"{failure.kind}: {failure.reason}", failure.pods) for failure in report.failures]
-    )
+    failures = [(f"{failure.kind}: {failure.reason}", failure.pods) for failure in report.failures]
+    lines += _count_lines("no results", failures)
     for difference in report.differences:
         lines += ["", *_difference_lines(difference)]
     return lines

@@ -8,7 +8,6 @@ from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
-from msgspec.structs import replace as with_fields
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.chain import AdmissionChain
@@ -152,14 +151,13 @@ class _CopyingController:
             if gone:
                 yield _pending_copy(pod, pod.name)
         elif not gone:
-            name_prefix, _, copy_number = pod.name.rpartition("-r")
-            original_name = (
-                name_prefix if copy_number and self._copy_counts[f"{pod.namespace}/{name_prefix}"] else pod.name
-            )
-            self._copy_counts[f"{pod.namespace}/{original_name}"] += 1
-            yield _pending_copy(pod, f"{original_name}-r{self._copy_counts[f'{pod.namespace}/{original_name}']}")
+            prefix, _, copy_number = pod.name.rpartition("-r")
+            original_name = prefix if copy_number and self._copy_counts[f"{pod.namespace}/{prefix}"] else pod.name
+            key = f"{pod.namespace}/{original_name}"
+            self._copy_counts[key] += 1
+            yield _pending_copy(pod, f"{original_name}-r{self._copy_counts[key]}")
 
 
 def _pending_copy(pod: AdmittedPod, name: str) -> AdmittedPod:
-    metadata = with_fields(pod.metadata, name=name, uid="", deletion_timestamp=None)
+    metadata = replace(pod.metadata, name=name, uid="", deletion_timestamp=None)
     return replace(pod, metadata=metadata, status=PodStatus(phase="Pending"), node_name="")

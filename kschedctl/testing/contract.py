@@ -156,9 +156,8 @@ class _ContractCheck:
             yield from self._check_repeatable("pre_filter", lambda: self._run_pre_filter().status)
             return
         baseline = self._filter_results(Rows(cluster), phase)
-        if baseline != self._filter_results(Rows(cluster), phase) or baseline != self._filter_results(
-            Rows(cluster), self._run_pre_filter()
-        ):
+        is_repeatable = baseline == self._filter_results(Rows(cluster), phase)
+        if not is_repeatable or baseline != self._filter_results(Rows(cluster), self._run_pre_filter()):
             yield "filter returns a different result when called again"
         order = np.arange(cluster.nodes.count)[::-1][::2].copy()
         if self._filter_results(Rows(cluster, order), phase) != [baseline[row] for row in order.tolist()]:
@@ -215,11 +214,8 @@ class _ContractCheck:
             if self._cluster.pods.node[other.id] >= 0:
                 continue
             for row in range(self._cluster.nodes.count):
-                changed = [
-                    index
-                    for index, result in enumerate(self._results_after_real_change(other, row))
-                    if result != baseline[index]
-                ]
+                results = self._results_after_real_change(other, row)
+                changed = [index for index, result in enumerate(results) if result != baseline[index]]
                 if any(reads is Reads.NODES or index != row for index in changed):
                     yield f"the spec declares Reads.{reads.name}, but adding a pod changes more than that allows"
                     return
