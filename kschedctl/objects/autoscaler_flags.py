@@ -120,7 +120,6 @@ def split_flags(args: Sequence[str]) -> Iterator[tuple[str, str]]:
         if arg.startswith("--"):
             flag_name, equals_sign, flag_value = arg[2:].partition("=")
             flag_name = flag_name.replace("_", "-")
-            yield (
-                flag_name,
-                (flag_value if equals_sign else "true" if flag_name in _BOOLEAN_FLAGS else next_word).strip("'\""),
-            )
+            if not equals_sign:
+                flag_value = "true" if flag_name in _BOOLEAN_FLAGS else next_word
+            yield flag_name, flag_value.strip("'\"")

@@ -81,9 +81,7 @@ def resolve_priorities(rules: Sequence[GroupPriority], groups: Sequence[str]) ->
         raise UnsupportedError(message, hint="pip install cel-expr-python") from error
 
     def matching_groups(patterns: Sequence[str]) -> tuple[str, ...]:
-        return tuple(
-            group for group in groups if any(find(group_pattern, group) is not None for group_pattern in patterns)
-        )
+        return tuple(group for group in groups if any(find(pattern, group) is not None for pattern in patterns))
 
     if any(pattern_error(pattern) for rule in rules for pattern in rule.patterns):
         return ()

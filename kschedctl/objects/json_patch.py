@@ -38,9 +38,7 @@ def describe_operation(operation: Operation) -> str:
     *parent_tokens, last_token = split_pointer(operation["path"])
     is_append = operation["op"] == "add" and last_token == "-"
     path_tokens = parent_tokens if is_append else (*parent_tokens, last_token)
-    field_path = "".join(
-        f".{path_token}" if path_token.isidentifier() else f"[{path_token}]" for path_token in path_tokens
-    ).lstrip(".")
+    field_path = "".join(f".{token}" if token.isidentifier() else f"[{token}]" for token in path_tokens).lstrip(".")
     if operation["op"] == "remove":
         return f"remove {field_path}"
     value = json.dumps(operation["value"])

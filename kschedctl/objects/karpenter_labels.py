@@ -53,9 +53,8 @@ WELL_KNOWN_LABELS: Final = frozenset(
 
 def is_well_known(label_key: str) -> bool:
     """Return whether a new node gets a label from the AWS provider, EKS Auto Mode or the Azure provider."""
-    return label_key in WELL_KNOWN_LABELS or label_key.startswith(
-        ("eks.amazonaws.com/instance-", "karpenter.azure.com/sku-")
-    )
+    provider_prefixes = ("eks.amazonaws.com/instance-", "karpenter.azure.com/sku-")
+    return label_key in WELL_KNOWN_LABELS or label_key.startswith(provider_prefixes)
 
 
 def is_restricted(label_key: str) -> bool:

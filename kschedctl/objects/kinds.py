@@ -486,7 +486,7 @@ def object_key(obj: TopLevel) -> tuple[str, str]:
 
 _KINDS_WITHOUT_PODS: dict[str, frozenset[str]] = {
     "": frozenset(
-        (*("Binding", "ComponentStatus", "ConfigMap", "Endpoints", "Event", "PodTemplate", "Secret"), "ServiceAccount")
+        ("Binding", "ComponentStatus", "ConfigMap", "Endpoints", "Event", "PodTemplate", "Secret", "ServiceAccount")
     ),
     "apps": frozenset(("ControllerRevision",)),
     "batch": frozenset(),

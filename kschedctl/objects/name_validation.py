@@ -73,12 +73,8 @@ def label_key_problems(key: str, *, in_bytes: bool = True) -> tuple[str, ...]:
     prefix, slash, name = key.rpartition("/")
     if "/" in prefix:
         message_subject = "a valid label key" if in_bytes else "a qualified name"
-        return (
-            (
-                f"{message_subject} {_QUALIFIED_TEXT} with an optional DNS subdomain "
-                "prefix and '/' (e.g. 'example.com/MyName')"
-            ),
-        )
+        prefix_text = "an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')"
+        return (f"{message_subject} {_QUALIFIED_TEXT} with {prefix_text}",)
     problems = []
     if slash:
         prefix_problems = dns_subdomain_problems(prefix) if prefix else ("must be non-empty",)

@@ -90,9 +90,5 @@ def changed_rows(old_nodes: Sequence[Node], new_nodes: Sequence[Node]) -> list[i
     """Return the indices at which the Node object changed, or None if the lists name different nodes."""
     if len(old_nodes) != len(new_nodes):
         return None
-    rows = [
-        row
-        for row, (old_node, new_node) in enumerate(zip(old_nodes, new_nodes, strict=True))
-        if old_node is not new_node
-    ]
+    rows = [row for row, (old, new) in enumerate(zip(old_nodes, new_nodes, strict=True)) if old is not new]
     return rows if all(old_nodes[row].name == new_nodes[row].name for row in rows) else None

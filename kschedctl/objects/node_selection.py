@@ -65,11 +65,9 @@ def _parse_requirement(requirement_text: str, selector_text: str) -> Requirement
     lacks_number = operator in COMPARISON_OPERATORS and parse_int(label_values[0]) is None
     if not (lacks_number or label_key_problems(key) or any(map(label_value_problems, label_values))):
         return Requirement(key, operator, label_values)
-    raise UsageError(
-        f"invalid label selector {selector_text!r}"
-        + (f": cannot parse {requirement_text!r}" if requirement_text != selector_text else ""),
-        hint="Write key=value, key!=value, key, !key or 'key in (a,b)', with commas between them.",
-    )
+    detail = f": cannot parse {requirement_text!r}" if requirement_text != selector_text else ""
+    hint = "Write key=value, key!=value, key, !key or 'key in (a,b)', with commas between them."
+    raise UsageError(f"invalid label selector {selector_text!r}{detail}", hint=hint)
 
 
 def select_nodes(nodes: list[Node], target: str) -> list[Node]:
@@ -175,8 +173,6 @@ def _label_values_hint(nodes: Sequence[Node], target: str) -> str | None:
     """Return a hint that lists the values of a selector's first label."""
     label_key = parse_selector(target)[0].key
     label_values = sorted({n.metadata.labels[label_key] for n in nodes if label_key in n.metadata.labels})
-    return (
-        f"The values of {label_key} are {', '.join(label_values[:10])}."
-        if label_values
-        else f"No node has the label {label_key}."
-    )
+    if not label_values:
+        return f"No node has the label {label_key}."
+    return f"The values of {label_key} are {', '.join(label_values[:10])}."

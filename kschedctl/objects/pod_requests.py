@@ -97,13 +97,11 @@ def status_matches_spec(spec: PodSpec, status: PodStatus) -> bool:
 
 def pod_non_zero_requests(spec: PodSpec, status: PodStatus, rules: ResizeRules) -> tuple[int, int]:
     """Return millicores and memory bytes for scoring, using `DEFAULT_REQUESTS` for missing requests."""
-    default_requests: Mapping[str, Quantity] = DEFAULT_REQUESTS
+    defaults: Mapping[str, Quantity] = DEFAULT_REQUESTS
     if not rules.always_defaults and _resized_pod_level(spec, status, rules):
-        effective_requests = _effective_requests(spec, status, rules, {})
-        default_requests = {
-            name: default for name, default in DEFAULT_REQUESTS.items() if name not in effective_requests
-        }
-    resource_totals = _effective_requests(spec, status, rules, default_requests)
+        requests = _effective_requests(spec, status, rules, {})
+        defaults = {name: default for name, default in DEFAULT_REQUESTS.items() if name not in requests}
+    resource_totals = _effective_requests(spec, status, rules, defaults)
     to_units = to_saturated_units if rules.saturates else to_resource_units
     return to_units(CPU, resource_totals.get(CPU, ZERO)), to_units(MEMORY, resource_totals.get(MEMORY, ZERO))
 
@@ -123,31 +121,26 @@ def spec_before_resize(spec: PodSpec, status: PodStatus) -> PodSpec:
     pod_resources = spec.resources
     if pod_resources is not None and status.allocated_resources:
         totals = _subtract_overhead(status.allocated_resources, spec.overhead)
-        pod_resources = replace(
-            pod_resources, requests={name: str(totals[name]) for name in pod_resources.requests if name in totals}
-        )
+        requests: ResourceList = {name: str(totals[name]) for name in pod_resources.requests if name in totals}
+        pod_resources = replace(pod_resources, requests=requests)
     return replace(spec.map_containers(with_allocated), resources=pod_resources)
 
 
 def _effective_requests(
-    spec: PodSpec, status: PodStatus, resize_rules: ResizeRules, default_requests: Mapping[str, Quantity]
+    spec: PodSpec, status: PodStatus, rules: ResizeRules, defaults: Mapping[str, Quantity]
 ) -> Resources:
-    """Return a bound pod's effective requests, with `default_requests` as the per-container defaults."""
+    """Return a bound pod's effective requests, with `defaults` as the per-container defaults."""
     if status_matches_spec(spec, status):
-        return _pod_total(
-            spec, _with_default_requests(container_requests, default_requests), _pod_level_requests(spec)
-        )
-    if resize_rules.max_after_summing:
-        resource_totals = _max_of_pod_totals(spec, status, resize_rules, default_requests)
+        return _pod_total(spec, _with_default_requests(container_requests, defaults), _pod_level_requests(spec))
+    if rules.max_after_summing:
+        totals = _max_of_pod_totals(spec, status, rules, defaults)
     else:
-        resource_totals = container_totals(
-            spec, _with_default_requests(_resized_requests(spec, status), default_requests)
-        )
-        if resize_rules.counts_devices:
-            add_resources(resource_totals, device_node_resources(status))
-    resource_totals.update(_resized_pod_level(spec, status, resize_rules))
-    add_resources(resource_totals, parse_quantities(spec.overhead))
-    return resource_totals
+        totals = container_totals(spec, _with_default_requests(_resized_requests(spec, status), defaults))
+        if rules.counts_devices:
+            add_resources(totals, device_node_resources(status))
+    totals.update(_resized_pod_level(spec, status, rules))
+    add_resources(totals, parse_quantities(spec.overhead))
+    return totals
 
 
 def fit_score_requests(spec: PodSpec) -> Resources:
@@ -268,15 +261,12 @@ def _pod_total(spec: PodSpec, requests: Callable[[Container], Resources], pod_le
 
 
 def _max_of_pod_totals(
-    spec: PodSpec, status: PodStatus, resize_rules: ResizeRules, default_requests: Mapping[str, Quantity]
+    spec: PodSpec, status: PodStatus, rules: ResizeRules, defaults: Mapping[str, Quantity]
 ) -> Resources:
     """Return the per-resource maximum of the pod's desired, allocated and actuated totals."""
-    statuses = (*status.init_container_statuses, *status.container_statuses)
     # For duplicate names the first status wins, with app containers before init containers.
-    status_by_name = {
-        container_status.name: container_status
-        for container_status in reversed((*status.container_statuses, *status.init_container_statuses))
-    }
+    statuses = (*status.container_statuses, *status.init_container_statuses)
+    status_by_name = {container_status.name: container_status for container_status in reversed(statuses)}
     is_infeasible = _is_resize_infeasible(status)
 
     def desired_requests(container: Container) -> Resources:
@@ -294,25 +284,19 @@ def _max_of_pod_totals(
             return allocated_requests(container)
         return parse_quantities(container_status.resources.requests)
 
-    device_resources = device_node_resources(status) if resize_rules.counts_devices else {}
-    candidate_totals = (
-        [] if is_infeasible else [container_totals(spec, _with_default_requests(container_requests, default_requests))]
-    )
+    device_resources = device_node_resources(status) if rules.counts_devices else {}
+    candidate_totals = []
     if not is_infeasible:
+        candidate_totals.append(container_totals(spec, _with_default_requests(container_requests, defaults)))
         add_resources(candidate_totals[0], device_resources)
     pod_resources = status.resources
-    if (
-        resize_rules.resizes_pod_level
-        and status.allocated_resources
-        and pod_resources is not None
-        and pod_resources.requests
-    ):
-        candidate_totals += _status_totals(spec, status, resize_rules)
+    if rules.resizes_pod_level and status.allocated_resources and pod_resources is not None and pod_resources.requests:
+        candidate_totals += _status_totals(spec, status, rules)
     elif statuses or is_infeasible:
-        running_spec = _with_removed_containers(spec, status) if resize_rules.counts_removed_containers else spec
+        running_spec = _with_removed_containers(spec, status) if rules.counts_removed_containers else spec
         spec_names = None if running_spec is spec else {c.name for c in (*spec.containers, *spec.init_containers)}
         candidate_totals += [
-            container_totals(running_spec, _with_default_requests(requests_for, default_requests, spec_names))
+            container_totals(running_spec, _with_default_requests(requests_for, defaults, spec_names))
             for requests_for in (allocated_requests, actuated_requests)
         ]
         add_resources(candidate_totals[-2], device_resources)
@@ -323,12 +307,8 @@ def _with_removed_containers(spec: PodSpec, status: PodStatus) -> PodSpec:
     """Append an empty container for each running one that only the status lists."""
 
     def removed_from(containers: Iterable[Container], statuses: Iterable[ContainerStatus]) -> list[Container]:
-        container_names = {container.name for container in containers}
-        return [
-            Container(name=container_status.name)
-            for container_status in statuses
-            if container_status.name not in container_names and container_status.is_running
-        ]
+        names = {container.name for container in containers}
+        return [Container(name=entry.name) for entry in statuses if entry.name not in names and entry.is_running]
 
     removed_containers = removed_from(spec.containers, status.container_statuses)
     removed_init_containers = removed_from(spec.init_containers, status.init_container_statuses)
@@ -403,12 +383,12 @@ def _is_resize_infeasible(status: PodStatus) -> bool:
 
 def _with_default_requests(
     requests: Callable[[Container], Resources],
-    default_requests: Mapping[str, Quantity],
+    defaults: Mapping[str, Quantity],
     only_containers: set[str] | None = None,
 ) -> Callable[[Container], Resources]:
-    """Add `default_requests` to each container, or only to those named in `only_containers`."""
+    """Add `defaults` to each container, or only to those named in `only_containers`."""
     return lambda c: (
-        {**default_requests, **requests(c)} if only_containers is None or c.name in only_containers else requests(c)
+        {**defaults, **requests(c)} if only_containers is None or c.name in only_containers else requests(c)
     )
 
 

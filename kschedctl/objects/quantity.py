@@ -111,14 +111,10 @@ class Quantity(Struct, frozen=True, eq=False):
             if self.is_zero:
                 return Quantity(other.mantissa, other.exponent, quantity_format)
             exponent = min(self.exponent, other.exponent)
-            left_mantissa = _scale_up_checked(self.mantissa, self.exponent - exponent)
-            right_mantissa = _scale_up_checked(other.mantissa, other.exponent - exponent)
-            if (
-                left_mantissa is not None
-                and right_mantissa is not None
-                and INT64_MIN <= left_mantissa + right_mantissa <= INT64_MAX
-            ):
-                return Quantity(left_mantissa + right_mantissa, exponent, quantity_format)
+            left = _scale_up_checked(self.mantissa, self.exponent - exponent)
+            right = _scale_up_checked(other.mantissa, other.exponent - exponent)
+            if left is not None and right is not None and INT64_MIN <= left + right <= INT64_MAX:
+                return Quantity(left + right, exponent, quantity_format)
         exponent = min(self.exponent, other.exponent)
         mantissa = self.mantissa * 10 ** (self.exponent - exponent)
         mantissa += other.mantissa * 10 ** (other.exponent - exponent)
@@ -207,20 +203,16 @@ def parse_quantity(raw_quantity: str | int | float, max_length: int = MAX_DIGITS
         exponent10, mantissa10 = exponent - len(fraction_digits), digits + fraction_digits
         if len(mantissa10) <= _MAX_INT64_DIGITS and exponent10 >= _NANO:
             is_canonical = exponent10 % 3 == 0 and not mantissa10.endswith("000") and mantissa10[0] != "0"
-            magnitude = int(mantissa10)
-            return _int64_quantity(
-                magnitude, exponent10, quantity_format, is_negative, quantity_text if is_canonical else None
-            )
+            kept_text = quantity_text if is_canonical else None
+            return _int64_quantity(int(mantissa10), exponent10, quantity_format, is_negative, kept_text)
     elif not fraction_digits and 15 - len(digits) - exponent * 3 // 10 - 1 >= 0:
         is_canonical = int(digits) % 8 != 0
-        return _int64_quantity(
-            int(digits) << exponent, 0, quantity_format, is_negative, quantity_text if is_canonical else None
-        )
+        kept_text = quantity_text if is_canonical else None
+        return _int64_quantity(int(digits) << exponent, 0, quantity_format, is_negative, kept_text)
     if not integer_digits and not fraction_digits:
         raise QuantityError(NUMERIC_ERROR)
-    return _big_decimal_quantity(
-        int(Decimal(digits + fraction_digits)), len(fraction_digits), base, exponent, quantity_format, is_negative
-    )
+    magnitude = int(Decimal(digits + fraction_digits))
+    return _big_decimal_quantity(magnitude, len(fraction_digits), base, exponent, quantity_format, is_negative)
 
 
 def is_quantity(quantity_text: str) -> bool:

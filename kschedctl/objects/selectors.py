@@ -210,9 +210,8 @@ def _parse_expressions(
     for i, expression in enumerate(expressions):
         item_path = f"{field_path}[{i}]"
         if expression.operator not in _NODE_OPERATORS:
-            problems.append(
-                _unsupported_error(_child_path(item_path, "operator"), expression.operator, _NODE_OPERATORS)
-            )
+            operator_path = _child_path(item_path, "operator")
+            problems.append(_unsupported_error(operator_path, expression.operator, _NODE_OPERATORS))
             continue
         requirement = Requirement(expression.key, expression.operator, expression.values)
         problems += _requirement_problems(requirement, item_path)

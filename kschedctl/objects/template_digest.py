@@ -34,6 +34,7 @@ _TYPED_CONTAINER_FIELDS: Final = frozenset(Container.__struct_encode_fields__) -
 _RESTARTED: Final = "kubectl.kubernetes.io/restartedAt"
 """`kubectl rollout restart` sets this annotation, and applying a manifest keeps it."""
 _SET_BY_KUEUE: Final = ("kueue.x-k8s.io/workload", "kueue.x-k8s.io/pod-suspending-parent")
+_IGNORED_ANNOTATIONS: Final = (_RESTARTED, *_SET_BY_KUEUE)
 _DEFAULTS: Final[Mapping[object, tuple[object, ...]]] = {
     "apiVersion": ("v1",),
     "defaultMode": (0o644,),
@@ -108,11 +109,8 @@ def ignored_fields(template: Mapping[str, Any]) -> object:
     spec, metadata = template.get("spec") or {}, template.get("metadata") or {}
     digest_fields = {name: value for name, value in spec.items() if name not in _TYPED_POD_FIELDS}
     digest_fields["serviceAccountName"] = spec.get("serviceAccountName") or spec.get("serviceAccount")
-    digest_fields["annotations"] = {
-        annotation_key: annotation_value
-        for annotation_key, annotation_value in (metadata.get("annotations") or {}).items()
-        if annotation_key != _RESTARTED and annotation_key not in _SET_BY_KUEUE
-    }
+    entries = (metadata.get("annotations") or {}).items()
+    digest_fields["annotations"] = {key: value for key, value in entries if key not in _IGNORED_ANNOTATIONS}
     for name in _CONTAINER_LISTS:
         digest_fields[name] = {
             index: _ignored_container_fields(container or {}) for index, container in enumerate(spec.get(name) or ())
@@ -142,18 +140,11 @@ def _normalized(value: object, name: object = "") -> object:
         if isinstance(value, (dict, Mapping)):
             digest_fields: dict[str, object] = {}
             has_quantities = name in _RESOURCE_LISTS
-            for key, nested_value in value.items():
-                if (
-                    nested_value.__class__ is str
-                    and nested_value
-                    and not has_quantities
-                    and key not in _NORMALIZED_FIELDS
-                ):
-                    digest_fields[str(key)] = nested_value
-                elif (
-                    normalized_value := _normalized(nested_value, "quantity" if has_quantities else key)
-                ) is not None:
-                    digest_fields[str(key)] = normalized_value
+            for key, item in value.items():
+                if item.__class__ is str and item and not has_quantities and key not in _NORMALIZED_FIELDS:
+                    digest_fields[str(key)] = item
+                elif (normalized := _normalized(item, "quantity" if has_quantities else key)) is not None:
+                    digest_fields[str(key)] = normalized
             return digest_fields or None
         if isinstance(value, (list, tuple)):
             return [_normalized(nested_value) for nested_value in value] or None

@@ -46,10 +46,7 @@ def format_distinct_amounts(resource: str, amounts: Iterable[int]) -> list[str]:
         return default_texts
     extra_precision = dict.fromkeys(amount_list, 0)
     while True:
-        text_by_amount = {
-            amount: _format_in_unit(resource, amount, precision_steps)
-            for amount, precision_steps in extra_precision.items()
-        }
+        text_by_amount = {amount: _format_in_unit(resource, amount, step) for amount, step in extra_precision.items()}
         text_counts = Counter(text_by_amount.values())
         colliding_amounts = [amount for amount, text in text_by_amount.items() if text_counts[text] > 1]
         if not colliding_amounts:
