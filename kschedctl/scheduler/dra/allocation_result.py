@@ -28,10 +28,8 @@ def build_allocation_result(
     Raises:
         AllocationError: A slice has a node selector that cannot be merged.
     """
-    slice_devices = [
-        pools[pool_index].devices[device_index]
-        for pool_index, device_index in (placement.location for placement in placements)
-    ]
+    locations = (placement.location for placement in placements)
+    slice_devices = [pools[pool_index].devices[device_index] for pool_index, device_index in locations]
     selector = create_node_selector(claim, slice_devices, node, rules)
     device_results = tuple(
         _device_result(claim, placement, result_index, slice_entry, device, rules)
@@ -48,8 +46,8 @@ def create_node_selector(
     Raises:
         AllocationError: A slice has a node selector with several terms.
     """
-    match_expressions: dict[object, NodeSelectorRequirement] = {}
-    match_fields: dict[object, NodeSelectorRequirement] = {}
+    expressions: dict[object, NodeSelectorRequirement] = {}
+    fields: dict[object, NodeSelectorRequirement] = {}
     for slice_entry, device in devices:
         node_selection = device.spec if slice_entry.per_device_node_selection else slice_entry.spec.spec
         if node_selection.node_name or (device.spec.binds_to_node and rules.devices_bind_to_nodes):
@@ -60,23 +58,19 @@ def create_node_selector(
         if len(terms) != 1:
             error_text = f"unsupported ResourceSlice.NodeSelector with {len(terms)} terms"
             raise AllocationError(f"create NodeSelector for claim {claim.name}: {error_text}")
-        _merge_requirements(match_expressions, terms[0].match_expressions)
-        _merge_requirements(match_fields, terms[0].match_fields)
-    if not match_expressions and not match_fields:
+        _merge_requirements(expressions, terms[0].match_expressions)
+        _merge_requirements(fields, terms[0].match_fields)
+    if not expressions and not fields:
         return None
-    term = NodeSelectorTerm(
-        match_expressions=tuple(match_expressions.values()), match_fields=tuple(match_fields.values())
-    )
+    term = NodeSelectorTerm(match_expressions=tuple(expressions.values()), match_fields=tuple(fields.values()))
     return NodeSelector(node_selector_terms=(term,))
 
 
 def _merge_requirements(
-    merged_requirements: dict[object, NodeSelectorRequirement], requirements: Sequence[NodeSelectorRequirement]
+    merged: dict[object, NodeSelectorRequirement], requirements: Sequence[NodeSelectorRequirement]
 ) -> None:
     for requirement in requirements:
-        merged_requirements.setdefault(
-            (requirement.key, requirement.operator, frozenset(requirement.values)), requirement
-        )
+        merged.setdefault((requirement.key, requirement.operator, frozenset(requirement.values)), requirement)
 
 
 def _device_result(

@@ -81,9 +81,8 @@ class Allocator:
         spec_cache = self._spec_caches.get(claim_specs_key)
         if spec_cache is None:
             selector_cache = SelectorCache(parsed_claims, self._selectors)
-            spec_cache = self._spec_caches[claim_specs_key] = _ClaimSpecCache(
-                selector_cache, NodeKeys(self.slices, self.usage, selector_cache)
-            )
+            node_keys = NodeKeys(self.slices, self.usage, selector_cache)
+            spec_cache = self._spec_caches[claim_specs_key] = _ClaimSpecCache(selector_cache, node_keys)
         return AllocationCycle(self, CycleContext(self.features, parsed_claims, spec_cache.selection), spec_cache)
 
     def class_counts(self, device_class: DeviceClass, nodes: Sequence[Node]) -> ClassCounts:
@@ -138,9 +137,8 @@ class AllocationCycle:
         """
         cached_row_keys = self._spec_cache.row_keys
         if cached_row_keys is None or not (cached_row_keys.nodes is nodes or cached_row_keys.update_nodes(nodes)):
-            cached_row_keys = self._spec_cache.row_keys = RowKeys(
-                nodes, self._spec_cache.node_keys, self._allocator.usage
-            )
+            cached_row_keys = RowKeys(nodes, self._spec_cache.node_keys, self._allocator.usage)
+            self._spec_cache.row_keys = cached_row_keys
         return cached_row_keys.current_keys()
 
     def allocation_results(self, solution: DeviceSolution, node: Node) -> tuple[AllocationResult, ...]:

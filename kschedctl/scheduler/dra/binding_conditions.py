@@ -19,19 +19,16 @@ class Readiness(Enum):
 def claim_readiness(claim: ResourceClaim) -> Readiness:
     """Evaluate the binding conditions of an allocated claim's devices, in result order."""
     allocation = claim.status.allocation
-    for device_result in allocation.devices.results if allocation is not None else ():
-        if not device_result.binding_conditions:
+    for result in allocation.devices.results if allocation is not None else ():
+        if not result.binding_conditions:
             continue
-        status = next(
-            (device_status for device_status in claim.status.devices if _is_same_device(device_status, device_result)),
-            None,
-        )
+        status = next((status for status in claim.status.devices if _is_same_device(status, result)), None)
         if status is None:
             return Readiness.WAITING
         true_conditions = {condition.type for condition in status.conditions if condition.status == "True"}
-        if true_conditions.intersection(device_result.binding_failure_conditions):
+        if true_conditions.intersection(result.binding_failure_conditions):
             return Readiness.FAILED
-        if not true_conditions.issuperset(device_result.binding_conditions):
+        if not true_conditions.issuperset(result.binding_conditions):
             return Readiness.WAITING
     return Readiness.READY
 
@@ -41,15 +38,11 @@ def is_claim_timed_out(claim: ResourceClaim, timeout: int, now: int | None) -> b
     allocation = claim.status.allocation
     if allocation is None or now is None:
         return False
-    if not any(device_result.binding_conditions for device_result in allocation.devices.results):
+    if not any(result.binding_conditions for result in allocation.devices.results):
         return False
     allocated_at = parse_start_time(allocation.allocation_timestamp)
     return allocated_at != NO_START_TIME and allocated_at + timeout < now
 
 
-def _is_same_device(status: AllocatedDeviceStatus, device_result: DeviceAllocationResult) -> bool:
-    return (status.driver, status.pool, status.device) == (
-        device_result.driver,
-        device_result.pool,
-        device_result.device,
-    )
+def _is_same_device(status: AllocatedDeviceStatus, result: DeviceAllocationResult) -> bool:
+    return (status.driver, status.pool, status.device) == (result.driver, result.pool, result.device)

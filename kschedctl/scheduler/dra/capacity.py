@@ -45,17 +45,13 @@ def shortage_reason(
         if _violates_policy(capacity.policy, consumed_amounts[capacity.name], fractional=fractional):
             return f"capacity {capacity.name}: {format_nano(consumed_amounts[capacity.name])} is not a valid amount"
     for capacity in device.capacity:
-        total_consumed = (
-            sum(usage.get(capacity.name, 0) for usage in existing_usages) + consumed_amounts[capacity.name]
-        )
-        if total_consumed > capacity.value.nano:
-            free_quantity = format_nano(max(0, capacity.value.nano - total_consumed + consumed_amounts[capacity.name]))
-            already_used = total_consumed - consumed_amounts[capacity.name]
-            allocation_note = (
-                f" ({'partly' if already_used < capacity.value.nano else 'fully'} allocated)" if already_used else ""
-            )
-            request = f"{format_nano(consumed_amounts[capacity.name])} device {capacity.name}"
-            return f"requests {request}, {free_quantity} of {capacity.value} free{allocation_note}"
+        amount, total = consumed_amounts[capacity.name], capacity.value.nano
+        already_used = sum(usage.get(capacity.name, 0) for usage in existing_usages)
+        if already_used + amount > total:
+            free_quantity = format_nano(max(0, total - already_used))
+            note = f" ({'partly' if already_used < total else 'fully'} allocated)" if already_used else ""
+            request = f"{format_nano(amount)} device {capacity.name}"
+            return f"requests {request}, {free_quantity} of {capacity.value} free{note}"
     return ""
 
 
@@ -78,14 +74,10 @@ def request_problem(device: ParsedDevice, requested: Mapping[str, int]) -> str:
             return f'capacity "{name}" requested both as "{name}" and as "{driver_prefix}{name}"'
     if not all(_has_capacity(device, name.removeprefix(driver_prefix)) for name in requested):
         return ""
-    return next(
-        (
-            f'capacity "{capacity_name}": capacity value is negative'
-            for capacity_name, amount in requested.items()
-            if amount < 0
-        ),
-        "",
-    )
+    for name, amount in requested.items():
+        if amount < 0:
+            return f'capacity "{name}": capacity value is negative'
+    return ""
 
 
 def arithmetic_problem(device: ParsedDevice, requested: Mapping[str, int], *, fractional: bool = False) -> str:
@@ -94,13 +86,11 @@ def arithmetic_problem(device: ParsedDevice, requested: Mapping[str, int], *, fr
         return ""
     for capacity in device.capacity:
         amount = requested.get(capacity.name)
-        capacity_problem = (
-            "" if amount is None else _overflow_error(capacity.policy.range, amount, fractional=fractional)
-        )
-        if not capacity_problem and _rounded_request(capacity, amount, fractional=fractional) < 0:
-            capacity_problem = "capacity value is negative"
-        if capacity_problem:
-            return f'capacity "{capacity.name}": {capacity_problem}'
+        problem = "" if amount is None else _overflow_error(capacity.policy.range, amount, fractional=fractional)
+        if not problem and _rounded_request(capacity, amount, fractional=fractional) < 0:
+            problem = "capacity value is negative"
+        if problem:
+            return f'capacity "{capacity.name}": {problem}'
     return ""
 
 
@@ -113,18 +103,15 @@ def _overflow_error(valid_range: CapacityRange | None, requested: int, *, fracti
     if valid_range is None or valid_range.min is None or not valid_range.step or requested < valid_range.min:
         return ""
     nanos_per_unit, requested_text = _step_unit(valid_range, fractional=fractional), format_nano(requested)
-    overflow_detail = ""
+    detail = ""
     if nanos_per_unit == _NANOS_PER_MILLI and requested % _NANOS_PER_MILLI:
-        overflow_detail = f"request {requested_text} is not a representable milli value"
+        detail = f"request {requested_text} is not a representable milli value"
     elif nanos_per_unit == _NANOS_PER_UNIT and requested > _MAX_INT64 * _NANOS_PER_UNIT:
-        overflow_detail = f"request {requested_text} exceeds MaxInt64"
+        detail = f"request {requested_text} exceeds MaxInt64"
     elif _round_up_range(valid_range, requested, nanos_per_unit) > _MAX_INT64 * nanos_per_unit:
         limit_name = "MaxInt64" if nanos_per_unit == _NANOS_PER_UNIT else "the milli-value range"
-        overflow_detail = f"rounding request {requested_text} up to the next step passes {limit_name}"
-    return (
-        overflow_detail
-        and f"capacity request cannot be represented in the device's range arithmetic: {overflow_detail}"
-    )
+        detail = f"rounding request {requested_text} up to the next step passes {limit_name}"
+    return detail and f"capacity request cannot be represented in the device's range arithmetic: {detail}"
 
 
 def format_nano(nano_amount: int) -> str:
@@ -147,20 +134,16 @@ def _rounded_request(capacity: ParsedCapacity, requested: int | None, *, fractio
         nanos_per_unit = _step_unit(valid_range, fractional=fractional)
         rounded_amount = _round_up_range(valid_range, requested, nanos_per_unit)
         # In versions that do not check first, the last step can overflow int64 and become negative.
-        return (
-            wrap_int64(rounded_amount // nanos_per_unit) * nanos_per_unit
-            if valid_range.step and requested >= valid_range.min
-            else rounded_amount
-        )
+        if valid_range.step and requested >= valid_range.min:
+            return wrap_int64(rounded_amount // nanos_per_unit) * nanos_per_unit
+        return rounded_amount
     return next((value for value in policy.values if value >= requested), requested)
 
 
 def _step_unit(valid_range: CapacityRange, *, fractional: bool) -> int:
     """Return the granularity of a range's steps in nano units: either 1 or 1m."""
-    range_bounds = [amount for amount in (valid_range.min, valid_range.max, valid_range.step) if amount is not None]
-    if not fractional or any(
-        amount % _NANOS_PER_MILLI or amount > _MAX_INT64 * _NANOS_PER_MILLI for amount in range_bounds
-    ):
+    bounds = [amount for amount in (valid_range.min, valid_range.max, valid_range.step) if amount is not None]
+    if not fractional or any(amount % _NANOS_PER_MILLI or amount > _MAX_INT64 * _NANOS_PER_MILLI for amount in bounds):
         return _NANOS_PER_UNIT
     return _NANOS_PER_MILLI if valid_range.step is None or valid_range.step >= _NANOS_PER_MILLI else _NANOS_PER_UNIT
 
@@ -191,11 +174,8 @@ def _violates_valid_range(valid_range: CapacityRange, amount: int, nanos_per_uni
         return True
     if not valid_range.step or valid_range.min is None:
         return False
-    return (
-        wrap_int64(_ceil_units(amount, nanos_per_unit) - _ceil_units(valid_range.min, nanos_per_unit))
-        % _ceil_units(valid_range.step, nanos_per_unit)
-        != 0
-    )
+    units_above_min = wrap_int64(_ceil_units(amount, nanos_per_unit) - _ceil_units(valid_range.min, nanos_per_unit))
+    return units_above_min % _ceil_units(valid_range.step, nanos_per_unit) != 0
 
 
 def _ceil_units(nano_amount: int, nanos_per_unit: int) -> int:

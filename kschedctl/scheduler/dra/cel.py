@@ -57,13 +57,9 @@ class _Program:
 
     def for_device(self, device: DeviceSelectorInput) -> Any:
         """Return the form to use for a device. The slower checked form is used only if versions are involved."""
-        attribute_references = self.rewritten.references
-        attribute_values = (
-            device.attributes.values()
-            if attribute_references is None
-            else _referenced_values(device, attribute_references)
-        )
-        with_versions = "semver" in self.rewritten.text or any(map(_has_version, attribute_values))
+        references = self.rewritten.references
+        values = device.attributes.values() if references is None else _referenced_values(device, references)
+        with_versions = "semver" in self.rewritten.text or any(map(_has_version, values))
         return self._checked_program if with_versions else self._plain_program
 
 
@@ -237,11 +233,9 @@ def _truncated(expression: str) -> str:
 
 def format_referenced_attributes(device: DeviceSelectorInput, expression: str) -> str:
     """Format the device's values for the attributes and capacities that an expression mentions."""
-    attribute_values: dict[str, object] = {name: _scalar_value(value) for name, value in device.attributes.items()}
-    attribute_values |= {name: str(quantity) for name, quantity in device.capacity.items()}
-    referenced_values = {
-        name: value for name, value in attribute_values.items() if name.rpartition("/")[2] in expression
-    }
+    values: dict[str, object] = {name: _scalar_value(value) for name, value in device.attributes.items()}
+    values |= {name: str(quantity) for name, quantity in device.capacity.items()}
+    referenced_values = {name: value for name, value in values.items() if name.rpartition("/")[2] in expression}
     if "device.driver" in expression or not referenced_values:
         referenced_values["driver"] = device.driver
     return ", ".join(f"{name}={value}" for name, value in referenced_values.items())
@@ -257,15 +251,13 @@ def _new_environment() -> Any:
         ) from error
     from kschedctl.cel.library import declarations
 
-    cel_types = cel.Type
-    attributes = cel_types.Map(cel_types.STRING, cel_types.Map(cel_types.STRING, cel_types.DYN))
-    capacity = cel_types.Map(
-        cel_types.STRING, cel_types.Map(cel_types.STRING, cel_types.Map(cel_types.INT, cel_types.STRING))
-    )
+    string, map_of = cel.Type.STRING, cel.Type.Map
+    attributes = map_of(string, map_of(string, cel.Type.DYN))
+    capacity = map_of(string, map_of(string, map_of(cel.Type.INT, string)))
     return cel.NewEnv(
         variables={
-            "device.driver": cel_types.STRING,
-            "device.allowMultipleAllocations": cel_types.BOOL,
+            "device.driver": string,
+            "device.allowMultipleAllocations": cel.Type.BOOL,
             "device.attributes": attributes,
             "device.capacity": capacity,
             DOMAIN_LOOKUP_VARIABLES["attributes"]: attributes,
@@ -306,10 +298,8 @@ def _device_variables(device: DeviceSelectorInput) -> dict[str, Any]:
 
 
 def _domain_lookup_variables(variables: dict[str, Any], domains: Sequence[str]) -> dict[str, Any]:
-    empty_domains: dict[str, dict[str, Any]] = {domain: {} for domain in domains}
-    return {
-        variable: empty_domains | variables[f"device.{name}"] for name, variable in DOMAIN_LOOKUP_VARIABLES.items()
-    }
+    empty_maps: dict[str, dict[str, Any]] = {domain: {} for domain in domains}
+    return {variable: empty_maps | variables[f"device.{name}"] for name, variable in DOMAIN_LOOKUP_VARIABLES.items()}
 
 
 def _split_qualified_name(name: str, driver: str) -> tuple[str, str]:
@@ -327,14 +317,7 @@ def _attribute_value(attribute: DeviceAttribute, *, lists: bool) -> Any:
             return [_encode_version(version_text) for version_text in attribute.version_values]
     if attribute.version_value is not None:
         return _encode_version(attribute.version_value)
-    return next(
-        (
-            scalar_value
-            for scalar_value in (attribute.int_value, attribute.bool_value, attribute.string_value)
-            if scalar_value is not None
-        ),
-        None,
-    )
+    return _scalar_value(attribute)
 
 
 def _encode_version(version_text: str) -> bytes:

@@ -36,33 +36,24 @@ def as_attribute(cel_result: Any) -> DeviceAttribute | CelProblem:
     if type_name in _ATTRIBUTE_FIELDS:
         return DeviceAttribute(**{_ATTRIBUTE_FIELDS[type_name][0]: _native_value(cel_result, type_name)})
     if type_name != "list":
-        return CelProblem("runtime", f"unsupported CEL return type: {_GO_TYPE_NAMES.get(type_name, type_name)}")
-    list_elements = list(cel_result.value())
-    if not list_elements:
+        return CelProblem("runtime", f"unsupported CEL return type: {_go_type_name(type_name)}")
+    elements = list(cel_result.value())
+    if not elements:
         return DeviceAttribute(string_values=())
-    element_type = _type_name(list_elements[0])
+    element_type = _type_name(elements[0])
     if element_type not in _ATTRIBUTE_FIELDS:
-        return CelProblem(
-            "runtime", f"unsupported list element type: {_GO_TYPE_NAMES.get(element_type, element_type)}"
-        )
-    first_type_mismatch = next(
-        (
-            (i, _type_name(list_element))
-            for i, list_element in enumerate(list_elements)
-            if _type_name(list_element) != element_type
-        ),
-        None,
-    )
-    if first_type_mismatch is not None:
-        expectation = (
-            f"expected list element at index {first_type_mismatch[0]} to be "
-            f"{'int64' if element_type == 'int' else element_type}"
-        )
-        return CelProblem(
-            "runtime", f"{expectation}, got {_GO_TYPE_NAMES.get(first_type_mismatch[1], first_type_mismatch[1])}"
-        )
-    native_values: Any = tuple(_native_value(list_element, element_type) for list_element in list_elements)
+        return CelProblem("runtime", f"unsupported list element type: {_go_type_name(element_type)}")
+    for i, actual_type in enumerate(map(_type_name, elements)):
+        if actual_type != element_type:
+            expected_type = "int64" if element_type == "int" else element_type
+            expectation = f"expected list element at index {i} to be {expected_type}"
+            return CelProblem("runtime", f"{expectation}, got {_go_type_name(actual_type)}")
+    native_values: Any = tuple(_native_value(element, element_type) for element in elements)
     return DeviceAttribute(**{_ATTRIBUTE_FIELDS[element_type][1]: native_values})
+
+
+def _go_type_name(type_name: str) -> str:
+    return _GO_TYPE_NAMES.get(type_name, type_name)
 
 
 def _type_name(cel_value: Any) -> str:

@@ -108,41 +108,30 @@ def rewrite(expression: str) -> RewrittenExpression:
     aliases_domain_map = False
     references: set[AttributeReference | None] = set()
 
-    def preceding_texts(position: int) -> list[str]:
-        return [all_tokens[j][1] for j in code_indexes[max(0, position - 2) : position]]
-
     for position, i in enumerate(code_indexes):
         next_texts = [token_texts[j] for j in code_indexes[position : position + 9]] + [""] * 9
         if next_texts[0] == "device" and next_texts[1:3] not in _PLAIN_FIELDS:
             references.add(_parse_reference(next_texts[2:]))
         if next_texts[:2] != ["device", "."] or next_texts[2] not in _DOMAIN_MAP_FIELDS:
             continue
-        if preceding_texts(position)[-1:] == ["."]:
+        preceding_texts = [all_tokens[j][1] for j in code_indexes[max(0, position - 2) : position]]
+        if preceding_texts[-1:] == ["."]:
             continue
-        aliases_domain_map |= not (
-            _is_key_lookup(next_texts[3:]) or _is_only_iterated(next_texts[3:], preceding_texts(position))
-        )
         if _is_key_lookup(next_texts[3:]):
             token_texts[i] = DOMAIN_LOOKUP_VARIABLES[next_texts[2]]
             token_texts[code_indexes[position + 1]] = token_texts[code_indexes[position + 2]] = ""
             candidate_domains += [name for name in next_texts[4:6] if name.isidentifier()]
-    known_references = (
-        None if None in references else frozenset(reference for reference in references if reference is not None)
-    )
-    return RewrittenExpression(
-        "".join(token_texts), tuple(dict.fromkeys(candidate_domains)), aliases_domain_map, known_references
-    )
+        elif not _is_only_iterated(next_texts[3:], preceding_texts):
+            aliases_domain_map = True
+    known_references = None if None in references else frozenset(filter(None, references))
+    unique_domains = tuple(dict.fromkeys(candidate_domains))
+    return RewrittenExpression("".join(token_texts), unique_domains, aliases_domain_map, known_references)
 
 
 def _parse_reference(next_texts: list[str]) -> AttributeReference | None:
     """Return what `attributes["domain"].name` or `attributes["domain"]["name"]` reads, None for all other forms."""
-    kind, open_bracket, domain, close_bracket, *following_tokens = next_texts
-    if (
-        kind not in _DOMAIN_MAP_FIELDS
-        or open_bracket != "["
-        or close_bracket != "]"
-        or not _PLAIN_STRING.fullmatch(domain)
-    ):
+    kind, opening, domain, closing, *following_tokens = next_texts
+    if kind not in _DOMAIN_MAP_FIELDS or opening != "[" or closing != "]" or not _PLAIN_STRING.fullmatch(domain):
         return None
     if following_tokens[0] == "." and following_tokens[1].isidentifier() and following_tokens[2] != "(":
         return AttributeReference(kind, domain[1:-1], following_tokens[1])
@@ -187,18 +176,16 @@ def compile_problem(error_text: str) -> str:
         UnsupportedError: The expression uses a Kubernetes function that is not implemented.
     """
     error_body = error_text.removeprefix("INVALID_ARGUMENT: ").removesuffix(" [INVALID_ARGUMENT]")
-    unsupported_functions = sorted(
-        set(_UNDECLARED_REFERENCE_ERROR.findall(error_body)) & _UNSUPPORTED_FUNCTIONS
-    ) + _NO_LIST_OVERLOAD.findall(error_body)
+    undeclared_names = set(_UNDECLARED_REFERENCE_ERROR.findall(error_body))
+    unsupported_functions = sorted(undeclared_names & _UNSUPPORTED_FUNCTIONS) + _NO_LIST_OVERLOAD.findall(error_body)
     if unsupported_functions:
         raise UnsupportedError(
             f"the CEL function {unsupported_functions[0]} is not supported in device selectors",
             hint="write the selector without it",
         )
     error_body = _UNDEFINED_FIELD_ERROR.sub(r"undefined field '\1'", error_body)
-    return "compilation failed: " + _SEMVER_TYPE_PATTERN.sub(
-        "kubernetes.Semver", error_body.replace(QUANTITY_TYPE, "kubernetes.Quantity")
-    )
+    error_body = error_body.replace(QUANTITY_TYPE, "kubernetes.Quantity")
+    return "compilation failed: " + _SEMVER_TYPE_PATTERN.sub("kubernetes.Semver", error_body)
 
 
 def missing_key(error_text: str) -> str | None:
@@ -230,7 +217,5 @@ def runtime_problem(error_text: str) -> str:
 
 
 def _overload_type_names(receiver_type: str | None, args: str) -> Iterator[str]:
-    for type_name in ([receiver_type] if receiver_type else []) + [
-        argument_type for argument_type in args.split(", ") if argument_type
-    ]:
+    for type_name in filter(None, [receiver_type, *args.split(", ")]):
         yield _UPSTREAM_TYPE_NAMES.get(type_name, type_name)

@@ -6,8 +6,8 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from types import MappingProxyType
 
-import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.dra import (
@@ -55,11 +55,8 @@ class ClaimTracker:
             self._store((claim.namespace, claim.name), claim)
         self._usage = DeviceUsage.from_claims(features, self._claims.values())
         checks_negative = features.consumable_capacity and features.allocator_rules.rejects_negative_amounts
-        self._negative_claim_keys = (
-            [claim_key for claim_key, stored_claim in self._claims.items() if negative_consumption_error(stored_claim)]
-            if checks_negative
-            else []
-        )
+        checked_claims = self._claims if checks_negative else {}
+        self._negative_claim_keys = [key for key, claim in checked_claims.items() if negative_consumption_error(claim)]
         slice_compiler = SliceCompiler(features, tuple(devices.taint_rules))
         sorted_slices = sorted(devices.slices, key=lambda resource_slice: resource_slice.name)
         slices = SliceIndex(features, [slice_compiler.compile(resource_slice) for resource_slice in sorted_slices])
@@ -76,12 +73,8 @@ class ClaimTracker:
 
     def negative_consumption_error(self) -> str:
         """Return the error for a claim that consumes a negative capacity, in versions that reject it, or ""."""
-        error_texts = (
-            negative_consumption_error(self._claims[claim_key])
-            for claim_key in self._negative_claim_keys
-            if claim_key in self._claims
-        )
-        return next(filter(None, error_texts), "")
+        claims = (self._claims[key] for key in self._negative_claim_keys if key in self._claims)
+        return next(filter(None, map(negative_consumption_error, claims)), "")
 
     def claims_for_pod(self, pod: AdmittedPod) -> list[ResourceClaim]:
         """Return the claims that a pod uses or that were made for it, by name."""
@@ -105,9 +98,7 @@ class ClaimTracker:
     def unreserve(self, claim: ResourceClaim, uid: str) -> Undo:
         """Remove a consumer from `status.reservedFor`, keeping the allocation."""
         stored_claim = self._claims[claim.namespace, claim.name]
-        remaining_consumers = tuple(
-            existing_consumer for existing_consumer in stored_claim.status.reserved_for if existing_consumer.uid != uid
-        )
+        remaining_consumers = tuple(consumer for consumer in stored_claim.status.reserved_for if consumer.uid != uid)
         return self._update_status(claim, reserved_for=remaining_consumers)
 
     def mark_in_flight(self, claim: ResourceClaim) -> Undo:
@@ -118,9 +109,7 @@ class ClaimTracker:
 
     def deallocate(self, claim: ResourceClaim) -> Undo:
         """Clear a claim's status, which frees its devices."""
-        return self._replace(
-            (claim.namespace, claim.name), msgspec.structs.replace(claim, status=ResourceClaimStatus())
-        )
+        return self.add(replace(claim, status=ResourceClaimStatus()))
 
     def delete(self, claim: ResourceClaim) -> Undo:
         """Delete a claim and release its devices."""
@@ -139,12 +128,10 @@ class ClaimTracker:
             owner = claim.metadata.controller
             if owner is not None and owner.uid == pod.uid:
                 undo_steps.append(self.delete(claim) if is_extended_resource_claim(claim) else self.deallocate(claim))
+            elif not remaining_consumers and consumers:
+                undo_steps.append(self.deallocate(claim))
             elif remaining_consumers != consumers:
-                undo_steps.append(
-                    self._update_status(claim, reserved_for=remaining_consumers)
-                    if remaining_consumers
-                    else self.deallocate(claim)
-                )
+                undo_steps.append(self._update_status(claim, reserved_for=remaining_consumers))
         return lambda: _undo_all(undo_steps)
 
     def _update_status(
@@ -158,10 +145,10 @@ class ClaimTracker:
         stored_claim = self._claims.get(claim_key, claim)
         status = stored_claim.status
         if allocation is not None:
-            status = msgspec.structs.replace(status, allocation=allocation)
+            status = replace(status, allocation=allocation)
         if reserved_for is not None:
-            status = msgspec.structs.replace(status, reserved_for=reserved_for)
-        return self._replace(claim_key, msgspec.structs.replace(stored_claim, status=status))
+            status = replace(status, reserved_for=reserved_for)
+        return self._replace(claim_key, replace(stored_claim, status=status))
 
     def _replace(self, claim_key: ClaimKey, new_claim: ResourceClaim | None) -> Undo:
         old_claim = self._claims.get(claim_key)

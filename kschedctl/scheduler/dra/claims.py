@@ -67,14 +67,7 @@ def _resolve_entry(
         if pod_claim.resource_claim_template_name is None:
             error_prefix = f'pod "{pod.full_name}", spec.resourceClaim "{pod_claim.name}"'
             return unresolvable(f"{error_prefix}: none of the supported fields are set")
-        status = next(
-            (
-                claim_status
-                for claim_status in pod.status.resource_claim_statuses
-                if claim_status.name == pod_claim.name
-            ),
-            None,
-        )
+        status = next((status for status in pod.status.resource_claim_statuses if status.name == pod_claim.name), None)
         if status is None:
             return unresolvable(f'pod "{pod.full_name}": ResourceClaim not created yet')
         if status.resource_claim_name is None:

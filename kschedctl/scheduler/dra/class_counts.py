@@ -56,10 +56,8 @@ class ClassCounts:
     ) -> None:
         self.nodes = nodes
         self.total: Ints = np.zeros(len(nodes), np.int64)
-        self._expressions = [
-            class_selector.cel.expression if class_selector.cel else ""
-            for class_selector in device_class.spec.selectors
-        ]
+        class_selectors = device_class.spec.selectors
+        self._expressions = [selector.cel.expression if selector.cel else "" for selector in class_selectors]
         self._selectors = selectors
         self._usage = usage
         self._allocated: Ints = np.zeros(len(nodes), np.int64)

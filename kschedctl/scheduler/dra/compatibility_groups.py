@@ -53,9 +53,8 @@ class CompatibilityTracker:
         """Add a device to its counter sets. Return why it is incompatible, or an empty string."""
         updated_groups = dict(self._groups_by_counter_set)
         for counter_set_name, groups in device.compatibility_groups.items():
-            set_groups = updated_groups.get(
-                (counter_pool.key, counter_set_name), allocated_groups.get(counter_set_name)
-            )
+            key = (counter_pool.key, counter_set_name)
+            set_groups = updated_groups.get(key, allocated_groups.get(counter_set_name))
             if set_groups is not None and not set_groups.is_compatible(groups):
                 return f"no compatibility group in common with the devices that use counter set {counter_set_name}"
             updated_groups[counter_pool.key, counter_set_name] = _with_device(set_groups, groups)

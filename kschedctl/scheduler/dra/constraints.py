@@ -37,11 +37,9 @@ class Constraint:
         """
         if not self.applies_to(request, subrequest):
             return True
-        if (
-            device_value is None
-            or not self._is_comparable(device_value)
-            or (self._device_count and not self._accepts(request, device_value))
-        ):
+        if device_value is None or not self._is_comparable(device_value):
+            return False
+        if self._device_count and not self._accepts(request, device_value):
             return False
         self._push_value(request, device_value)
         self._device_count += 1
@@ -55,9 +53,9 @@ class Constraint:
 
     def rejection_reason(self, request: str, device_value: AttributeValue | None) -> str:
         """Explain why `add` returned False."""
-        return (
-            f"no attribute {self.attribute}" if device_value is None else self._conflict_message(request, device_value)
-        )
+        if device_value is None:
+            return f"no attribute {self.attribute}"
+        return self._conflict_message(request, device_value)
 
     def applies_to(self, request: str, subrequest: str) -> bool:
         """Return whether the constraint is about the devices of a request."""
@@ -174,9 +172,7 @@ class DistinctListAttribute(DistinctPerDevice):
         return bool(_value_set(device_value))
 
     def _accepts(self, request: str, device_value: AttributeValue) -> bool:
-        return all(
-            _value_set(device_value).isdisjoint(_value_set(placed_value)) for placed_value in self._placed_values
-        )
+        return all(_value_set(device_value).isdisjoint(_value_set(placed)) for placed in self._placed_values)
 
 
 class AttributeExists(DistinctAttribute):
@@ -198,11 +194,8 @@ def new_constraint(spec: DeviceConstraint, features: Features) -> Constraint | N
     compares_lists = features.list_attributes and features.allocator_rules.lists_are_sets
     if spec.match_attribute is not None:
         return (MatchListAttribute if compares_lists else MatchAttribute)(spec, spec.match_attribute)
-    constraint_type = (
-        DistinctListAttribute
-        if compares_lists
-        else _DISTINCT_CONSTRAINT_TYPES.get(features.allocator_rules.distinct_values)
-    )
+    distinct_values = features.allocator_rules.distinct_values
+    constraint_type = DistinctListAttribute if compares_lists else _DISTINCT_CONSTRAINT_TYPES.get(distinct_values)
     if spec.distinct_attribute is None or constraint_type is None:
         return None
     return constraint_type(spec, spec.distinct_attribute)
@@ -253,6 +246,4 @@ def _value_set(device_value: AttributeValue) -> AttributeValueSet:
     if value_type != NON_SCALAR:
         return frozenset({device_value})
     value_lists = zip(("int", "bool", "string", "version"), cast("tuple[Any, ...]", raw_value), strict=True)
-    return next(
-        (frozenset((name, item) for item in list_items) for name, list_items in value_lists if list_items), frozenset()
-    )
+    return next((frozenset((name, item) for item in items) for name, items in value_lists if items), frozenset())

@@ -17,10 +17,7 @@ Counters = dict[str, dict[str, int]]
 
 def available_counters(counter_pool: CounterPool, usage: PoolUsage, rules: AllocatorRules) -> Counters:
     """Return a book's counters minus what allocated devices consume. Amounts may be negative."""
-    remaining_counters = {
-        counter_set_name: dict(counter_amounts)
-        for counter_set_name, counter_amounts in counter_pool.counter_sets.items()
-    }
+    remaining_counters = {set_name: dict(amounts) for set_name, amounts in counter_pool.counter_sets.items()}
     for device in counter_pool.devices:
         if not device.consumes_counters or not _holds_counters(device.name, usage, rules):
             continue
@@ -49,11 +46,7 @@ def competing_device_indexes(
 
 
 def _counter_consumption(device: ParsedDevice) -> dict[tuple[str, str], int]:
-    return {
-        (counter_set_name, counter): amount
-        for counter_set_name, counter_amounts in device.consumes_counters
-        for counter, amount in counter_amounts
-    }
+    return {(set_name, name): amount for set_name, amounts in device.consumes_counters for name, amount in amounts}
 
 
 def _holds_counters(device: str, usage: PoolUsage, rules: AllocatorRules) -> bool:
@@ -97,14 +90,11 @@ class ConsumedCounters:
                 shortfall = consumed_totals.get(set_name, {}).get(counter, 0) - amount
                 if shortfall > 0:
                     self._add(counter_pool, device, -1)
-                    needed_amount = _counter_consumption(device).get((set_name, counter), 0)
-                    if not needed_amount:
+                    needed = _counter_consumption(device).get((set_name, counter), 0)
+                    if not needed:
                         return f"shared counter {set_name}/{counter} is overcommitted"
-                    free_quantity = format_nano(max(0, needed_amount - shortfall))
-                    return (
-                        f"needs {format_nano(needed_amount)} of shared counter "
-                        f"{set_name}/{counter}, {free_quantity} free"
-                    )
+                    free_quantity = format_nano(max(0, needed - shortfall))
+                    return f"needs {format_nano(needed)} of shared counter {set_name}/{counter}, {free_quantity} free"
         return ""
 
     def release(self, counter_pool: CounterPool, device: ParsedDevice) -> None:

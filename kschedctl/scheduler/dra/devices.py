@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from kschedctl.errors import InputError
 from kschedctl.objects.dra import (
     CapacityRequestPolicy,
+    Counter,
     Device,
     DeviceAttribute,
     DeviceTaint,
@@ -29,10 +30,8 @@ T = TypeVar("T")
 
 def without_domain(values: Mapping[str, T], driver: str) -> dict[str, T]:
     """Remove the driver's domain from the names. If both spellings are present, the qualified one wins."""
-    driver_prefix = f"{driver}/"
-    return {
-        name.removeprefix(driver_prefix): values.get(driver_prefix + name, value) for name, value in values.items()
-    }
+    prefix = f"{driver}/"
+    return {name.removeprefix(prefix): values.get(prefix + name, value) for name, value in values.items()}
 
 
 class PoolId(NamedTuple):
@@ -181,16 +180,7 @@ class SliceCompiler(Struct):
         spec = resource_slice.spec
         pool = PoolId(spec.driver, spec.pool.name)
         devices = tuple(self._parse_device(pool, device) for device in spec.devices)
-        counter_sets = tuple(
-            (
-                counter_set.name,
-                tuple(
-                    (counter_name, parse_quantity(counter.value).nano)
-                    for counter_name, counter in counter_set.counters.items()
-                ),
-            )
-            for counter_set in spec.shared_counters
-        )
+        counter_sets = tuple((shared.name, _parse_counters(shared.counters)) for shared in spec.shared_counters)
         node_selection = (spec.node_name is not None, _encode(spec.node_selector), spec.per_device_node_selection)
         layout_signature = (spec.driver, node_selection, bool(spec.skip_node_operations))
         return ParsedSlice(
@@ -211,6 +201,8 @@ class SliceCompiler(Struct):
             device = replace(device, attributes=attributes, capacity=without_domain(device.capacity, pool.driver))
         taints = device.taints + tuple(self._rule_taints(pool, device.name))
         nameless_device = replace(device, name="", taints=taints)
+        consumptions = device.consumes_counters
+        without_attributes = replace(nameless_device, attributes={})
         return ParsedDevice(
             name=device.name,
             spec=device,
@@ -219,25 +211,11 @@ class SliceCompiler(Struct):
                 ParsedCapacity(name, parse_quantity(c.value), _parse_policy(c.request_policy))
                 for name, c in device.capacity.items()
             ),
-            consumes_counters=tuple(
-                (
-                    consumption.counter_set,
-                    tuple(
-                        (counter_name, parse_quantity(c.value).nano)
-                        for counter_name, c in consumption.counters.items()
-                    ),
-                )
-                for consumption in device.consumes_counters
-            ),
-            compatibility_groups={
-                consumption.counter_set: frozenset(consumption.compatibility_groups)
-                for consumption in device.consumes_counters
-            },
+            consumes_counters=tuple((entry.counter_set, _parse_counters(entry.counters)) for entry in consumptions),
+            compatibility_groups={entry.counter_set: frozenset(entry.compatibility_groups) for entry in consumptions},
             taints=taints,
             content_id=self._interner.intern((pool.driver, _encode(nameless_device))),
-            id_without_attributes=self._interner.intern(
-                (pool.driver, _encode(replace(nameless_device, attributes={})))
-            ),
+            id_without_attributes=self._interner.intern((pool.driver, _encode(without_attributes))),
             is_shareable=device.allow_multiple_allocations and self.features.consumable_capacity,
             node_matcher=new_node_matcher(device.node_name, device.all_nodes, device.node_selector),
         )
@@ -247,9 +225,7 @@ class SliceCompiler(Struct):
         cache_key = _encode([driver, device.attributes, device.capacity, allows_sharing])
         selector_input = self._selector_inputs.get(cache_key)
         if selector_input is None:
-            capacity = {
-                name: parse_quantity(device_capacity.value) for name, device_capacity in device.capacity.items()
-            }
+            capacity = {name: parse_quantity(entry.value) for name, entry in device.capacity.items()}
             selector_input = DeviceSelectorInput(driver, device.attributes, capacity, allows_sharing)
             self._selector_inputs[cache_key] = selector_input
         return selector_input
@@ -268,6 +244,10 @@ class SliceCompiler(Struct):
                 and selector.device in (None, device)
             ):
                 yield rule.spec.taint
+
+
+def _parse_counters(counters: Mapping[str, Counter]) -> tuple[tuple[str, int], ...]:
+    return tuple((name, parse_quantity(counter.value).nano) for name, counter in counters.items())
 
 
 def _parse_policy(policy: CapacityRequestPolicy | None) -> CapacityPolicy:

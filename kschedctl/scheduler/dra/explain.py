@@ -21,6 +21,7 @@ _MAX_NAMES_SHOWN = 4
 
 ClaimsByDevice = Mapping[DeviceId, Sequence[str]]
 """Maps a device to the ResourceClaims that it is allocated to, each with the pods that use it."""
+_DeviceFormatter = Callable[[Sequence[DeviceId]], str]
 
 
 class ClaimExplanation(Struct, frozen=True):
@@ -59,23 +60,21 @@ def explain_rejection(
         return tuple(_explain_unavailable(claims, node, rejection.unavailable_claims))
     explanations = tuple(
         ClaimExplanation(
-            describe_request(request_trace, _format_device_count, _in_use_text),
-            describe_request(request_trace, partial(_format_names_on_node, node), _holder_formatter(device_holders)),
-            _blocking_devices(request_trace),
+            describe_request(trace, _format_device_count, _in_use_text),
+            describe_request(trace, partial(_format_names_on_node, node), _holder_formatter(device_holders)),
+            _blocking_devices(trace),
         )
-        for request_trace in (rejection.cycle.explain(node) if rejection.cycle is not None else ())
+        for trace in (rejection.cycle.explain(node) if rejection.cycle is not None else ())
     )
     return explanations or (_fallback_explanation(claims, rejection),)
 
 
-def _blocking_devices(request_trace: RequestTrace) -> tuple[DeviceId, ...]:
+def _blocking_devices(trace: RequestTrace) -> tuple[DeviceId, ...]:
     """List the allocated devices that block a request, unless the node has too few devices even without them."""
-    potential_devices = {*request_trace.placed, *(device for device, _ in request_trace.blocked_by)}
-    if not request_trace.request.all_devices and not len(request_trace.placed) < request_trace.request.count <= len(
-        potential_devices
-    ):
+    potential_devices = {*trace.placed, *(device for device, _ in trace.blocked_by)}
+    if not trace.request.all_devices and not len(trace.placed) < trace.request.count <= len(potential_devices):
         return ()
-    return tuple(dict.fromkeys(blocker for _, blocker in request_trace.blocked_by))
+    return tuple(dict.fromkeys(blocker for _, blocker in trace.blocked_by))
 
 
 def claims_by_device(claims: Iterable[ResourceClaim]) -> Mapping[DeviceId, Sequence[ResourceClaim]]:
@@ -100,9 +99,7 @@ def devices_on_node(claims: PodClaims, node: Node, node_fit: NodeFit) -> Iterato
 
 
 def describe_request(
-    request_trace: RequestTrace,
-    format_devices: Callable[[Sequence[DeviceId]], str],
-    format_users: Callable[[Sequence[DeviceId]], str],
+    request_trace: RequestTrace, format_devices: _DeviceFormatter, format_users: _DeviceFormatter
 ) -> str:
     """Describe what a request needs, what it can get, and why other devices were rejected.
 
@@ -114,16 +111,10 @@ def describe_request(
         clauses[0] += f" ({format_devices(request_trace.required)})"
     if request_trace.placed:
         clauses.append(f"can allocate {format_devices(tuple(request_trace.placed))}")
-    rejections = [
-        rejection
-        for rejection in request_trace.rejections
-        if not request_trace.unselected.issuperset(rejection.devices)
-    ]
-    if len(request_trace.placed) >= request.count and request_trace.conflicts:
-        clauses += [
-            f"but not together: {_describe_rejection(conflict, format_devices, format_users)}"
-            for conflict in request_trace.conflicts[:1]
-        ]
+    unselected, conflicts = request_trace.unselected, request_trace.conflicts
+    rejections = [rejection for rejection in request_trace.rejections if not unselected.issuperset(rejection.devices)]
+    if len(request_trace.placed) >= request.count and conflicts:
+        clauses.append(f"but not together: {_describe_rejection(conflicts[0], format_devices, format_users)}")
     if len(clauses) == 1 and not rejections:
         clauses.append("no candidate devices")
     sentences = ["; ".join(clauses)]
@@ -142,9 +133,7 @@ def describe_request(
 
 
 def _describe_rejection(
-    rejection: RejectedDevices,
-    format_devices: Callable[[Sequence[DeviceId]], str],
-    format_users: Callable[[Sequence[DeviceId]], str],
+    rejection: RejectedDevices, format_devices: _DeviceFormatter, format_users: _DeviceFormatter
 ) -> str:
     reason = format_users(rejection.devices) if rejection.reason == IN_USE else rejection.reason
     return f"{format_devices(rejection.devices)}: {reason}"
@@ -153,15 +142,11 @@ def _describe_rejection(
 def _describe_demand(request: ExactRequest) -> str:
     if request.all_devices:
         return f"all devices of class {request.class_name} that its selectors match"
-    return f"{_format_count(request.count)} of class {request.class_name}"
-
-
-def _format_count(device_count: int) -> str:
-    return plural(device_count, "device")
+    return f"{plural(request.count, 'device')} of class {request.class_name}"
 
 
 def _format_device_count(devices: Sequence[DeviceId]) -> str:
-    return _format_count(len(devices))
+    return plural(len(devices), "device")
 
 
 def _format_names(devices: Sequence[DeviceId]) -> str:
@@ -176,37 +161,27 @@ def _in_use_text(devices: Sequence[DeviceId]) -> str:
     return "in use by another claim" if len(devices) == 1 else "in use by other claims"
 
 
-def _holder_formatter(device_holders: ClaimsByDevice) -> Callable[[Sequence[DeviceId]], str]:
+def _holder_formatter(device_holders: ClaimsByDevice) -> _DeviceFormatter:
     def describe(devices: Sequence[DeviceId]) -> str:
         claim_names = list(dict.fromkeys(name for device in devices for name in device_holders.get(device, ())))
-        return (
-            f"in use by claim{'s' if len(claim_names) > 1 else ''} {format_names(claim_names, _MAX_NAMES_SHOWN)}"
-            if claim_names
-            else _in_use_text(devices)
-        )
+        if not claim_names:
+            return _in_use_text(devices)
+        return f"in use by claim{'s' if len(claim_names) > 1 else ''} {format_names(claim_names, _MAX_NAMES_SHOWN)}"
 
     return describe
 
 
 def _allocated_device_ids(allocation: AllocationResult | None) -> list[DeviceId]:
     """List an allocation's devices, except those with admin access."""
-    device_results = allocation.devices.results if allocation is not None else ()
-    return [
-        DeviceId(device_result.driver, device_result.pool, device_result.device)
-        for device_result in device_results
-        if not device_result.admin_access
-    ]
+    results = allocation.devices.results if allocation is not None else ()
+    return [DeviceId(result.driver, result.pool, result.device) for result in results if not result.admin_access]
 
 
 def _allocated_results(claim: ResourceClaim) -> Iterator[tuple[str, str, DeviceId]]:
     """Yield the ResourceClaim, request and device of each allocation result."""
     allocation = claim.status.allocation
-    for device_result in allocation.devices.results if allocation is not None else ():
-        yield (
-            claim.full_name,
-            device_result.request,
-            DeviceId(device_result.driver, device_result.pool, device_result.device),
-        )
+    for result in allocation.devices.results if allocation is not None else ():
+        yield claim.full_name, result.request, DeviceId(result.driver, result.pool, result.device)
 
 
 def _group_by_request(devices: Iterable[tuple[str, str, DeviceId]]) -> Iterator[RequestDevices]:
@@ -221,22 +196,17 @@ def _explain_unavailable(
     claims: PodClaims, node: Node, unavailable_indexes: Sequence[int]
 ) -> Iterator[ClaimExplanation]:
     for claim_index, allocated_claim in claims.allocated:
-        allocation = allocated_claim.claim.status.allocation
+        claim = allocated_claim.claim
+        allocation = claim.status.allocation
         if claim_index not in unavailable_indexes or allocation is None:
             continue
         reason = "they are not ready"
         if allocated_claim.node_terms is not None and not allocated_claim.is_available_on(node):
             reason = f"usable from nodes with {_format_terms(allocated_claim.node_terms)}"
-        consumer_names = ", ".join(consumer.name for consumer in allocated_claim.claim.status.reserved_for) or "no pod"
-        devices = [
-            DeviceId(device_result.driver, device_result.pool, device_result.device)
-            for device_result in allocation.devices.results
-        ]
-        explanation_text = (
-            f"ResourceClaim {allocated_claim.claim.full_name} has {_format_names(devices)}; "
-            f"{reason}; reserved for {consumer_names}"
-        )
-        yield ClaimExplanation(explanation_text, explanation_text)
+        consumer_names = ", ".join(consumer.name for consumer in claim.status.reserved_for) or "no pod"
+        devices = [DeviceId(result.driver, result.pool, result.device) for result in allocation.devices.results]
+        text = f"ResourceClaim {claim.full_name} has {_format_names(devices)}; {reason}; reserved for {consumer_names}"
+        yield ClaimExplanation(text, text)
 
 
 def _format_terms(terms: Sequence[NodeTerm]) -> str:

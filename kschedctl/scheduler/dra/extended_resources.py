@@ -48,11 +48,8 @@ def device_backed_resources(
 
 def extended_resource_requests(requests: Mapping[str, int], rules: ExtendedResourceRules) -> Mapping[str, int]:
     """Return the requests that devices could back, in whole units."""
-    return {
-        name: amount
-        for name, amount in requests.items()
-        if amount and may_be_device_backed(name, implicit=rules.implicit_names)
-    }
+    implicit = rules.implicit_names
+    return {name: count for name, count in requests.items() if count and may_be_device_backed(name, implicit=implicit)}
 
 
 def has_device_backed_request(requests: Mapping[str, int], classes: DeviceClassIndex) -> bool:
@@ -91,11 +88,10 @@ def with_requests(
             for i, container, long_lived in _indexed_containers(pod)
             if (parsed_request := _container_request(i, container, resource, long_lived)) is not None
         ]
-        request_counts = (
-            _shared_request_counts(container_requests)
-            if rules.init_containers_reuse_devices
-            else [(container_request.name, container_request.quantity) for container_request in container_requests]
-        )
+        if rules.init_containers_reuse_devices:
+            request_counts = _shared_request_counts(container_requests)
+        else:
+            request_counts = [(request.name, request.quantity) for request in container_requests]
         requests += [_device_request(name, count, device_class.name) for name, count in request_counts]
     if rules.init_containers_reuse_devices:
         requests.sort(key=lambda request: request.name)
@@ -119,16 +115,12 @@ class _ContainerRequest(Struct, frozen=True):
 
 def _shared_request_counts(container_requests: Sequence[_ContainerRequest]) -> list[tuple[str, int]]:
     """Return one request per long-running container, plus one for any extra need of init containers."""
-    long_lived_requests = [
-        container_request for container_request in container_requests if container_request.long_lived
-    ]
-    request_counts = [
-        (container_request.name, container_request.quantity) for container_request in long_lived_requests
-    ]
+    long_lived_requests = [request for request in container_requests if request.long_lived]
+    request_counts = [(request.name, request.quantity) for request in long_lived_requests]
     init_excess_counts = [
-        (container_request.name, excess_count)
-        for container_request in container_requests
-        if (excess_count := _init_container_excess(container_request, long_lived_requests)) > 0
+        (request.name, excess_count)
+        for request in container_requests
+        if (excess_count := _init_container_excess(request, long_lived_requests)) > 0
     ]
     if init_excess_counts:
         request_counts.append(max(init_excess_counts, key=lambda r: r[1]))
@@ -157,26 +149,15 @@ def _container_request(
         return None
     quantity = parse_quantity(requests[resource]).value()
     resource_index = sorted(requests).index(resource)
-    return (
-        _ContainerRequest(
-            container_index, f"container-{container_index}-request-{resource_index}", quantity, long_lived
-        )
-        if quantity
-        else None
-    )
+    name = f"container-{container_index}-request-{resource_index}"
+    return _ContainerRequest(container_index, name, quantity, long_lived) if quantity else None
 
 
-def _init_container_excess(
-    container_request: _ContainerRequest, long_lived_requests: Sequence[_ContainerRequest]
-) -> int:
+def _init_container_excess(request: _ContainerRequest, long_lived_requests: Sequence[_ContainerRequest]) -> int:
     """Return what an init container needs beyond the devices of the containers that start after it."""
-    if container_request.long_lived:
+    if request.long_lived:
         return 0
-    return container_request.quantity - sum(
-        long_lived_request.quantity
-        for long_lived_request in long_lived_requests
-        if long_lived_request.index >= container_request.index
-    )
+    return request.quantity - sum(other.quantity for other in long_lived_requests if other.index >= request.index)
 
 
 def _claim_metadata(pod: AdmittedPod, name: str) -> ObjectMeta:

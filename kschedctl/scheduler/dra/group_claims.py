@@ -36,10 +36,8 @@ class GroupClaims(Struct, frozen=True):
 
     def claims(self, ledger: ClaimTracker) -> Iterator[ResourceClaim]:
         """Yield the group's existing claims, in spec order."""
-        generated_names = {
-            claim_status.name: claim_status.resource_claim_name
-            for claim_status in self.group.status.resource_claim_statuses
-        }
+        statuses = self.group.status.resource_claim_statuses
+        generated_names = {status.name: status.resource_claim_name for status in statuses}
         for group_claim in self.group.spec.resource_claims:
             claim_name = group_claim.resource_claim_name or generated_names.get(group_claim.name)
             claim = None if claim_name is None else ledger.find(self.group.namespace, claim_name)
@@ -52,9 +50,8 @@ class GroupClaims(Struct, frozen=True):
         """Return the first claim that is allocated, not in flight, and reserved for the group."""
         for claim in self.claims(ledger):
             is_reserved = any(consumer.uid == self.uid for consumer in claim.status.reserved_for)
-            is_allocated = (
-                claim.status.allocation is not None and (claim.namespace, claim.name) not in ledger.in_flight
-            )
+            is_in_flight = (claim.namespace, claim.name) in ledger.in_flight
+            is_allocated = claim.status.allocation is not None and not is_in_flight
             if is_allocated and is_reserved:
                 return claim
         return None

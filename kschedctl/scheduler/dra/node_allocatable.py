@@ -51,10 +51,8 @@ class NodeAllocatable(Struct, frozen=True):
         `node_pods` are the pods on the node.
         """
         pods = list(node_pods)
-        for _, allocated_claim in (
-            *claims.allocated,
-            *(claims.in_flight if self.rules.node_costs_by_container else ()),
-        ):
+        in_flight_claims = claims.in_flight if self.rules.node_costs_by_container else ()
+        for _, allocated_claim in (*claims.allocated, *in_flight_claims):
             if not allocated_claim.is_available_on(node):
                 continue
             error_text = self._sharing_error(claims, allocated_claim.claim, pods)
@@ -72,11 +70,8 @@ class NodeAllocatable(Struct, frozen=True):
             if not consumers or consumers & own_uids or not self._has_mapped_device(claim):
                 return ""
             return "has a mapped device and cannot be shared across pods"
-        user_uids = {
-            other_pod.uid
-            for other_pod in node_pods
-            if other_pod.namespace == pod.namespace and _has_claim_status(other_pod, claim)
-        }
+        namespace_pods = (other for other in node_pods if other.namespace == pod.namespace)
+        user_uids = {other.uid for other in namespace_pods if _has_claim_status(other, claim)}
         if len(user_uids) > 1:
             return "shared by multiple pods"
         return "is already used by another pod" if user_uids - {pod.uid} else ""
@@ -100,10 +95,8 @@ class NodeAllocatable(Struct, frozen=True):
         statuses: list[NodeAllocatableClaimStatus] = []
         containers_by_claim = _containers_by_claim(claims)
         for claim, allocation in self._counted_allocations(claims, node_fit, node):
-            if not any(
-                device is not None and _consumes_node_resources(device)
-                for device in self._allocated_devices(allocation, node)
-            ):
+            devices = (self._find_device(result, node) for result in _allocation_results(allocation))
+            if not any(device is not None and _consumes_node_resources(device) for device in devices):
                 continue
             status = self._claim_status(claim, allocation, node, containers_by_claim.get(claim.name, ()))
             if isinstance(status, DeviceClaimProblem):
@@ -111,13 +104,10 @@ class NodeAllocatable(Struct, frozen=True):
             if status is not None:
                 statuses.append(status)
         statuses.sort(key=lambda status: status.resource_claim_name)
-        if not self.rules.mapped_claims_have_overhead:
-            unreferenced_claim = next(
-                (claim_status.resource_claim_name for claim_status in statuses if not claim_status.containers), None
-            )
-            if unreferenced_claim is not None:
-                error_text = "node-allocatable resource claim not referenced by any container within the pod"
-                return unresolvable(f"claim {unreferenced_claim}: {error_text}")
+        unreferenced_claims = [status.resource_claim_name for status in statuses if not status.containers]
+        if unreferenced_claims and not self.rules.mapped_claims_have_overhead:
+            error_text = "node-allocatable resource claim not referenced by any container within the pod"
+            return unresolvable(f"claim {unreferenced_claims[0]}: {error_text}")
         return tuple(statuses)
 
     def _statuses_by_device(
@@ -126,26 +116,21 @@ class NodeAllocatable(Struct, frozen=True):
         """Return the node resources of each single device, with the containers that refer to its request."""
         statuses: list[NodeAllocatableClaimStatus] = []
         for claim, allocation in self._counted_allocations(claims, node_fit, node):
-            for device_result in _allocation_results(allocation):
-                device = None if device_result.admin_access else self._find_device(device_result, node)
+            for result in _allocation_results(allocation):
+                device = None if result.admin_access else self._find_device(result, node)
                 if device is None or not device.node_allocatable_resources:
                     continue
                 if REQUIRED_NODE_FEATURE not in node.status.declared_features:
                     return unresolvable(_FEATURE_NOT_DECLARED)
-                if (consumed_capacity := device_result.consumed_capacity) is not None:
-                    consumed_capacity = without_domain(consumed_capacity, device_result.driver)
-                    consumed_capacity |= {
-                        f"{device_result.driver}/{name}": amount for name, amount in consumed_capacity.items()
-                    }
-                single_allocation = AllocationResult(
-                    devices=DeviceAllocation(results=(replace(device_result, consumed_capacity=consumed_capacity),))
-                )
+                if (consumed := result.consumed_capacity) is not None:
+                    consumed = without_domain(consumed, result.driver)
+                    consumed |= {f"{result.driver}/{name}": amount for name, amount in consumed.items()}
+                single_result = replace(result, consumed_capacity=consumed)
+                single_allocation = AllocationResult(devices=DeviceAllocation(results=(single_result,)))
                 if claim is node_fit.extended_claim:
-                    containers = _extended_request_containers(claims.pod, device_result.request)
+                    containers = _extended_request_containers(claims.pod, result.request)
                 else:
-                    containers = _containers_by_claim(claims, device_result.request.partition("/")[0]).get(
-                        claim.name, ()
-                    )
+                    containers = _containers_by_claim(claims, result.request.partition("/")[0]).get(claim.name, ())
                 status = self._claim_status(claim, single_allocation, node, containers)
                 if isinstance(status, DeviceClaimProblem):
                     return status
@@ -157,10 +142,8 @@ class NodeAllocatable(Struct, frozen=True):
         self, claims: PodClaims, node_fit: NodeFit, node: Node
     ) -> Iterator[tuple[ResourceClaim, AllocationResult]]:
         """Yield the claims that count, with their devices."""
-        if node_fit.cycle is not None and node_fit.solution is not None:
-            yield from zip(
-                node_fit.cycle.claims, node_fit.cycle.allocation_results(node_fit.solution, node), strict=True
-            )
+        if (cycle := node_fit.cycle) is not None and node_fit.solution is not None:
+            yield from zip(cycle.claims, cycle.allocation_results(node_fit.solution, node), strict=True)
         existing_claims = claims.in_flight
         if self.rules.mapped_claims_have_overhead:
             existing_claims = (*existing_claims, *claims.allocated)
@@ -168,32 +151,20 @@ class NodeAllocatable(Struct, frozen=True):
             if allocated_claim.claim.status.allocation is not None:
                 yield allocated_claim.claim, allocated_claim.claim.status.allocation
 
-    def _allocated_devices(self, allocation: AllocationResult, node: Node) -> Iterator[Device | None]:
-        return (self._find_device(device_result, node) for device_result in _allocation_results(allocation))
-
-    def _find_device(self, device_result: DeviceAllocationResult, node: Node | None) -> Device | None:
+    def _find_device(self, result: DeviceAllocationResult, node: Node | None) -> Device | None:
         """Return the device of a result; before 1.37 the first one of that name in any pool of that name."""
+        is_strict = self.rules.mapped_claims_have_overhead
         for slice_entry in self.slices:
-            if slice_entry.pool.name != device_result.pool:
+            if slice_entry.pool.name != result.pool:
                 continue
-            strict_lookup = self.rules.mapped_claims_have_overhead
-            if strict_lookup and (
-                slice_entry.pool.driver != device_result.driver or not _matches_node(slice_entry, node)
-            ):
+            if is_strict and (slice_entry.pool.driver != result.driver or not _matches_node(slice_entry, node)):
                 continue
-            matching_device = next(
-                (device for device in slice_entry.devices if device.name == device_result.device), None
-            )
-            if matching_device is None:
+            device = next((device for device in slice_entry.devices if device.name == result.device), None)
+            if device is None:
                 continue
-            if (
-                strict_lookup
-                and node is not None
-                and slice_entry.per_device_node_selection
-                and not matching_device.node_matcher.matches(node)
-            ):
-                return None
-            return matching_device.spec
+            if is_strict and node is not None and slice_entry.per_device_node_selection:
+                return device.spec if device.node_matcher.matches(node) else None
+            return device.spec
         return None
 
     def _claim_status(
@@ -213,10 +184,8 @@ class NodeAllocatable(Struct, frozen=True):
             for name, mapping in self._resource_mappings(device):
                 if mapping.capacity_key and device_result.consumed_capacity is None:
                     field_suffix = "Resources" if self.rules.mapped_claims_have_overhead else "ResourceMappings"
-                    capacity_key_text = (
-                        f"Capacity key '{mapping.capacity_key}' is set in NodeAllocatable{field_suffix}"
-                    )
-                    error_text = f"ConsumedCapacity is nil, but {capacity_key_text} for resource {name}"
+                    key_text = f"Capacity key '{mapping.capacity_key}' is set in NodeAllocatable{field_suffix}"
+                    error_text = f"ConsumedCapacity is nil, but {key_text} for resource {name}"
                     return DeviceClaimProblem("error", f"{error_prefix}: {error_text}")
                 amount = _mapped_amount(mapping, device_result)
                 if amount is not None:
@@ -236,11 +205,9 @@ class NodeAllocatable(Struct, frozen=True):
             mapping=tuple(NodeAllocatableMapped(name, amount) for name, amount in amounts.items()),
             overhead=tuple(
                 NodeAllocatableOverheadOfClaim(
-                    name,
-                    _sum(node_resource.per_pod for node_resource in overheads),
-                    _sum(node_resource.per_container for node_resource in overheads),
+                    name, _sum(cost.per_pod for cost in costs), _sum(cost.per_container for cost in costs)
                 )
-                for name, overheads in sorted(overhead.items())
+                for name, costs in sorted(overhead.items())
             ),
         )
 
@@ -259,22 +226,16 @@ def _consumes_node_resources(device: Device) -> bool:
 
 def _mapped_amount(mapping: NodeAllocatableMapping, device_result: DeviceAllocationResult) -> Quantity | None:
     """Return the node resource amount for one device, or None if the mapping does not apply."""
+    multiplier = mapping.allocation_multiplier
+    if multiplier is None:
+        multiplier = mapping.capacity_multiplier if mapping.capacity_key else mapping.device_multiplier
     if not mapping.capacity_key:
-        multiplier = (
-            mapping.device_multiplier if mapping.allocation_multiplier is None else mapping.allocation_multiplier
-        )
         return None if multiplier is None else parse_quantity(multiplier)
     consumed_capacity = (device_result.consumed_capacity or {}).get(mapping.capacity_key)
     if consumed_capacity is None:
         return None
-    capacity_multiplier = (
-        mapping.capacity_multiplier if mapping.allocation_multiplier is None else mapping.allocation_multiplier
-    )
-    return (
-        parse_quantity(consumed_capacity)
-        if capacity_multiplier is None
-        else _product(parse_quantity(consumed_capacity), parse_quantity(capacity_multiplier))
-    )
+    amount = parse_quantity(consumed_capacity)
+    return amount if multiplier is None else _product(amount, parse_quantity(multiplier))
 
 
 def _product(left: Quantity, right: Quantity) -> Quantity:
@@ -305,9 +266,7 @@ def _allocation_results(allocation: AllocationResult | None) -> tuple[DeviceAllo
 
 
 def _claim_names(pod: AdmittedPod) -> dict[str, str | None]:
-    generated_names = {
-        claim_status.name: claim_status.resource_claim_name for claim_status in pod.status.resource_claim_statuses
-    }
+    generated_names = {status.name: status.resource_claim_name for status in pod.status.resource_claim_statuses}
     return {
         pod_claim.name: pod_claim.resource_claim_name or generated_names.get(pod_claim.name)
         for pod_claim in pod.spec.resource_claims

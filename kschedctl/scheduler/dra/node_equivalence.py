@@ -69,71 +69,55 @@ class NodeKeys:
         signature_parts: list[Hashable] = []
         if self._slices.features.optional_node_operations:
             signature_parts.append(declares_optional_operations(node))
-        for pool_view in pools:
-            if pool_view.counter_pools and self._slices.counters_are_ambiguous(pool_view.id):
+        for pool in pools:
+            if pool.counter_pools and self._slices.counters_are_ambiguous(pool.id):
                 return None
-            device_matches = _per_device_matches(pool_view, node)
+            device_matches = _per_device_matches(pool, node)
             if device_matches is None:
                 return None
-            pool_alias = pool_aliases.setdefault(pool_view.id.name, len(pool_aliases))
-            signature_parts.append(
-                (pool_alias, self._pool_key(pool_view, self._usage.pool_usage(pool_view.id)), device_matches)
-            )
+            pool_alias = pool_aliases.setdefault(pool.id.name, len(pool_aliases))
+            pool_key = self._pool_key(pool, self._usage.pool_usage(pool.id))
+            signature_parts.append((pool_alias, pool_key, device_matches))
         return tuple(signature_parts)
 
-    def _pool_key(self, pool_view: PoolView, usage: PoolUsage) -> Hashable:
-        pool_key = self._pool_keys.get((pool_view, usage))
+    def _pool_key(self, pool: PoolView, usage: PoolUsage) -> Hashable:
+        pool_key = self._pool_keys.get((pool, usage))
         if pool_key is None:
-            pool_key = self._interner.intern((self._layout_key(pool_view), self._usage_key(pool_view, usage)))
-            self._pool_keys[pool_view, usage] = pool_key
+            pool_key = self._interner.intern((self._layout_key(pool), self._usage_key(pool, usage)))
+            self._pool_keys[pool, usage] = pool_key
         return pool_key
 
-    def _layout_key(self, pool_view: PoolView) -> int:
+    def _layout_key(self, pool: PoolView) -> int:
         """Return a key for a pool's devices as they appear to the claims."""
-        layout_key = self._layout_keys.get(pool_view)
+        layout_key = self._layout_keys.get(pool)
         if layout_key is None:
             devices = tuple(
                 (parsed_slice.layout_id, self._selector_cache.equivalence_id(device))
-                for parsed_slice, device in pool_view.devices
+                for parsed_slice, device in pool.devices
             )
-            layout_signature = (
-                pool_view.id.driver,
-                bool(pool_view.incomplete_reason),
-                bool(pool_view.invalid_reason),
-                devices,
-            )
-            layout_key = self._layout_keys[pool_view] = self._interner.intern(layout_signature)
+            layout_signature = (pool.id.driver, bool(pool.incomplete_reason), bool(pool.invalid_reason), devices)
+            layout_key = self._layout_keys[pool] = self._interner.intern(layout_signature)
         return layout_key
 
-    def _usage_key(self, pool_view: PoolView, usage: PoolUsage) -> Hashable:
+    def _usage_key(self, pool: PoolView, usage: PoolUsage) -> Hashable:
         """Return a key for the positions in use and the remaining shared capacity and counters."""
-        if usage is EMPTY_USAGE and not pool_view.counter_pools:
+        if usage is EMPTY_USAGE and not pool.counter_pools:
             return ()
-        device_names = [device.name for _, device in pool_view.devices]
-        allocated_devices = tuple(
-            (i, name in usage.exclusive) for i, name in enumerate(device_names) if usage.is_used(name)
-        )
+        names = [device.name for _, device in pool.devices]
+        allocated_devices = tuple((i, name in usage.exclusive) for i, name in enumerate(names) if usage.is_used(name))
         consumed_capacity = tuple(
-            (i, tuple(sorted(usage.consumed[name].items())))
-            for i, name in enumerate(device_names)
-            if name in usage.consumed
+            (i, tuple(sorted(usage.consumed[name].items()))) for i, name in enumerate(names) if name in usage.consumed
         )
         rules = self._slices.features.allocator_rules
         remaining_counters = tuple(
             (name, tuple(counter_amounts.items()))
-            for counter_pool in pool_view.distinct_counter_pools
+            for counter_pool in pool.distinct_counter_pools
             for name, counter_amounts in available_counters(counter_pool, usage, rules).items()
         )
         if not self._slices.features.compatibility_groups:
             return (allocated_devices, consumed_capacity, remaining_counters)
-        return (
-            allocated_devices,
-            consumed_capacity,
-            remaining_counters,
-            tuple(
-                tuple(groups_in_use(counter_pool, usage).items()) for counter_pool in pool_view.distinct_counter_pools
-            ),
-        )
+        groups = tuple(tuple(groups_in_use(counters, usage).items()) for counters in pool.distinct_counter_pools)
+        return (allocated_devices, consumed_capacity, remaining_counters, groups)
 
 
 class RowKeys:

@@ -67,8 +67,7 @@ def go_string(selector: NodeSelector) -> str:
 def _requirements_go_string(requirements: Iterable[NodeSelectorRequirement]) -> str:
     requirements_text = "".join(
         f"NodeSelectorRequirement{{Key:{requirement.key},Operator:{requirement.operator},"
-        f"Values:[{' '.join(requirement.values)}],}}"
-        ","
+        f"Values:[{' '.join(requirement.values)}],}},"
         for requirement in requirements
     )
     return f"[]NodeSelectorRequirement{{{requirements_text}}}"

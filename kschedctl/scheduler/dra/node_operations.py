@@ -16,6 +16,4 @@ def declares_optional_operations(node: Node) -> bool:
 
 def needs_optional_operations(allocation: AllocationResult | None) -> bool:
     """Return whether any allocated device skips node operations."""
-    return allocation is not None and any(
-        device_result.skip_node_operations for device_result in allocation.devices.results
-    )
+    return allocation is not None and any(result.skip_node_operations for result in allocation.devices.results)

@@ -150,9 +150,8 @@ def pre_filter(
     extended_claim = None
     extended_requests = extended_resource_requests(requests, ledger.features.extended_rules)
     if ledger.features.extended_resource and has_device_backed_request(extended_requests, ledger.classes):
-        extended_claim = ExtendedResourceClaim(
-            find_extended_resource_claim(pod, ledger.claims_for_pod(pod)), extended_requests
-        )
+        claim = find_extended_resource_claim(pod, ledger.claims_for_pod(pod))
+        extended_claim = ExtendedResourceClaim(claim, extended_requests)
     if not claims and extended_claim is None:
         return None
     allocated_claims: list[tuple[int, AllocatedClaim]] = []
@@ -166,9 +165,8 @@ def pre_filter(
             if is_in_flight and in_flight_anywhere:
                 claim_or_problem = replace(claim_or_problem, node_terms=None)
             (in_flight if is_in_flight else allocated_claims).append((i, claim_or_problem))
-    if (extended_claim is not None or len(allocated_claims) < len(claims)) and (
-        error_text := ledger.negative_consumption_error()
-    ):
+    needs_allocation = extended_claim is not None or len(allocated_claims) < len(claims)
+    if needs_allocation and (error_text := ledger.negative_consumption_error()):
         return DeviceClaimProblem("error", f"gather allocation state: {error_text}")
     allocated_indexes = {i for i, _ in allocated_claims}
     return PodClaims(
@@ -224,11 +222,8 @@ def filter_node(
     )
     for _, claim in claims.in_flight:
         if claim.needs_optional_operations and not declares_optional_operations(node):
-            error_text = (
-                f"resource claim {claim.claim.full_name} allocation requires "
-                f"{OPTIONAL_OPERATIONS_FEATURE} feature on the node"
-            )
-            return NodeRejection(unresolvable(error_text))
+            requirement = f"requires {OPTIONAL_OPERATIONS_FEATURE} feature on the node"
+            return NodeRejection(unresolvable(f"resource claim {claim.claim.full_name} allocation {requirement}"))
     fit_or_rejection = _allocate(claims, node, device_backed_names, ledger)
     unavailable_indexes += tuple(i for i, claim in claims.in_flight if not claim.is_available_on(node))
     if isinstance(fit_or_rejection, NodeFit) and unavailable_indexes:
@@ -253,22 +248,14 @@ def score(claims: PodClaims, fit: NodeFit, rules: DeviceRules) -> int | DeviceCl
     """
     if fit.cycle is None or fit.solution is None:
         return 0
-    new_result_names = [
-        [placement.request.result_name for placement in claim_placements]
-        for claim_placements in fit.solution.placements
-    ]
+    new_names = [[placement.request.result_name for placement in placements] for placements in fit.solution.placements]
     new_claims = fit.cycle.claims
     allocated_claims = [claim.claim for _, claim in claims.allocated]
-    if rules.results_are_paired_by_position is None:
-        existing_result_names = [_result_names(claim.status.allocation) for claim in allocated_claims]
-        claims_with_results = zip(
-            (*allocated_claims, *new_claims), (*existing_result_names, *new_result_names), strict=True
-        )
-    elif allocated_claims:
-        error_text = f"number of allocations {len(new_result_names)} is smaller than number of claims"
+    if allocated_claims and rules.results_are_paired_by_position is not None:
+        error_text = f"number of allocations {len(new_names)} is smaller than number of claims"
         return DeviceClaimProblem("error", error_text, rules.results_are_paired_by_position)
-    else:
-        claims_with_results = zip(new_claims, new_result_names, strict=True)
+    existing_names = [_result_names(claim.status.allocation) for claim in allocated_claims]
+    claims_with_results = zip((*allocated_claims, *new_claims), (*existing_names, *new_names), strict=True)
     return sum(_subrequest_score(claim, frozenset(result_names)) for claim, result_names in claims_with_results)
 
 
@@ -280,9 +267,8 @@ def _device_backed_resources(
         return frozenset()
     if extended_claim.is_left_over:
         return unresolvable(CANNOT_SCHEDULE_EXTENDED)
-    return device_backed_resources(
-        extended_claim.requests, allocatable, ledger.classes, ledger.features.extended_rules
-    )
+    rules = ledger.features.extended_rules
+    return device_backed_resources(extended_claim.requests, allocatable, ledger.classes, rules)
 
 
 def _inspect_claim(claim: ResourceClaim, ledger: ClaimTracker) -> AllocatedClaim | DeviceClaimProblem | None:
@@ -302,7 +288,6 @@ def _inspect_claim(claim: ResourceClaim, ledger: ClaimTracker) -> AllocatedClaim
 def _request_problem(claim: ResourceClaim, ledger: ClaimTracker) -> DeviceClaimProblem | None:
     for request in claim.spec.devices.requests:
         error_prefix = f"resource claim {claim.full_name}, request {request.name}"
-        class_by_request: list[tuple[str, str]] = []
         if request.exactly is not None:
             class_by_request = [(request.name, request.exactly.device_class_name)]
         elif not request.first_available:
@@ -312,8 +297,7 @@ def _request_problem(claim: ResourceClaim, ledger: ClaimTracker) -> DeviceClaimP
             return unresolvable(f"{error_prefix}: {error_text}")
         else:
             class_by_request = [
-                (f"{request.name}/{subrequest.name}", subrequest.device_class_name)
-                for subrequest in request.first_available
+                (f"{request.name}/{sub.name}", sub.device_class_name) for sub in request.first_available
             ]
         for name, device_class in class_by_request:
             if not device_class:
@@ -338,24 +322,21 @@ def _allocate(
     if not claims.pending and claims.extended_claim is None:
         return NodeFit()
     cycle = _cached_cycle(claims, device_backed_names, ledger)
-    allocation_outcome = cycle.allocate(node)
-    if isinstance(allocation_outcome, AllocatorFailure):
-        problem = DeviceClaimProblem(
-            "unresolvable" if allocation_outcome.node_only else "error", allocation_outcome.message
-        )
+    outcome = cycle.allocate(node)
+    if isinstance(outcome, AllocatorFailure):
+        problem = DeviceClaimProblem("unresolvable" if outcome.node_only else "error", outcome.message)
         return NodeRejection(problem, cycle=cycle, is_node_specific=True)
-    if isinstance(allocation_outcome, NoSolution):
-        problem = unresolvable(INVALID_POOLS if allocation_outcome.invalid_pools else CANNOT_ALLOCATE)
+    if isinstance(outcome, NoSolution):
+        problem = unresolvable(INVALID_POOLS if outcome.invalid_pools else CANNOT_ALLOCATE)
         return NodeRejection(problem, cycle=cycle)
-    return NodeFit(cycle, allocation_outcome, cycle.claims[-1] if claims.extended_claim is not None else None)
+    return NodeFit(cycle, outcome, cycle.claims[-1] if claims.extended_claim is not None else None)
 
 
 def _cached_cycle(claims: PodClaims, device_backed_names: frozenset[str], ledger: ClaimTracker) -> AllocationCycle:
     cycle = claims.cycles.get(device_backed_names)
     if cycle is None:
-        cycle = claims.cycles[device_backed_names] = ledger.allocator.start_cycle(
-            _claims_to_allocate(claims, device_backed_names, ledger)
-        )
+        claims_to_allocate = _claims_to_allocate(claims, device_backed_names, ledger)
+        cycle = claims.cycles[device_backed_names] = ledger.allocator.start_cycle(claims_to_allocate)
     return cycle
 
 

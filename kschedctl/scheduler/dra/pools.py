@@ -124,11 +124,7 @@ class SliceIndex:
         same_name_pools = self._counter_pools_by_name.get(pool.name, ())
         if len(same_name_pools) < 2:
             return False
-        nodes = {
-            parsed_slice.spec.spec.node_name
-            for pool_id in same_name_pools
-            for parsed_slice in self._slices_by_pool[pool_id]
-        }
+        nodes = {entry.spec.spec.node_name for pool_id in same_name_pools for entry in self._slices_by_pool[pool_id]}
         return len(nodes) > 1 or None in nodes
 
     def _gather_pools(self, node: Node) -> tuple[PoolView, ...]:
@@ -138,57 +134,43 @@ class SliceIndex:
                 relevant_slices[parsed_slice.pool].append(parsed_slice)
         for pool, parsed_slices in relevant_slices.items():
             parsed_slices += self._counter_slices.get(pool, ())
-        pool_views = [
-            pool_view
-            for pool, parsed_slices in relevant_slices.items()
-            if (pool_view := self._build_pool(pool, parsed_slices))
-        ]
-        pool_views += [pool_view for pool_view in self._broken_counter_pools() if pool_view.id not in relevant_slices]
-        pool_views = [pool_view for pool_view in pool_views if pool_view.devices or not pool_view.is_usable]
-        return tuple(sorted(pool_views, key=lambda pool_view: (pool_view.has_binding_conditions, pool_view.id)))
+        views = [view for pool, slices in relevant_slices.items() if (view := self._build_pool(pool, slices))]
+        views += [view for view in self._broken_counter_pools() if view.id not in relevant_slices]
+        views = [view for view in views if view.devices or not view.is_usable]
+        return tuple(sorted(views, key=lambda view: (view.has_binding_conditions, view.id)))
 
     def _broken_counter_pools(self) -> tuple[PoolView, ...]:
         """Return the unusable pools as seen from nodes that see only their counter slices."""
         if self._broken_pools_cache is None:
-            pool_views = (
-                self._build_pool(pool, parsed_slices) for pool, parsed_slices in self._counter_slices.items()
-            )
-            self._broken_pools_cache = tuple(
-                pool_view for pool_view in pool_views if pool_view and not pool_view.is_usable
-            )
+            views = (self._build_pool(pool, slices) for pool, slices in self._counter_slices.items())
+            self._broken_pools_cache = tuple(view for view in views if view and not view.is_usable)
         return self._broken_pools_cache
 
     def _build_pool(self, pool: PoolId, relevant_slices: Sequence[ParsedSlice]) -> PoolView | None:
         """Return the view of a pool, or None if newer slices elsewhere make it obsolete."""
-        generation = max(parsed_slice.generation for parsed_slice in relevant_slices)
-        node_slices = self._in_search_order(
-            parsed_slice for parsed_slice in relevant_slices if parsed_slice.generation == generation
-        )
+        generation = max(entry.generation for entry in relevant_slices)
+        node_slices = self._in_search_order(entry for entry in relevant_slices if entry.generation == generation)
         other_slices: list[ParsedSlice] = []
         actual_count, expected_count = len(node_slices), node_slices[0].count
         if actual_count != expected_count and self._rules.counts_other_nodes_slices:
             pool_slices = self._slices_by_pool[pool]
-            if any(parsed_slice.generation > generation for parsed_slice in pool_slices):
+            if any(entry.generation > generation for entry in pool_slices):
                 return None
-            same_generation_slices = [
-                parsed_slice
-                for parsed_slice in pool_slices
-                if parsed_slice.generation == generation and not self._is_ignored(parsed_slice)
+            current_slices = [
+                entry for entry in pool_slices if entry.generation == generation and not self._is_ignored(entry)
             ]
             other_slices = [
-                parsed_slice
-                for parsed_slice in same_generation_slices
-                if parsed_slice not in node_slices and parsed_slice in self._input_order
+                entry for entry in current_slices if entry not in node_slices and entry in self._input_order
             ]
-            actual_count = len(same_generation_slices)
+            actual_count = len(current_slices)
         incomplete_reason, invalid_reason = "", ""
         if actual_count != expected_count:
             incomplete_reason = f"{actual_count} of {expected_count} slices of generation {generation}"
         elif self._rules.sorts_slices_by_name:
-            node_slices.sort(key=lambda parsed_slice: parsed_slice.name)
+            node_slices.sort(key=lambda entry: entry.name)
         if not incomplete_reason or self._rules.uses_incomplete_pools:
             invalid_reason = self._invalid_reason(node_slices, other_slices)
-        devices = tuple((parsed_slice, device) for parsed_slice in node_slices for device in parsed_slice.devices)
+        devices = tuple((entry, device) for entry in node_slices for device in entry.devices)
         is_searched = self._rules.uses_incomplete_pools or not (incomplete_reason or invalid_reason)
         return PoolView(
             id=pool,
@@ -203,9 +185,7 @@ class SliceIndex:
         """Return the slices in the order in which they are looked at."""
         ordered_slices = sorted(parsed_slices, key=self._input_order.__getitem__)
         if self._rules.conditional_slices_last:
-            ordered_slices.sort(
-                key=lambda parsed_slice: any(device.spec.binding_conditions for device in parsed_slice.devices)
-            )
+            ordered_slices.sort(key=lambda entry: any(device.spec.binding_conditions for device in entry.devices))
         return ordered_slices
 
     def _build_counter_pools(
@@ -213,17 +193,12 @@ class SliceIndex:
     ) -> dict[str, CounterPool]:
         counter_scope = self._rules.counter_scope
         if counter_scope is CounterScope.SLICE:
-            return {
-                parsed_slice.name: _new_counter_pool(parsed_slice.name, (parsed_slice,))
-                for parsed_slice in node_slices
-                if parsed_slice.counter_sets
-            }
-        if not any(parsed_slice.counter_sets for parsed_slice in chain(node_slices, other_slices)):
+            return {entry.name: _new_counter_pool(entry.name, (entry,)) for entry in node_slices if entry.counter_sets}
+        if not any(entry.counter_sets for entry in chain(node_slices, other_slices)):
             return {}
-        counter_pool = _new_counter_pool(
-            pool if counter_scope is CounterScope.POOL else pool.name, (*node_slices, *other_slices)
-        )
-        return {parsed_slice.name: counter_pool for parsed_slice in node_slices}
+        key = pool if counter_scope is CounterScope.POOL else pool.name
+        counter_pool = _new_counter_pool(key, (*node_slices, *other_slices))
+        return {entry.name: counter_pool for entry in node_slices}
 
     def _invalid_reason(self, node_slices: Sequence[ParsedSlice], other_slices: Iterable[ParsedSlice]) -> str:
         """Return why a pool cannot be used, or an empty string if it can."""
@@ -244,11 +219,7 @@ class SliceIndex:
 def _new_counter_pool(key: Hashable, parsed_slices: Sequence[ParsedSlice]) -> CounterPool:
     return CounterPool(
         key=key,
-        counter_sets={
-            counter_set_name: dict(counters)
-            for parsed_slice in parsed_slices
-            for counter_set_name, counters in parsed_slice.counter_sets
-        },
+        counter_sets={name: dict(counters) for entry in parsed_slices for name, counters in entry.counter_sets},
         devices=tuple(device for parsed_slice in parsed_slices for device in parsed_slice.devices),
     )
 
@@ -257,37 +228,31 @@ def _slice_matches_node(parsed_slice: ParsedSlice, node: Node) -> bool:
     try:
         return parsed_slice.matches_node(node)
     except NodeSelectionError as error:
-        error_text = (
-            f"gather pool information: failed to perform node selection for slice {parsed_slice.name}: {error}"
-        )
-        raise AllocationError(error_text) from error
+        error_text = f"failed to perform node selection for slice {parsed_slice.name}: {error}"
+        raise AllocationError(f"gather pool information: {error_text}") from error
 
 
 def _negative_counter_problem(parsed_slices: Sequence[ParsedSlice]) -> str:
-    for parsed_slice in parsed_slices:
-        for counter_set_name, counter_amounts in chain(
-            parsed_slice.counter_sets, *(device.consumes_counters for device in parsed_slice.devices)
-        ):
-            for counter, amount in counter_amounts:
+    for entry in parsed_slices:
+        for set_name, amounts in chain(entry.counter_sets, *(device.consumes_counters for device in entry.devices)):
+            for counter, amount in amounts:
                 if amount < 0:
-                    return f"counter {counter} in counter set {counter_set_name} is negative"
+                    return f"counter {counter} in counter set {set_name} is negative"
     return ""
 
 
 def _counter_problem(parsed_slices: Sequence[ParsedSlice]) -> str:
     """Return what is wrong with the counters of a pool, or an empty string if nothing is."""
     counters_by_set: dict[str, set[str]] = {}
-    for counter_set_name, counter_amounts in chain.from_iterable(
-        parsed_slice.counter_sets for parsed_slice in parsed_slices
-    ):
-        if counter_set_name in counters_by_set:
-            return f"duplicate counter set name {counter_set_name}"
-        counters_by_set[counter_set_name] = {counter for counter, _ in counter_amounts}
-    for device in chain.from_iterable(parsed_slice.devices for parsed_slice in parsed_slices):
-        for counter_set_name, counter_amounts in device.consumes_counters:
-            if counter_set_name not in counters_by_set:
-                return f"counter set {counter_set_name} not found"
-            for counter, _ in counter_amounts:
-                if counter not in counters_by_set[counter_set_name]:
-                    return f"counter {counter} not found in counter set {counter_set_name}"
+    for set_name, amounts in chain.from_iterable(entry.counter_sets for entry in parsed_slices):
+        if set_name in counters_by_set:
+            return f"duplicate counter set name {set_name}"
+        counters_by_set[set_name] = {counter for counter, _ in amounts}
+    for device in chain.from_iterable(entry.devices for entry in parsed_slices):
+        for set_name, amounts in device.consumes_counters:
+            if set_name not in counters_by_set:
+                return f"counter set {set_name} not found"
+            for counter, _ in amounts:
+                if counter not in counters_by_set[set_name]:
+                    return f"counter {counter} not found in counter set {set_name}"
     return ""

@@ -117,23 +117,19 @@ def compile_claims(
     )
 
 
-def _compile_claim(claim: ResourceClaim, request_compiler: _RequestCompiler) -> ParsedClaim:
-    constraint_specs = claim.spec.devices.constraints
-    unknown_index = next(
-        (i for i, spec in enumerate(constraint_specs) if new_constraint(spec, request_compiler.features) is None), None
-    )
+def _compile_claim(claim: ResourceClaim, compiler: _RequestCompiler) -> ParsedClaim:
+    constraints, features = claim.spec.devices.constraints, compiler.features
+    unknown_index = next((i for i, spec in enumerate(constraints) if new_constraint(spec, features) is None), None)
     problem = ""
     if unknown_index is not None:
-        problem = (
-            f"claim {claim.full_name}, constraint #{unknown_index}: empty constraint (unsupported constraint type?)"
-        )
-    features = request_compiler.features
-    distinct_index = next((i for i, spec in enumerate(constraint_specs) if spec.distinct_attribute is not None), None)
+        error_text = "empty constraint (unsupported constraint type?)"
+        problem = f"claim {claim.full_name}, constraint #{unknown_index}: {error_text}"
+    distinct_index = next((i for i, spec in enumerate(constraints) if spec.distinct_attribute is not None), None)
     if distinct_index is not None and features.allocator_rules.strict_constraints and not features.consumable_capacity:
         error_text = "has distinctAttribute, but the DRAConsumableCapacity feature is disabled"
         problem = f"claim {claim.full_name}, constraint #{distinct_index}: {error_text}"
-    requests = tuple(request_compiler.compile_request(request) for request in claim.spec.devices.requests)
-    return ParsedClaim(claim, requests, constraint_specs, problem)
+    requests = tuple(compiler.compile_request(request) for request in claim.spec.devices.requests)
+    return ParsedClaim(claim, requests, constraints, problem)
 
 
 class _RequestCompiler(Struct, frozen=True):
@@ -144,38 +140,34 @@ class _RequestCompiler(Struct, frozen=True):
     serials: Iterator[int]
 
     def compile_request(self, request: DeviceRequest) -> RequestAlternatives:
-        if request.first_available:
-            alternatives = tuple(
-                self._compile_exact(request.name, subrequest, i)
-                for i, subrequest in enumerate(request.first_available)
-            )
-        else:
-            alternatives = (self._compile_exact(request.name, request.exactly or ExactDeviceRequest(), 0),)
+        exact_request = request.exactly or ExactDeviceRequest()
+        specs: Sequence[ExactDeviceRequest | DeviceSubRequest] = request.first_available or (exact_request,)
+        alternatives = tuple(self._compile_exact(request.name, spec, i) for i, spec in enumerate(specs))
         return RequestAlternatives(alternatives, self._request_problem(request))
 
     def _request_problem(self, request: DeviceRequest) -> str:
-        disabled_template = "but the {} feature is disabled"
         error_prefix = f"claim {self.claim_name}, request {request.name}"
         if request.first_available and not self.features.prioritized_list:
-            return f"{error_prefix}: has subrequests, {disabled_template.format('DRAPrioritizedList')}"
+            return f"{error_prefix}: has subrequests, but the DRAPrioritizedList feature is disabled"
         rejection_mode = self.features.allocator_rules.capacity_rejection_mode
         if self.features.consumable_capacity or rejection_mode is CapacityRejectionMode.IGNORED:
             return ""
-        error_text = f"has capacity requests, {disabled_template.format('DRAConsumableCapacity')}"
+        error_text = "has capacity requests, but the DRAConsumableCapacity feature is disabled"
         if request.exactly is not None and request.exactly.capacity is not None:
             return f"{error_prefix}: {error_text}"
-        subrequest_name = next(
-            (subrequest.name for subrequest in request.first_available if subrequest.capacity is not None), None
-        )
-        if subrequest_name is None or rejection_mode is CapacityRejectionMode.BY_REQUEST:
-            return f"{error_prefix}: {error_text}" if subrequest_name is not None else ""
-        return f"claim {self.claim_name}, subrequest {subrequest_name}: {error_text}"
+        subrequest = next((spec for spec in request.first_available if spec.capacity is not None), None)
+        if subrequest is None:
+            return ""
+        if rejection_mode is CapacityRejectionMode.BY_REQUEST:
+            return f"{error_prefix}: {error_text}"
+        return f"claim {self.claim_name}, subrequest {subrequest.name}: {error_text}"
 
     def _compile_exact(self, request: str, spec: ExactDeviceRequest | DeviceSubRequest, index: int) -> ExactRequest:
         subrequest = spec.name if isinstance(spec, DeviceSubRequest) else ""
         admin_access = spec.admin_access if isinstance(spec, ExactDeviceRequest) else None
         device_class = self.find_class(spec.device_class_name)
         capacity = spec.capacity.requests if spec.capacity is not None else {}
+        derived_attributes = spec.derived_attributes if self.features.derived_attributes else ()
         error_prefix = f"claim {self.claim_name}, request {subrequest or request}"
         problem = self._validation_error(spec, admin_access, device_class)
         return ExactRequest(
@@ -192,11 +184,7 @@ class _RequestCompiler(Struct, frozen=True):
             tolerations=spec.tolerations,
             capacity=self._parse_capacity(capacity),
             selectors=self._collect_selectors(spec.selectors, device_class),
-            derived_attributes={
-                derived_attribute.name: derived_attribute.expression for derived_attribute in spec.derived_attributes
-            }
-            if self.features.derived_attributes
-            else {},
+            derived_attributes={attribute.name: attribute.expression for attribute in derived_attributes},
             problem=f"{error_prefix}{problem}" if problem else "",
         )
 

@@ -52,13 +52,9 @@ def post_filter(claims: PodClaims | None, unavailable_indexes: Iterable[int], po
     """
     if claims is None:
         return Deallocation(NO_NEW_CLAIMS)
-    deallocatable_claims = [
-        claim
-        for claim in map(claims.stored_claim, sorted(set(unavailable_indexes)))
-        if _is_reserved_only_for(claim, pod)
-    ]
-    if deallocatable_claims:
-        return Deallocation(DEALLOCATED, deallocatable_claims[0])
+    for claim in map(claims.stored_claim, sorted(set(unavailable_indexes))):
+        if _is_reserved_only_for(claim, pod.uid):
+            return Deallocation(DEALLOCATED, claim)
     if claims.extended_claim is not None and claims.extended_claim.is_left_over:
         return Deallocation(EXTENDED_CLAIM_DELETED, to_delete=claims.extended_claim.claim)
     return Deallocation(STILL_NOT_SCHEDULABLE)
@@ -79,8 +75,7 @@ def plan_group_deallocation(
     """
     for claims, unavailable_indexes in members:
         for claim in map(claims.stored_claim, sorted(set(unavailable_indexes))):
-            consumers = claim.status.reserved_for
-            if not consumers or (len(consumers) == 1 and consumers[0].uid == group.uid):
+            if _is_reserved_only_for(claim, group.uid):
                 return Deallocation(GROUP_DEALLOCATED, claim)
     return None
 
@@ -126,18 +121,13 @@ def bind_claims(
                 _undo_all(undo_steps)
                 return undo_or_problem
             undo_steps.append(undo_or_problem)
-    undo_steps += _assign_allocations(
-        claims,
-        [allocation_result for claim, allocation_result in allocations if claim is not fit.extended_claim],
-        ledger,
-    )
+    new_results = [result for claim, result in allocations if claim is not fit.extended_claim]
+    undo_steps += _assign_allocations(claims, new_results, ledger)
     if in_flight:  # reservations are written when the pods are bound
         undo_steps += [ledger.mark_in_flight(claim) for _, claim in claims.unallocated]
         return lambda: _undo_all(undo_steps)
-    for claim_index, claim in (
-        *claims.unallocated,
-        *((i, allocated_claim.claim) for i, allocated_claim in claims.allocated),
-    ):
+    allocated_claims = ((i, allocated_claim.claim) for i, allocated_claim in claims.allocated)
+    for claim_index, claim in (*claims.unallocated, *allocated_claims):
         is_group_claim = claims.group is not None and claim_index in claims.group_claim_indexes
         consumer = claims.group.consumer if claims.group and is_group_claim else pod_consumer(claims.pod)
         undo_steps.append(ledger.reserve(claim, consumer))
@@ -153,10 +143,7 @@ def _assign_allocations(
     in-flight claim precedes a new one, the new claim gets the in-flight claim's devices.
     """
     if not ledger.features.rules.in_flight_results_are_mixed_up:
-        return [
-            ledger.allocate(claim, allocation_result)
-            for claim, allocation_result in zip(claims.pending, new_results, strict=False)
-        ]
+        return [ledger.allocate(claim, result) for claim, result in zip(claims.pending, new_results, strict=False)]
     in_flight = dict(claims.in_flight)
     in_flight_results = [in_flight[i].claim.status.allocation for i, _ in claims.unallocated if i in in_flight]
     allocation_results = [*new_results, *(allocation for allocation in in_flight_results if allocation is not None)]
@@ -168,7 +155,7 @@ def _assign_allocations(
 
 
 def _create_extended_resource_claim(
-    extended_claim: ResourceClaim, allocation_result: AllocationResult, pod: AdmittedPod, ledger: ClaimTracker
+    extended_claim: ResourceClaim, allocation: AllocationResult, pod: AdmittedPod, ledger: ClaimTracker
 ) -> Undo | DeviceClaimProblem:
     """Create the extended resource claim with its allocation."""
     if not extended_claim.spec.devices.requests:
@@ -176,11 +163,7 @@ def _create_extended_resource_claim(
         error_text = f"{reason}, no update of pod {pod.full_name} ExtendedResourceClaimStatus"
         return DeviceClaimProblem("error", error_text)
     claim = with_created_metadata(extended_claim, pod, _unused_claim_name(pod, ledger))
-    undo_steps = [
-        ledger.add(claim),
-        ledger.allocate(claim, allocation_result),
-        ledger.reserve(claim, pod_consumer(pod)),
-    ]
+    undo_steps = [ledger.add(claim), ledger.allocate(claim, allocation), ledger.reserve(claim, pod_consumer(pod))]
     return lambda: _undo_all(undo_steps)
 
 
@@ -191,9 +174,9 @@ def _unused_claim_name(pod: AdmittedPod, ledger: ClaimTracker) -> str:
     return next(name for name in chain([base_name], numbered_names) if ledger.find(pod.namespace, name) is None)
 
 
-def _is_reserved_only_for(claim: ResourceClaim, pod: AdmittedPod) -> bool:
+def _is_reserved_only_for(claim: ResourceClaim, uid: str) -> bool:
     consumers = claim.status.reserved_for
-    return not consumers or (len(consumers) == 1 and consumers[0].uid == pod.uid)
+    return not consumers or (len(consumers) == 1 and consumers[0].uid == uid)
 
 
 def _undo_all(undo_steps: list[Undo]) -> None:

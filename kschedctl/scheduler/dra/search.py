@@ -109,7 +109,7 @@ class DeviceSearch:
         self._trace = trace
         self._candidates = list(candidate_devices(pools, pool_usages))
         self._all_mode_devices: dict[ExactRequest, list[CandidateDevice]] = {}
-        self._search_state = SearchState(cycle.claims, cycle.features, cycle.counters, cycle.selection, trace)
+        self._state = SearchState(cycle.claims, cycle.features, cycle.counters, cycle.selection, trace)
         depends_on_order = self._rules.checks_nth_device_capacity and self._features.consumable_capacity
         self._prunes_equivalent = not depends_on_order and is_pruning_safe(cycle.claims, self._candidates, self._rules)
         self._step_count = 0
@@ -124,7 +124,7 @@ class DeviceSearch:
         for claim in self._cycle.claims:
             self._validate_claim(claim)
         try:
-            return self._search_state.placements if self._allocate_request(0, 0) else None
+            return self._state.placements if self._allocate_request(0, 0) else None
         except RecursionError as error:
             raise UnsupportedError(f"the claims on node {self._node.name} request too many devices") from error
 
@@ -161,15 +161,13 @@ class DeviceSearch:
         pool_offset = 0
         selecting_request = self._selecting_request(request)
         for pool in self._pools:
-            pool_problem = (pool.incomplete_reason and "currently being updated") or (
-                pool.invalid_reason and "currently invalid"
-            )
-            if pool_problem:
+            if not pool.is_usable:
+                pool_problem = "currently being updated" if pool.incomplete_reason else "currently invalid"
                 error_text = f"asks for all devices, but resource pool {pool.id} is {pool_problem}"
                 error_type = AllocationError if self._rules.broken_pools_fail_the_cycle else NodeAllocationError
                 raise error_type(f"{request.error_prefix}: {error_text}")
             for candidate in self._candidates[pool_offset : pool_offset + len(pool.devices)]:
-                if self._is_selectable(selecting_request, candidate) and self._search_state.has_capacity(
+                if self._is_selectable(selecting_request, candidate) and self._state.has_capacity(
                     request, candidate, ignore_usage=self._rules.all_counts_used_up_devices
                 ):
                     yield candidate
@@ -179,11 +177,8 @@ class DeviceSearch:
         """Return the request whose selectors apply. See `confuses_all_mode_subrequests`."""
         if not self._rules.confuses_all_mode_subrequests or alternative.index != 1:
             return alternative
-        parent_request = next(
-            claim_request
-            for claim_request in self._cycle.claims[alternative.claim_index].requests
-            if alternative in claim_request.asks
-        )
+        requests = self._cycle.claims[alternative.claim_index].requests
+        parent_request = next(request for request in requests if alternative in request.asks)
         return parent_request.asks[0] if parent_request.asks[0].all_devices else alternative
 
     def _allocate_request(self, claim_index: int, request_index: int) -> bool:
@@ -193,9 +188,8 @@ class DeviceSearch:
         requests = self._cycle.claims[claim_index].requests
         if request_index >= len(requests):
             return self._allocate_request(claim_index + 1, 0)
-        return any(
-            self._allocate_devices(request_index, alternative, 0, 0) for alternative in requests[request_index].asks
-        )
+        alternatives = requests[request_index].asks
+        return any(self._allocate_devices(request_index, alternative, 0, 0) for alternative in alternatives)
 
     def _allocate_devices(
         self, request_index: int, alternative: ExactRequest, placed_count: int, start_index: int
@@ -206,18 +200,17 @@ class DeviceSearch:
             return False
         if placed_count >= device_count:
             return self._allocate_request(alternative.claim_index, request_index + 1)
-        if self._search_state.count(alternative.claim_index) + device_count - placed_count > MAX_DEVICES:
+        if self._state.count(alternative.claim_index) + device_count - placed_count > MAX_DEVICES:
             return False
         if alternative.all_devices:
             return self._allocate_next_all_mode(request_index, alternative, placed_count)
         return self._allocate_next_exact_count(request_index, alternative, placed_count, start_index)
 
     def _allocate_next_all_mode(self, request_index: int, alternative: ExactRequest, placed_count: int) -> bool:
+        candidates = self._all_mode_devices[alternative]
         if self._trace is not None and not placed_count:
-            self._trace.record_required(
-                alternative, [candidate.location for candidate in self._all_mode_devices[alternative]]
-            )
-        candidate = self._all_mode_devices[alternative][placed_count]
+            self._trace.record_required(alternative, [candidate.location for candidate in candidates])
+        candidate = candidates[placed_count]
         if not self._try_device(alternative, candidate, is_required=True):
             return False
         next_request = alternative
@@ -225,7 +218,7 @@ class DeviceSearch:
             next_request = self._cycle.claims[alternative.claim_index].requests[request_index].asks[0]
         if self._allocate_devices(request_index, next_request, placed_count + 1, 0):
             return True
-        self._search_state.deallocate_device(alternative, candidate)
+        self._state.deallocate_device(alternative, candidate)
         return False
 
     def _allocate_next_exact_count(
@@ -237,24 +230,22 @@ class DeviceSearch:
                 continue
             if self._trace is not None:
                 self._record_mismatch(alternative, candidate)
-            if not self._search_state.is_available(alternative, candidate):
+            if not self._state.is_available(alternative, candidate):
                 continue
             device_key = self._equivalence_key(candidate)
             if device_key in failed_keys:
-                self._search_state.record_rejection(
-                    alternative, candidate, "equivalent to a device that was already tried"
-                )
+                self._state.record_rejection(alternative, candidate, "equivalent to a device that was already tried")
                 continue
             if not self._is_selectable(alternative, candidate):
                 continue
-            if not self._search_state.has_capacity(alternative, candidate):
+            if not self._state.has_capacity(alternative, candidate):
                 continue
             if not self._try_device(alternative, candidate, is_required=False):
                 continue
             next_start = candidate.index + 1 if self._rules.resumes_after_last_device else 0
             if self._allocate_devices(request_index, alternative, placed_count + 1, next_start):
                 return True
-            self._search_state.deallocate_device(alternative, candidate)
+            self._state.deallocate_device(alternative, candidate)
             if device_key is not None:
                 failed_keys.add(device_key)
         return False
@@ -262,23 +253,21 @@ class DeviceSearch:
     def _equivalence_key(self, candidate: CandidateDevice) -> Hashable | None:
         if not self._prunes_equivalent:
             return None
-        return equivalence_key(self._cycle.selection, candidate, self._search_state.holding_claims(candidate))
+        return equivalence_key(self._cycle.selection, candidate, self._state.holding_claims(candidate))
 
     def _is_pool_usable(self, request: ExactRequest, candidate: CandidateDevice) -> bool:
         pool = candidate.pool
         if pool.invalid_reason and self._rules.invalid_pools_are_fatal:
             raise AllocationError(f"pool {pool.id.name} is invalid: {pool.invalid_reason}")
         if pool.invalid_reason or (pool.incomplete_reason and not self._rules.uses_incomplete_pools):
-            self._search_state.record_rejection(request, candidate, _pool_problem)
+            self._state.record_rejection(request, candidate, _pool_problem)
             return False
         return True
 
     def _is_selectable(self, request: ExactRequest, candidate: CandidateDevice) -> bool:
         device = candidate.device
         if device.spec.binding_conditions and not self._features.binding_conditions:
-            self._search_state.record_rejection(
-                request, candidate, "has binding conditions, but that feature is disabled"
-            )
+            self._state.record_rejection(request, candidate, "has binding conditions, but that feature is disabled")
             return False
         selector_result = self._cycle.selection.selector_result(request, device.selector_input)
         if selector_result.failed_index >= 0:
@@ -295,7 +284,7 @@ class DeviceSearch:
         selector_result = self._cycle.selection.selector_result(request, candidate.device.selector_input)
         if selector_result.failed_index >= 0 and selector_result.problem is None:
             describe_mismatch = partial(_describe_mismatch, request.selectors[selector_result.failed_index])
-            self._search_state.record_rejection(request, candidate, SelectorMismatch(describe_mismatch))
+            self._state.record_rejection(request, candidate, SelectorMismatch(describe_mismatch))
 
     def _selector_error(self, selector: RequestSelector, problem: CelProblem, candidate: CandidateDevice) -> str:
         selector_source, error_text = selector.source, problem.message
@@ -310,7 +299,7 @@ class DeviceSearch:
         except NodeSelectionError as error:
             raise AllocationError(str(error)) from error
         if not is_match:
-            self._search_state.record_rejection(request, candidate, "is for other nodes")
+            self._state.record_rejection(request, candidate, "is for other nodes")
         return is_match
 
     def _try_device(self, request: ExactRequest, candidate: CandidateDevice, *, is_required: bool) -> bool:
@@ -321,11 +310,9 @@ class DeviceSearch:
                 hint="kube-scheduler gives up after the filterTimeout of DynamicResources",
             )
         if candidate.slice.skips_node_operations and self._requires_node_operations():
-            self._search_state.record_rejection(
-                request, candidate, "requires a node that declares DRAOptionalNodeOperations"
-            )
+            self._state.record_rejection(request, candidate, "requires a node that declares DRAOptionalNodeOperations")
             return False
-        return self._search_state.allocate_device(request, candidate, required=is_required)
+        return self._state.allocate_device(request, candidate, required=is_required)
 
     def _requires_node_operations(self) -> bool:
         """Return whether node operations cannot be skipped on this node."""

@@ -128,11 +128,9 @@ class SearchState:
 
     def _holder_id(self, request: ExactRequest) -> int:
         """Return the claim's index, or its bitwise complement if the device stays available to other claims."""
-        return (
-            ~request.claim_index
-            if request.admin_access and not self._rules.admin_access_holds_devices
-            else request.claim_index
-        )
+        if request.admin_access and not self._rules.admin_access_holds_devices:
+            return ~request.claim_index
+        return request.claim_index
 
     def _consumes_capacity(self, request: ExactRequest) -> bool:
         return not request.admin_access or self._rules.admin_access_consumes
@@ -165,12 +163,11 @@ class SearchState:
         if not self._features.consumable_capacity:
             return True
         fractional = self._features.fractional_capacity
-        capacity, consumes_capacity = (self._requested_capacity(request, candidate), self._consumes_capacity(request))
-        problem = (
-            request_problem(candidate.device, request.capacity)
-            if capacity and self._rules.rejects_negative_amounts
-            else ""
-        )
+        capacity = self._requested_capacity(request, candidate)
+        consumes_capacity = self._consumes_capacity(request)
+        problem = ""
+        if capacity and self._rules.rejects_negative_amounts:
+            problem = request_problem(candidate.device, request.capacity)
         if self._rules.capacity_is_checked and consumes_capacity and not problem:
             problem = arithmetic_problem(candidate.device, capacity, fractional=fractional)
         if problem:
@@ -185,9 +182,8 @@ class SearchState:
             problem = exceeds_total_reason(candidate.device, capacity)
         if problem and self._trace is not None:
             fits_alone = not shortage_reason(candidate.device, capacity, tentative_usage, fractional=fractional)
-            self.record_rejection(
-                request, candidate, Contention(problem, (candidate.location[1],)) if fits_alone else problem
-            )
+            reason = Contention(problem, (candidate.location[1],)) if fits_alone else problem
+            self.record_rejection(request, candidate, reason)
         return not problem
 
     def allocate_device(self, request: ExactRequest, candidate: CandidateDevice, *, required: bool) -> bool:
@@ -198,23 +194,19 @@ class SearchState:
         """
         if not self.is_available(request, candidate):
             return False
-        needs_exclusive_use = not request.admin_access and not candidate.device.is_shareable
-        if (
-            needs_exclusive_use
-            and self._rules.shares_block_exclusive_use
-            and candidate.usage.is_used(candidate.device.name)
-        ):
+        device = candidate.device
+        needs_exclusive_use = not request.admin_access and not device.is_shareable
+        if needs_exclusive_use and self._rules.shares_block_exclusive_use and candidate.usage.is_used(device.name):
             self.record_rejection(request, candidate, IN_USE)
             return False
-        if candidate.device.consumes_counters and not self._features.partitionable_devices:
+        if device.consumes_counters and not self._features.partitionable_devices:
             self.record_rejection(request, candidate, "uses shared counters, but DRAPartitionableDevices is disabled")
             return False
         consumes_counters = self._needs_counters(candidate) and self._consumes_capacity(request)
         if consumes_counters and not self._consume_counters(request, candidate):
             return False
-        is_accepted = self._tolerates_taints(request, candidate) and self._add_to_constraints(
-            request, candidate, required
-        )
+        tolerates_taints = self._tolerates_taints(request, candidate)
+        is_accepted = tolerates_taints and self._add_to_constraints(request, candidate, required)
         if not is_accepted or not self.has_capacity(request, self._capacity_checked_device(request, candidate)):
             self._roll_back_partial(
                 request, candidate, consumes_counters=consumes_counters, added_to_constraints=is_accepted
@@ -288,27 +280,17 @@ class SearchState:
 
     def _record_placement(self, request: ExactRequest, candidate: CandidateDevice, *, consumes_counters: bool) -> None:
         """Record a successful placement."""
-        consumed_amounts: Consumption | None = None
-        previous_consumption = self._consumed_capacity.get(candidate.index)
+        consumed: Consumption | None = None
+        is_first_share = candidate.index not in self._consumed_capacity
         if not candidate.device.is_shareable:
             self._holders_by_device.setdefault(candidate.index, set()).add(self._holder_id(request))
         elif self._consumes_capacity(request):
-            fractional = self._features.fractional_capacity
-            consumed_amounts = consumed_capacity(
-                candidate.device, self._requested_capacity(request, candidate), fractional=fractional
-            )
-            previous_totals = previous_consumption or _NO_CONSUMPTION
-            self._consumed_capacity[candidate.index] = {
-                capacity_name: previous_totals.get(capacity_name, 0) + amount
-                for capacity_name, amount in consumed_amounts.items()
-            }
-        placement = DevicePlacement(
-            request,
-            candidate.location,
-            consumed_amounts,
-            consumes_counters,
-            is_first_share=previous_consumption is None,
-        )
+            requested = self._requested_capacity(request, candidate)
+            consumed = consumed_capacity(candidate.device, requested, fractional=self._features.fractional_capacity)
+            previous_totals = self._consumed_capacity.get(candidate.index, _NO_CONSUMPTION)
+            totals = {name: previous_totals.get(name, 0) + amount for name, amount in consumed.items()}
+            self._consumed_capacity[candidate.index] = totals
+        placement = DevicePlacement(request, candidate.location, consumed, consumes_counters, is_first_share)
         self._placements_by_claim[request.claim_index].append(placement)
 
     def _tolerates_taints(self, request: ExactRequest, candidate: CandidateDevice) -> bool:
@@ -320,45 +302,37 @@ class SearchState:
         return taint is None
 
     def _add_to_constraints(self, request: ExactRequest, candidate: CandidateDevice, required: bool) -> bool:
-        claim_constraints = self._constraints[request.claim_index]
-        for i, claim_constraint in enumerate(claim_constraints):
-            attribute_value = self._constraint_value(request, candidate, claim_constraint)
-            if claim_constraint.add(request.request_name, request.subrequest_name, attribute_value):
+        constraints = self._constraints[request.claim_index]
+        for i, constraint in enumerate(constraints):
+            value = self._constraint_value(request, candidate, constraint)
+            if constraint.add(request.request_name, request.subrequest_name, value):
                 continue
             if required:
                 error_text = f"cannot add device {candidate.id} because a claim constraint would not be satisfied"
                 raise AllocationError(f"{request.error_prefix}: {error_text}")
-            self.record_rejection(
-                request, candidate, claim_constraint.rejection_reason(request.request_name, attribute_value)
-            )
-            for earlier_constraint in claim_constraints[:i]:
+            self.record_rejection(request, candidate, constraint.rejection_reason(request.request_name, value))
+            for earlier_constraint in constraints[:i]:
                 earlier_constraint.remove(request.request_name, request.subrequest_name)
             return False
         return True
 
     def _constraint_value(
-        self, request: ExactRequest, candidate: CandidateDevice, claim_constraint: Constraint
+        self, request: ExactRequest, candidate: CandidateDevice, constraint: Constraint
     ) -> AttributeValue | None:
         """Return the attribute that a constraint compares, or None if it is missing or does not apply."""
-        if not claim_constraint.applies_to(request.request_name, request.subrequest_name):
+        if not constraint.applies_to(request.request_name, request.subrequest_name):
             return None
-        attribute_value = self._selector_cache.constraint_value(
-            request, candidate.device.selector_input, claim_constraint.attribute
-        )
-        if not isinstance(attribute_value, CelProblem):
-            if attribute_value is None or not self._rules.strict_constraints:
-                return attribute_value
-            if attribute_value[0] == NON_SCALAR and not self._features.list_attributes:
-                raise AllocationError(
-                    f"device {candidate.id}: unsupported attribute value for {claim_constraint.attribute}"
-                )
-            return without_build_metadata(attribute_value)
-        derived_attribute_text = f"derived attribute {claim_constraint.attribute}"
-        if attribute_value.kind == "compile":
-            raise AllocationError(f"compile {derived_attribute_text} failed: {attribute_value.message}")
-        raise AllocationError(
-            f"evaluate {derived_attribute_text} on device {candidate.id} failed: {attribute_value.message}"
-        )
+        value = self._selector_cache.constraint_value(request, candidate.device.selector_input, constraint.attribute)
+        if not isinstance(value, CelProblem):
+            if value is None or not self._rules.strict_constraints:
+                return value
+            if value[0] == NON_SCALAR and not self._features.list_attributes:
+                raise AllocationError(f"device {candidate.id}: unsupported attribute value for {constraint.attribute}")
+            return without_build_metadata(value)
+        subject = f"derived attribute {constraint.attribute}"
+        if value.kind == "compile":
+            raise AllocationError(f"compile {subject} failed: {value.message}")
+        raise AllocationError(f"evaluate {subject} on device {candidate.id} failed: {value.message}")
 
     def deallocate_device(self, request: ExactRequest, candidate: CandidateDevice) -> None:
         """Undo a claim's last device placement, but only to the extent that kube-scheduler does."""
@@ -373,8 +347,8 @@ class SearchState:
             self._release_share(candidate, placement, drop_entry=placement.is_first_share or not full_rollback)
 
     def _remove_from_constraints(self, request: ExactRequest) -> None:
-        for claim_constraint in self._constraints[request.claim_index]:
-            claim_constraint.remove(request.request_name, request.subrequest_name)
+        for constraint in self._constraints[request.claim_index]:
+            constraint.remove(request.request_name, request.subrequest_name)
 
     def _release_counters(self, candidate: CandidateDevice) -> None:
         counter_pool = candidate.pool.counter_pools.get(candidate.slice.name)

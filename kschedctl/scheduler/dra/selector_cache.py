@@ -32,14 +32,9 @@ class SelectorCache:
     """
 
     def __init__(self, claims: Sequence[ParsedClaim], selectors: DeviceSelectors) -> None:
-        self._requests = [
-            alternative for claim in claims for request in claim.requests for alternative in request.asks
-        ]
+        self._requests = [exact for claim in claims for request in claim.requests for exact in request.asks]
         constraints = [constraint for claim in claims for constraint in claim.constraints]
-        attribute_names = (
-            device_constraint.match_attribute or device_constraint.distinct_attribute
-            for device_constraint in constraints
-        )
+        attribute_names = (constraint.match_attribute or constraint.distinct_attribute for constraint in constraints)
         self._constraint_attributes = tuple(dict.fromkeys(name for name in attribute_names if name))
         self._selectors = selectors
         self._selector_results: dict[tuple[int, DeviceSelectorInput], SelectorResult] = {}
@@ -87,9 +82,8 @@ class SelectorCache:
         """
         device_id = self._equivalence_ids.get(device.content_id)
         if device_id is None:
-            device_id = self._equivalence_ids[device.content_id] = self._interner.intern(
-                self._device_signature(device)
-            )
+            signature = self._device_signature(device)
+            device_id = self._equivalence_ids[device.content_id] = self._interner.intern(signature)
         return device_id
 
     def _device_signature(self, device: ParsedDevice) -> Hashable:

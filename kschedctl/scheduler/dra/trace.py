@@ -106,35 +106,26 @@ class SearchTrace(Struct):
 
     def resolve(self, pools: Sequence[PoolView]) -> Iterator[RequestTrace]:
         """Resolve the trace to the devices of a node with these pools."""
-        for request, tried_devices in self._tried_by_request.items():
-            placed_devices = tuple(device_at(pools, location) for location in tried_devices.placed)
-            rejected_devices = tuple(
-                (device_at(pools, location), _reason_text(pools, location, reason))
-                for location, reason in tried_devices.rejected.items()
+        for request, tried in self._tried_by_request.items():
+            rejections = tried.rejected.items()
+            placed = tuple(device_at(pools, location) for location in tried.placed)
+            rejected = tuple(
+                (device_at(pools, location), _reason_text(pools, location, reason)) for location, reason in rejections
             )
             # The other reasons are selector mismatches and pool problems, which prove no match.
-            any_device_matched = bool(placed_devices) or any(
-                isinstance(rejection_reason, str | Contention) for rejection_reason in tried_devices.rejected.values()
-            )
-            unselected_locations = (
-                device_location
-                for device_location, rejection_reason in tried_devices.rejected.items()
-                if any_device_matched and isinstance(rejection_reason, SelectorMismatch)
+            any_device_matched = bool(placed) or any(isinstance(reason, str | Contention) for _, reason in rejections)
+            unselected = frozenset(
+                device_at(pools, location)
+                for location, reason in rejections
+                if any_device_matched and isinstance(reason, SelectorMismatch)
             )
             blocked_by = tuple(
                 (device_at(pools, location), device_at(pools, (location[0], blocker)))
-                for location, rejection_reason in tried_devices.rejected.items()
-                for blocker in _blocker_indexes(location, rejection_reason)
+                for location, reason in rejections
+                for blocker in _blocker_indexes(location, reason)
             )
-            required_devices = tuple(device_at(pools, location) for location in tried_devices.required)
-            yield RequestTrace(
-                request,
-                placed_devices,
-                rejected_devices,
-                frozenset(device_at(pools, device_location) for device_location in unselected_locations),
-                blocked_by,
-                required_devices,
-            )
+            required = tuple(device_at(pools, location) for location in tried.required)
+            yield RequestTrace(request, placed, rejected, unselected, blocked_by, required)
 
 
 def _blocker_indexes(location: DeviceLocation, reason: RejectionReason) -> tuple[int, ...]:

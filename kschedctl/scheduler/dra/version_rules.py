@@ -180,9 +180,5 @@ class DeviceRules(Struct, frozen=True, kw_only=True):
 
     def with_allocator_rules(self, **rules: Any) -> DeviceRules:
         """Return a copy with some `AllocatorRules` changed in every implementation."""
-        return replace(
-            self,
-            allocators=tuple(
-                replace(allocator, rules=replace(allocator.rules, **rules)) for allocator in self.allocators
-            ),
-        )
+        allocators = (replace(allocator, rules=replace(allocator.rules, **rules)) for allocator in self.allocators)
+        return replace(self, allocators=tuple(allocators))
