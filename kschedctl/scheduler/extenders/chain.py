@@ -75,10 +75,8 @@ class Extenders:
     @property
     def choose(self) -> bool:
         """Whether any extender filters or scores, so that the search cannot stop at the first feasible node."""
-        return any(
-            client.supports(ExtenderVerb.FILTER) or client.supports(ExtenderVerb.PRIORITIZE)
-            for client in self._clients
-        )
+        verbs = (ExtenderVerb.FILTER, ExtenderVerb.PRIORITIZE)
+        return any(client.supports(verb) for client in self._clients for verb in verbs)
 
     def interested_clients(self, pod: AdmittedPod) -> list[ExtenderClient]:
         """Return the extenders that handle this pod, in order."""
@@ -107,31 +105,20 @@ class Extenders:
                 return ExtenderFilterResult(feasible, status_by_node, silently_dropped, error=str(error))
             extender_url = client.extender.url_prefix
             status_by_node |= _failure_statuses(filter_reply, extender_url)
-            accepted_names = {node.name for node in accepted_nodes}
-            silently_dropped |= {
-                node.name: extender_url for node in nodes if node.name not in accepted_names | status_by_node.keys()
-            }
-            unknown_nodes = {
-                node.name: unknown_nodes.get(node.name, extender_url)
-                for node in accepted_nodes
-                if node.name not in row_of
-            }
+            accounted_names = {node.name for node in accepted_nodes} | status_by_node.keys()
+            silently_dropped |= {node.name: extender_url for node in nodes if node.name not in accounted_names}
+            unknown_names = (node.name for node in accepted_nodes if node.name not in row_of)
+            unknown_nodes = {name: unknown_nodes.get(name, extender_url) for name in unknown_names}
             nodes = accepted_nodes
             has_node_objects = has_node_objects or returned_objects
         if not was_called:
             return ExtenderFilterResult(feasible)
         unknown_rows = {node_name: len(row_of) + i for i, node_name in enumerate(unknown_nodes)}
-        rows = np.array(
-            [row_of.get(accepted_node.name, unknown_rows.get(accepted_node.name)) for accepted_node in nodes], np.int64
-        )
-        node_count_changed = len(rows) != len(feasible)
+        rows = np.array([row_of.get(node.name, unknown_rows.get(node.name)) for node in nodes], np.int64)
+        count_changed = len(rows) != len(feasible)
+        returned_nodes = nodes if has_node_objects else None
         return ExtenderFilterResult(
-            rows,
-            status_by_node,
-            silently_dropped,
-            nodes if has_node_objects else None,
-            unknown_nodes,
-            node_count_changed,
+            rows, status_by_node, silently_dropped, returned_nodes, unknown_nodes, count_changed
         )
 
     def prioritize(self, pod: PodRecord, nodes: Sequence[Node]) -> list[ScoreColumn]:
@@ -163,22 +150,12 @@ def _accepted_nodes(
         node_by_name = {node.name: node for node in nodes}
         for node_name in filter_reply.node_names:
             if node_name not in node_by_name:
-                extender_url = extender.url_prefix
-                message_text = (
-                    f'extender "{extender_url}" claims a filtered node "{node_name}" '
-                    "which is not found in the input node list"
-                )
-                raise ExtenderCallError(message_text)
+                claim = f'extender "{extender.url_prefix}" claims a filtered node "{node_name}"'
+                raise ExtenderCallError(f"{claim} which is not found in the input node list")
         return tuple(node_by_name[node_name] for node_name in filter_reply.node_names), False
     return filter_reply.nodes or (), True
 
 
 def _failure_statuses(filter_reply: FilterReply, extender_url: str) -> dict[str, Status]:
-    resolvable_statuses = {
-        node: Status(Code.UNSCHEDULABLE, (message_text,), extender_url)
-        for node, message_text in filter_reply.failed.items()
-    }
-    return resolvable_statuses | {
-        node: Status(Code.UNRESOLVABLE, (message_text,), extender_url)
-        for node, message_text in filter_reply.unresolvable.items()
-    }
+    failures = ((Code.UNSCHEDULABLE, filter_reply.failed), (Code.UNRESOLVABLE, filter_reply.unresolvable))
+    return {node: Status(code, (text,), extender_url) for code, texts in failures for node, text in texts.items()}

@@ -55,12 +55,9 @@ class HttpTransport:
         try:
             return connection.post(urlsplit(call.url), request_body)
         except TimeoutError as error:
-            timeout_message = _BODY_TIMEOUT_MESSAGE if str(error) == _BODY_TIMEOUT_MESSAGE else _HEADER_TIMEOUT_MESSAGE
-            raise ExtenderCallError(
-                timeout_message
-                if timeout_message is _BODY_TIMEOUT_MESSAGE
-                else f'Post "{call.url}": {timeout_message}'
-            ) from None
+            if str(error) == _BODY_TIMEOUT_MESSAGE:
+                raise ExtenderCallError(_BODY_TIMEOUT_MESSAGE) from None
+            raise ExtenderCallError(f'Post "{call.url}": {_HEADER_TIMEOUT_MESSAGE}') from None
         except (OSError, http.client.HTTPException, ValueError) as error:
             raise ExtenderCallError(f'Post "{call.url}": {_go_error_message(error)}') from error
 
@@ -130,12 +127,10 @@ class _Connection(Struct):
             raise ValueError(f'unsupported protocol scheme "{url.scheme}"')
         timeout = _seconds_left(deadline)
         if url.scheme == "https":
-            tls_config = self.extender.tls_config or TlsConfig()
-            ssl_context = _tls_context(
-                tls_config, insecure=tls_config.insecure or self._skips_verification(tls_config)
-            )
+            tls = self.extender.tls_config or TlsConfig()
+            ssl_context = _tls_context(tls, insecure=tls.insecure or self._skips_verification(tls))
             self._http_connection = _ServerNameHttpsConnection(
-                url.hostname, url.port, tls_config.server_name, ssl_context, timeout
+                url.hostname, url.port, tls.server_name, ssl_context, timeout
             )
         else:
             self._http_connection = http.client.HTTPConnection(url.hostname, url.port, timeout=timeout)
@@ -174,20 +169,18 @@ class _ServerNameHttpsConnection(http.client.HTTPSConnection):
         self.sock = self._ssl_context.wrap_socket(self.sock, server_hostname=self._server_name)
 
 
-def _tls_context(tls_config: TlsConfig, *, insecure: bool) -> ssl.SSLContext:
+def _tls_context(tls: TlsConfig, *, insecure: bool) -> ssl.SSLContext:
     ssl_context = ssl.create_default_context()
     if insecure:
         ssl_context.check_hostname, ssl_context.verify_mode = False, ssl.CERT_NONE
-    elif tls_config.ca_data or tls_config.ca_file:
+    elif tls.ca_data or tls.ca_file:
         ssl_context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        ca_certificates = (
-            _decode_base64(tls_config.ca_data) if tls_config.ca_data else Path(tls_config.ca_file).read_bytes()
-        )
+        ca_certificates = _decode_base64(tls.ca_data) if tls.ca_data else Path(tls.ca_file).read_bytes()
         ssl_context.load_verify_locations(cadata=ca_certificates.decode())
-    if tls_config.cert_data or tls_config.cert_file:
+    if tls.cert_data or tls.cert_file:
         with (
-            _as_file(tls_config.cert_data, tls_config.cert_file) as cert_path,
-            _as_file(tls_config.key_data, tls_config.key_file) as key_path,
+            _as_file(tls.cert_data, tls.cert_file) as cert_path,
+            _as_file(tls.key_data, tls.key_file) as key_path,
         ):
             ssl_context.load_cert_chain(cert_path, key_path)
     return ssl_context

@@ -45,11 +45,10 @@ class RecordingTransport:
         return _reply_or_raise(self._outcome_by_request[request_hash])
 
     def _write_call(self, call: ExtenderCall, request_hash: str, call_outcome: CallOutcome) -> None:
-        pod_metadata = call.request["Pod"]["metadata"]
         recorded_call: dict[str, Any] = {
             "url": call.url,
             "verb": str(call.verb),
-            "pod": f"{pod_metadata['namespace']}/{pod_metadata['name']}",
+            "pod": _pod_name(call),
             "request": request_hash,
         }
         if isinstance(call_outcome, ExtenderCallError):
@@ -57,10 +56,9 @@ class RecordingTransport:
         else:
             recorded_call |= {"code": call_outcome.code, "body": call_outcome.body.decode("utf-8", "surrogateescape")}
         lines = [recorded_call] if self._outcome_by_request else [_HEADER, recorded_call]
+        mode = "a" if self._outcome_by_request else "w"
         try:
-            with self._recording_path.open(
-                "a" if self._outcome_by_request else "w", encoding="utf-8"
-            ) as recording_file:
+            with self._recording_path.open(mode, encoding="utf-8") as recording_file:
                 recording_file.writelines(json.dumps(json_line) + "\n" for json_line in lines)
         except OSError as error:
             error_message = f"cannot write the extender recording: {error.strerror}"
@@ -87,14 +85,15 @@ class ReplayTransport:
         """
         call_outcome = self._outcome_by_request.get(_request_hash(call))
         if call_outcome is None:
-            pod_metadata = call.request["Pod"]["metadata"]
-            error_message = (
-                f"no recorded response from {call.url} for pod "
-                f"{pod_metadata['namespace']}/{pod_metadata['name']} on these nodes"
-            )
+            error_message = f"no recorded response from {call.url} for pod {_pod_name(call)} on these nodes"
             hint = "Use --allow-extenders to call the extenders and overwrite the recording."
             raise InputError(error_message, place=Place(file=str(self._recording_path)), hint=hint)
         return _reply_or_raise(call_outcome)
+
+
+def _pod_name(call: ExtenderCall) -> str:
+    metadata = call.request["Pod"]["metadata"]
+    return f"{metadata['namespace']}/{metadata['name']}"
 
 
 def _reply_or_raise(call_outcome: CallOutcome) -> HttpReply:

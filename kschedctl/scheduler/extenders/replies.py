@@ -45,9 +45,8 @@ def expect_type(json_value: Any, expected_type: type, go_type: str) -> Any:
     """Return `json_value` if it is None or of type `expected_type`. Otherwise raise CallError."""
     if json_value is None or type(json_value) is expected_type:
         return json_value
-    raise ExtenderCallError(
-        f"json: cannot unmarshal {_JSON_TYPE_NAMES[type(json_value)]} into Go value of type {go_type}"
-    )
+    type_name = _JSON_TYPE_NAMES[type(json_value)]
+    raise ExtenderCallError(f"json: cannot unmarshal {type_name} into Go value of type {go_type}")
 
 
 def get_field(
@@ -100,11 +99,9 @@ def decode_filter_reply(reply_body: bytes) -> FilterReply:
     node_names = get_field(json_value, "NodeNames", list, struct_name, "[]string")
     failed_nodes = _decode_failed_nodes(json_value, "FailedNodes", struct_name)
     unresolvable_nodes = _decode_failed_nodes(json_value, "FailedAndUnresolvableNodes", struct_name)
-    nodes = (
-        None
-        if node_list is None
-        else _decode_nodes(get_field(node_list, "items", list, "NodeList", "[]v1.Node") or ())
-    )
+    nodes = None
+    if node_list is not None:
+        nodes = _decode_nodes(get_field(node_list, "items", list, "NodeList", "[]v1.Node") or ())
     if error := get_field(json_value, "Error", str, struct_name, "string"):
         raise ExtenderCallError(error)
     if node_names is not None:
@@ -153,12 +150,8 @@ def _decode_nodes(raw_nodes: Any) -> tuple[Node, ...]:
 def _without_nulls(json_value: Any) -> Any:
     match json_value:
         case dict():
-            return {
-                json_key: _without_nulls(json_element)
-                for json_key, json_element in json_value.items()
-                if json_element is not None
-            }
+            return {key: _without_nulls(item) for key, item in json_value.items() if item is not None}
         case list():
-            return [_without_nulls(json_element) for json_element in json_value]
+            return [_without_nulls(item) for item in json_value]
         case _:
             return json_value

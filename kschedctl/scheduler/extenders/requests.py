@@ -16,36 +16,22 @@ Json = dict[str, Any]
 
 def pod_json(pod: AdmittedPod) -> Json:
     """Encode an admitted pod. Fields that scheduling ignores come from its manifest, if that was kept."""
-    source_pod = pod.source
-    manifest = (
-        source_pod.spec.written if source_pod is not None and isinstance(source_pod.spec, ManifestPodSpec) else {}
-    )
+    source = pod.source
+    manifest = source.spec.written if source is not None and isinstance(source.spec, ManifestPodSpec) else {}
     spec = msgspec.to_builtins(without_manifest(pod.spec))
     if pod.node_name:
         spec["nodeName"] = pod.node_name
     metadata = msgspec.to_builtins(pod.metadata) | {"namespace": pod.namespace, "uid": pod.uid}
     pod_sections = {"metadata": metadata, "spec": spec, "status": msgspec.to_builtins(pod.status)}
-    return {
-        section_name: _overlay(manifest.get(section_name), decoded_part)
-        for section_name, decoded_part in pod_sections.items()
-    }
+    return {name: _overlay(manifest.get(name), section) for name, section in pod_sections.items()}
 
 
 def _overlay(manifest: Any, decoded_value: Any) -> Any:
     """Recursively overlay the manifest's values with the typed and defaulted ones."""
     if isinstance(manifest, dict) and isinstance(decoded_value, dict):
-        return {
-            **manifest,
-            **{
-                field_name: _overlay(manifest.get(field_name), decoded_part)
-                for field_name, decoded_part in decoded_value.items()
-            },
-        }
+        return manifest | {name: _overlay(manifest.get(name), item) for name, item in decoded_value.items()}
     if isinstance(manifest, list) and isinstance(decoded_value, list) and len(manifest) == len(decoded_value):
-        return [
-            _overlay(manifest_element, decoded_element)
-            for manifest_element, decoded_element in zip(manifest, decoded_value, strict=True)
-        ]
+        return list(map(_overlay, manifest, decoded_value))
     return decoded_value
 
 
