@@ -154,11 +154,10 @@ def _validate_default_constraint(constraint: TopologySpreadConstraint, path: str
     if constraint.max_skew <= 0:
         problems.append(invalid(f"{path}.maxSkew", constraint.max_skew, "not in valid range (0, inf)"))
     topology_key, when_unsatisfiable = constraint.topology_key, constraint.when_unsatisfiable
-    problems += (
-        validate_label_name(f"{path}.topologyKey", topology_key)
-        if topology_key
-        else [_empty_field_error(f"{path}.topologyKey")]
-    )
+    if topology_key:
+        problems += validate_label_name(f"{path}.topologyKey", topology_key)
+    else:
+        problems.append(_empty_field_error(f"{path}.topologyKey"))
     if not when_unsatisfiable:
         problems.append(_empty_field_error(f"{path}.whenUnsatisfiable"))
     elif when_unsatisfiable not in _WHEN_UNSATISFIABLE_VALUES:
@@ -183,9 +182,7 @@ def _validate_volume_binding_args(args: VolumeBindingArgs, path: str, feature_ga
         problems += _validate_function_shape(args.shape or (), field_path)
     elif args.shape is not None:
         error_detail = "unexpected field `shape`, remove it or turn on the feature gate StorageCapacityScoring"
-        shape_points = [
-            {"Utilization": shape_point.utilization, "Score": shape_point.score} for shape_point in args.shape
-        ]
+        shape_points = [{"Utilization": point.utilization, "Score": point.score} for point in args.shape]
         problems.append(invalid(field_path, shape_points, error_detail))
     return problems
 
@@ -226,11 +223,8 @@ def _validate_strategy_shape(strategy: ScoringStrategy, version_behavior: Versio
     field_path = "scoringStrategy.requestedToCapacityRatio"
     needs_curve = strategy.type == REQUESTED_TO_CAPACITY_RATIO
     if ratio_curve is None:
-        return (
-            [required(field_path, f"must be specified when type is {REQUESTED_TO_CAPACITY_RATIO}")]
-            if needs_curve
-            else []
-        )
+        error_detail = f"must be specified when type is {REQUESTED_TO_CAPACITY_RATIO}"
+        return [required(field_path, error_detail)] if needs_curve else []
     if not needs_curve:
         return [forbidden(field_path, f"must be nil when type is not {REQUESTED_TO_CAPACITY_RATIO}")]
     return _validate_function_shape(ratio_curve.shape, f"{field_path}.shape")

@@ -58,25 +58,20 @@ def decode_configuration(
     """
     _check_kind(data, args_types)
     config, field_problems = _decode_strictly(data, KubeSchedulerConfiguration, version)
-    typed_args = tuple(
-        tuple(
-            _decode_args(
-                plugin_config.name,
-                plugin_config.args,
-                version,
-                args_types,
-                f"decoding .profiles[{i}].pluginConfig[{j}]: ",
-                field_problems,
+    typed_args = []
+    for i, profile in enumerate(config.profiles):
+        profile_args = []
+        for j, entry in enumerate(profile.plugin_config):
+            error_prefix = f"decoding .profiles[{i}].pluginConfig[{j}]: "
+            profile_args.append(
+                _decode_args(entry.name, entry.args, version, args_types, error_prefix, field_problems)
             )
-            for j, plugin_config in enumerate(profile.plugin_config)
-        )
-        for i, profile in enumerate(config.profiles)
-    )
+        typed_args.append(tuple(profile_args))
     if field_problems:
-        raise ConfigurationError(
-            _STRICT_ERROR_PREFIX + _join_messages(field_problems), hint=_spelling_hint(field_problems)
-        )
-    return config, typed_args
+        suggestion = field_problems[0].suggestion
+        hint = f'did you mean "{suggestion}"?' if suggestion else None
+        raise ConfigurationError(_STRICT_ERROR_PREFIX + _join_messages(field_problems), hint=hint)
+    return config, tuple(typed_args)
 
 
 def _registered_kinds(args_types: ArgsTypes) -> frozenset[str]:
@@ -139,34 +134,21 @@ def _decode_args(
     if api_version not in (API_VERSION, GROUP) or str(kind) not in _registered_kinds(args_types):
         raise ConfigurationError(f"{error_prefix}{plugin_prefix}{_not_registered_message(kind, api_version)}")
     if kind != f"{plugin_name}Args":
-        raise ConfigurationError(
-            f"{error_prefix}args for plugin {plugin_name} were not of type "
-            f"{plugin_name}Args.{GROUP}, got {kind}.{GROUP}"
-        )
-    args_fields = {
-        field_name: raw_value for field_name, raw_value in args.items() if field_name not in ("kind", "apiVersion")
-    }
+        problem = f"args for plugin {plugin_name} were not of type {plugin_name}Args.{GROUP}, got {kind}.{GROUP}"
+        raise ConfigurationError(error_prefix + problem)
+    args_fields = {name: value for name, value in args.items() if name not in ("kind", "apiVersion")}
     try:
         decoded_args, unknown_fields = _decode_strictly(args_fields, args_type, version)
     except ConfigurationError as error:
         raise ConfigurationError(f"{error_prefix}{plugin_prefix}{error.message}") from error
     if unknown_fields:
-        field_problems.append(
-            _UnknownField(
-                f"{error_prefix}{_STRICT_ERROR_PREFIX}{plugin_prefix}{_STRICT_ERROR_PREFIX}{_join_messages(unknown_fields)}",
-                unknown_fields[0].suggestion,
-            )
-        )
+        prefix = f"{error_prefix}{_STRICT_ERROR_PREFIX}{plugin_prefix}{_STRICT_ERROR_PREFIX}"
+        field_problems.append(_UnknownField(prefix + _join_messages(unknown_fields), unknown_fields[0].suggestion))
     return decoded_args
 
 
 def _join_messages(field_problems: Sequence[_UnknownField]) -> str:
     return ", ".join(problem.text for problem in field_problems)
-
-
-def _spelling_hint(field_problems: Sequence[_UnknownField]) -> str | None:
-    suggestion = field_problems[0].suggestion
-    return f'did you mean "{suggestion}"?' if suggestion else None
 
 
 def _decode_strictly(
@@ -197,9 +179,8 @@ def _strip_unknown_fields(
             field_path = f"{path}.{field_name}" if path else str(field_name)
             if field_name not in field_types:
                 similar_names = get_close_matches(str(field_name), field_types, n=1, cutoff=_TYPO_SIMILARITY)
-                unknown_fields.append(
-                    _UnknownField(f"unknown field {quote(field_path)}", similar_names[0] if similar_names else None)
-                )
+                suggestion = similar_names[0] if similar_names else None
+                unknown_fields.append(_UnknownField(f"unknown field {quote(field_path)}", suggestion))
             elif raw_config[field_name] is not None:
                 known_fields[field_name] = _strip_unknown_fields(
                     raw_config[field_name], field_types[field_name], version, field_path, unknown_fields
@@ -217,23 +198,17 @@ def _strip_unknown_fields(
 @lru_cache(maxsize=256)
 def _field_types(target_type: type[msgspec.Struct], version: Version) -> Mapping[str, Any]:
     unknown_fields = _unknown_fields(target_type, version.facts)
-    return {
-        struct_field.encode_name: struct_field.type
-        for struct_field in msgspec.structs.fields(target_type)
-        if struct_field.encode_name not in unknown_fields
-    }
+    fields = msgspec.structs.fields(target_type)
+    return {field.encode_name: field.type for field in fields if field.encode_name not in unknown_fields}
 
 
-def _unknown_fields(target_type: type[msgspec.Struct], version_behavior: VersionBehavior) -> frozenset[str]:
+def _unknown_fields(target_type: type[msgspec.Struct], facts: VersionBehavior) -> frozenset[str]:
     """Return the fields that were added in later versions."""
     if target_type is Plugins:
-        return version_behavior.unknown_points
-    if (
-        target_type in (KubeSchedulerConfiguration, KubeSchedulerProfile)
-        and not version_behavior.groups.stops_placement_search
-    ):
+        return facts.unknown_points
+    if target_type in (KubeSchedulerConfiguration, KubeSchedulerProfile) and not facts.groups.stops_placement_search:
         return frozenset({"percentageOfPlacementsToScore"})
-    if target_type is DynamicResourcesArgs and not version_behavior.binding_timeout_is_known:
+    if target_type is DynamicResourcesArgs and not facts.binding_timeout_is_known:
         return frozenset({"bindingTimeout"})
     return frozenset()
 
@@ -256,9 +231,8 @@ def _format_type_error(error_text: str) -> str:
     """Return the message of msgspec as a sentence with the field path in front."""
     problem, _, location = error_text.partition(" - at `$")
     path = location.rstrip("`").lstrip(".")
-    problem = _QUOTED_TYPE_PATTERN.sub(
-        lambda match: _TYPE_DESCRIPTIONS.get(match[1], match[1]), problem.replace(" | null", "")
-    )
+    problem = problem.replace(" | null", "")
+    problem = _QUOTED_TYPE_PATTERN.sub(lambda match: _TYPE_DESCRIPTIONS.get(match[1], match[1]), problem)
     problem = problem[0].lower() + problem[1:]
     return f"{path}: {problem}" if path else problem
 

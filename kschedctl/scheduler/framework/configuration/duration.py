@@ -35,9 +35,7 @@ class Duration(int):
         """Format like Go: `10s`, `1m30s`, `1h0m0s`, `1.5ms`, `0s`."""
         sign, abs_nanoseconds = ("-" if self < 0 else ""), abs(int(self))
         if abs_nanoseconds < 10**9:
-            unit = next(
-                unit_name for unit_name in ("s", "ns", "µs", "ms") if _is_printed_in_unit(unit_name, abs_nanoseconds)
-            )
+            unit = next(name for name in ("s", "ns", "µs", "ms") if _is_printed_in_unit(name, abs_nanoseconds))
             return f"{sign}{_format_decimal(abs_nanoseconds, _NANOSECONDS_PER_UNIT[unit])}{unit}"
         minutes, nanoseconds = divmod(abs_nanoseconds, _NANOSECONDS_PER_UNIT["m"])
         hours, minutes = divmod(minutes, 60)

@@ -50,36 +50,25 @@ def _profile_to_dict(profile: Profile) -> dict[str, Any]:
     if profile.percentage_of_nodes_to_score is not None:
         profile_fields["percentageOfNodesToScore"] = profile.percentage_of_nodes_to_score
     profile_fields |= _placement_percentage_field(profile.percentage_of_placements_to_score)
-    profile_fields["plugins"] = {
-        extension_point.value: _plugin_set_to_dict(profile, extension_point)
-        for extension_point in ExtensionPoint
-        if profile.plugins(extension_point)
-    }
+    points = (point for point in ExtensionPoint if profile.plugins(point))
+    profile_fields["plugins"] = {point.value: _plugin_set_to_dict(profile, point) for point in points}
     profile_fields["plugins"]["multiPoint"] = {"disabled": [{"name": ALL_PLUGINS}]}
     profile_fields["pluginConfig"] = [
-        {
-            "name": plugin_name,
-            "args": {"apiVersion": API_VERSION, "kind": f"{plugin_name}Args", **_struct_to_dict(args)},
-        }
-        for plugin_name, args in profile.plugin_args.items()
-    ] + [{"name": plugin_name, "args": args} for plugin_name, args in profile.other_args.items()]
+        {"name": name, "args": {"apiVersion": API_VERSION, "kind": f"{name}Args", **_struct_to_dict(args)}}
+        for name, args in profile.plugin_args.items()
+    ] + [{"name": name, "args": args} for name, args in profile.other_args.items()]
     return profile_fields
 
 
 def _plugin_set_to_dict(profile: Profile, extension_point: ExtensionPoint) -> dict[str, Any]:
-    plugin_weights: Mapping[str, int] = {}
+    weights: Mapping[str, int] = {}
     if extension_point is ExtensionPoint.SCORE:
-        plugin_weights = profile.score_weights
+        weights = profile.score_weights
     elif extension_point is ExtensionPoint.PLACEMENT_SCORE:
-        plugin_weights = profile.placement_weights
-    return {
-        "enabled": [
-            {"name": plugin_name, "weight": plugin_weights[plugin_name]}
-            if plugin_name in plugin_weights
-            else {"name": plugin_name}
-            for plugin_name in profile.plugins(extension_point)
-        ]
-    }
+        weights = profile.placement_weights
+    names = profile.plugins(extension_point)
+    entries = [{"name": name, "weight": weights[name]} if name in weights else {"name": name} for name in names]
+    return {"enabled": entries}
 
 
 def _struct_to_dict(config_value: msgspec.Struct) -> dict[str, Any]:
@@ -88,16 +77,12 @@ def _struct_to_dict(config_value: msgspec.Struct) -> dict[str, Any]:
     return struct_fields
 
 
-def _clean_value(config_value: Any) -> Any:
-    if isinstance(config_value, dict):
-        return {
-            field_name: _clean_value(_redact_secret(field_name, field_value))
-            for field_name, field_value in config_value.items()
-            if field_value is not None
-        }
-    if isinstance(config_value, (list, tuple)):
-        return [_clean_value(list_element) for list_element in config_value]
-    return str(config_value) if isinstance(config_value, Duration) else config_value
+def _clean_value(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: _clean_value(_redact_secret(name, item)) for name, item in value.items() if item is not None}
+    if isinstance(value, (list, tuple)):
+        return [_clean_value(item) for item in value]
+    return str(value) if isinstance(value, Duration) else value
 
 
 def _redact_secret(field_name: str, config_value: Any) -> Any:

@@ -14,22 +14,15 @@ def inconsistencies(profile: Profile, registry: Registry) -> tuple[str, ...]:
     but a pod that reaches the plugin fails with an error.
     """
     plugin_specs = [plugin.spec for plugin in registry.values()]
+    needs_pre_filter = {spec.name for spec in plugin_specs if spec.filter_state_missing is not None}
+    needs_pre_score = {spec.name for spec in plugin_specs if spec.score_state_missing is not None}
     state_dependencies = (
-        (
-            ExtensionPoint.FILTER,
-            ExtensionPoint.PRE_FILTER,
-            {spec.name for spec in plugin_specs if spec.filter_state_missing is not None},
-        ),
-        (
-            ExtensionPoint.SCORE,
-            ExtensionPoint.PRE_SCORE,
-            {spec.name for spec in plugin_specs if spec.score_state_missing is not None},
-        ),
+        (ExtensionPoint.FILTER, ExtensionPoint.PRE_FILTER, needs_pre_filter),
+        (ExtensionPoint.SCORE, ExtensionPoint.PRE_SCORE, needs_pre_score),
     )
     return tuple(
-        f"{plugin_name} is enabled at {extension_point} but not at {pre_point}: "
-        "a pod that reaches it fails with an error"
-        for extension_point, pre_point, dependent_plugins in state_dependencies
-        for plugin_name in profile.plugins(extension_point)
-        if plugin_name in dependent_plugins and plugin_name not in profile.plugins(pre_point)
+        f"{name} is enabled at {point} but not at {pre_point}: a pod that reaches it fails with an error"
+        for point, pre_point, dependent_plugins in state_dependencies
+        for name in profile.plugins(point)
+        if name in dependent_plugins and name not in profile.plugins(pre_point)
     )

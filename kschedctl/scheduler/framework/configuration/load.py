@@ -51,16 +51,11 @@ def without_unknown_plugins(plugins: MergedPlugins, known_names: Collection[str]
     """Remove the plugins that are not in `known_names` from a profile's merged sets."""
     if not any(True for _ in unknown_plugin_names(plugins, known_names)):
         return plugins
-    plugins_by_point = {
-        extension_point: _keep_known_plugins(plugin_set, known_names)
-        for extension_point, plugin_set in plugins.points.items()
-    }
-    for extension_point, plugin_name in _FALLBACK_PLUGINS.items():
-        if not plugins_by_point[extension_point].enabled:
-            plugins_by_point[extension_point] = PluginSet(
-                enabled=(PluginRef(name=plugin_name),), disabled=plugins_by_point[extension_point].disabled
-            )
-    return MergedPlugins(points=plugins_by_point, multi_point=_keep_known_plugins(plugins.multi_point, known_names))
+    sets = {point: _keep_known_plugins(plugin_set, known_names) for point, plugin_set in plugins.points.items()}
+    for point, plugin_name in _FALLBACK_PLUGINS.items():
+        if not sets[point].enabled:
+            sets[point] = replace(sets[point], enabled=(PluginRef(name=plugin_name),))
+    return MergedPlugins(points=sets, multi_point=_keep_known_plugins(plugins.multi_point, known_names))
 
 
 def _keep_known_plugins(plugin_set: PluginSet, known_names: Collection[str]) -> PluginSet:
@@ -104,17 +99,9 @@ def load_configuration(
     ]
     ignored_plugins: tuple[str, ...] = ()
     if ignore_unknown:
-        ignored_plugins = tuple(
-            dict.fromkeys(
-                plugin_name
-                for merged_profile in profiles
-                for plugin_name in unknown_plugin_names(merged_profile.plugins, registry)
-            )
-        )
-        profiles = [
-            replace(merged_profile, plugins=without_unknown_plugins(merged_profile.plugins, registry))
-            for merged_profile in profiles
-        ]
+        unknown_names = (name for profile in profiles for name in unknown_plugin_names(profile.plugins, registry))
+        ignored_plugins = tuple(dict.fromkeys(unknown_names))
+        profiles = [replace(merged, plugins=without_unknown_plugins(merged.plugins, registry)) for merged in profiles]
     if problems := validate(config, profiles, gates):
         raise ConfigurationError(aggregate_errors(problems))
     profiles = _with_ignored_resources(profiles, config.extenders)
@@ -152,12 +139,8 @@ def _merge_profile(
         for default_plugin in version.plugins
         if default_plugin.reserve_gate and not gates.enabled(default_plugin.reserve_gate)
     ]
-    reserve_plugin_set = replace(
-        profile.plugins.reserve, disabled=(*profile.plugins.reserve.disabled, *disabled_at_reserve)
-    )
-    plugins = merge_plugins(
-        version.default_plugins(gates.enabled), replace(profile.plugins, reserve=reserve_plugin_set)
-    )
+    reserve = replace(profile.plugins.reserve, disabled=(*profile.plugins.reserve.disabled, *disabled_at_reserve))
+    plugins = merge_plugins(version.default_plugins(gates.enabled), replace(profile.plugins, reserve=reserve))
     configured_args = [
         ConfiguredArgs(plugin_entry.name, args and args_with_defaults(args, gates), plugin_entry.args)
         for plugin_entry, args in zip(profile.plugin_config, typed_args, strict=True)
@@ -179,17 +162,9 @@ def _merge_profile(
 
 def _with_ignored_resources(profiles: list[MergedProfile], extenders: Sequence[Extender]) -> list[MergedProfile]:
     """Replace each profile's `ignoredResources` with the extenders' `ignoredByScheduler` resources."""
-    ignored_resource_names = tuple(
-        managed_resource.name
-        for extender in extenders
-        for managed_resource in extender.managed_resources
-        if managed_resource.ignored_by_scheduler
-    )
-    return (
-        [_set_ignored_resources(profile, ignored_resource_names) for profile in profiles]
-        if ignored_resource_names
-        else profiles
-    )
+    resources = (resource for extender in extenders for resource in extender.managed_resources)
+    ignored_names = tuple(resource.name for resource in resources if resource.ignored_by_scheduler)
+    return [_set_ignored_resources(profile, ignored_names) for profile in profiles] if ignored_names else profiles
 
 
 def _set_ignored_resources(profile: MergedProfile, resources: tuple[str, ...]) -> MergedProfile:
@@ -218,14 +193,10 @@ def create_profiles(
         try:
             created_profiles.append(_create_profile(profile, points_by_plugin, version))
         except ConfigurationError as error:
-            error_message = (
-                f"initializing profiles: creating profile for scheduler name {scheduler_name}: {error.message}"
-            )
-            raise ConfigurationError(error_message, hint=error.hint) from error
-        queue_sort, first_queue_sort = (
-            created_profile.plugins(ExtensionPoint.QUEUE_SORT)[0]
-            for created_profile in (created_profiles[-1], created_profiles[0])
-        )
+            message = f"initializing profiles: creating profile for scheduler name {scheduler_name}: {error.message}"
+            raise ConfigurationError(message, hint=error.hint) from error
+        queue_sort = created_profiles[-1].plugins(ExtensionPoint.QUEUE_SORT)[0]
+        first_queue_sort = created_profiles[0].plugins(ExtensionPoint.QUEUE_SORT)[0]
         if queue_sort != first_queue_sort:
             raise ConfigurationError(
                 "initializing profiles: different queue sort plugins for profile "
@@ -235,19 +206,14 @@ def create_profiles(
 
 
 def _create_profile(profile: MergedProfile, points_by_plugin: PointsByPlugin, version: Version) -> Profile:
-    args = {
-        plugin_entry.name: plugin_entry.args for plugin_entry in profile.plugin_config if plugin_entry.args is not None
-    }
-    other_args = {
-        plugin_entry.name: plugin_entry.raw for plugin_entry in profile.plugin_config if plugin_entry.args is None
-    }
+    args = {entry.name: entry.args for entry in profile.plugin_config if entry.args is not None}
+    other_args = {entry.name: entry.raw for entry in profile.plugin_config if entry.args is None}
     for plugin_name in sorted(args.keys() & profile.plugins.enabled_anywhere):
         if isinstance(fit_args := args[plugin_name], NodeResourcesFitArgs):
             _check_fit_args(plugin_name, fit_args, version)
     plugins_by_point = expand_multi_point_plugins(profile.plugins, points_by_plugin)
-    check_plugin_counts(
-        plugins_by_point, profile.scheduler_name, merges_placements=version.facts.groups.merges_placements
-    )
+    merges_placements = version.facts.groups.merges_placements
+    check_plugin_counts(plugins_by_point, profile.scheduler_name, merges_placements=merges_placements)
     return Profile(
         scheduler_name=profile.scheduler_name,
         percentage_of_nodes_to_score=profile.percentage_of_nodes_to_score,

@@ -93,27 +93,20 @@ def placement_weights(plugins: MergedPlugins, points_by_plugin: PointsByPlugin) 
     return _plugin_weights(_P.PLACEMENT_SCORE, plugins, points_by_plugin, "placement score plugins: ")
 
 
-def _check_enabled_plugins(
-    extension_point: ExtensionPoint, plugin_set: PluginSet, points_by_plugin: PointsByPlugin
-) -> None:
+def _check_enabled_plugins(point: ExtensionPoint, plugin_set: PluginSet, points_by_plugin: PointsByPlugin) -> None:
     seen_plugin_names = set()
     for plugin in plugin_set.enabled:
         if plugin.name not in points_by_plugin:
-            raise _does_not_exist_error(extension_point, plugin)
-        if extension_point not in points_by_plugin[plugin.name]:
-            raise ConfigurationError(
-                f"plugin {quote(plugin.name)} does not extend {extension_point.plugin_type} plugin"
-            )
+            raise _does_not_exist_error(point, plugin)
+        if point not in points_by_plugin[plugin.name]:
+            raise ConfigurationError(f"plugin {quote(plugin.name)} does not extend {point.plugin_type} plugin")
         if plugin.name in seen_plugin_names:
-            raise _registered_twice_error(extension_point, plugin)
+            raise _registered_twice_error(point, plugin)
         seen_plugin_names.add(plugin.name)
 
 
 def _expand_point(
-    extension_point: ExtensionPoint,
-    plugin_set: PluginSet,
-    multi_point: Iterable[PluginRef],
-    points_by_plugin: PointsByPlugin,
+    point: ExtensionPoint, plugin_set: PluginSet, multi_point: Iterable[PluginRef], points_by_plugin: PointsByPlugin
 ) -> tuple[str, ...]:
     """Order a point's plugins: explicit overrides, then `multiPoint`-only ones, then other explicit ones."""
     explicit_plugins = tuple(plugin.name for plugin in plugin_set.enabled)
@@ -124,13 +117,13 @@ def _expand_point(
     multi_point_only: dict[str, None] = {}
     for plugin in multi_point:
         if plugin.name not in points_by_plugin:
-            raise _does_not_exist_error(extension_point, plugin)
-        if extension_point not in points_by_plugin[plugin.name] or plugin.name in disabled_plugins:
+            raise _does_not_exist_error(point, plugin)
+        if point not in points_by_plugin[plugin.name] or plugin.name in disabled_plugins:
             continue
         if plugin.name in explicit_plugins:
             overridden_plugins.add(plugin.name)
         elif plugin.name in multi_point_only:
-            raise _registered_twice_error(extension_point, plugin)
+            raise _registered_twice_error(point, plugin)
         else:
             multi_point_only[plugin.name] = None
     return (
@@ -165,7 +158,5 @@ def _does_not_exist_error(extension_point: ExtensionPoint, plugin: PluginRef) ->
     )
 
 
-def _registered_twice_error(extension_point: ExtensionPoint, plugin: PluginRef) -> ConfigurationError:
-    return ConfigurationError(
-        f"plugin {quote(plugin.name)} already registered as {quote(extension_point.plugin_type)}"
-    )
+def _registered_twice_error(point: ExtensionPoint, plugin: PluginRef) -> ConfigurationError:
+    return ConfigurationError(f"plugin {quote(plugin.name)} already registered as {quote(point.plugin_type)}")

@@ -48,40 +48,27 @@ def find_platform_configuration(platform: Platform, objects: Sequence[TopLevel])
     return None
 
 
-def _configuration_from_object(api_object: TopLevel) -> dict[str, Any]:
-    if (
-        isinstance(api_object, OpenShiftScheduler)
-        and api_object.name == "cluster"
-        and api_object.spec.profile in _OPENSHIFT_PROFILES
-    ):
-        return {**_TYPE_META, "profiles": [_OPENSHIFT_PROFILES[api_object.spec.profile]]}
-    if (
-        isinstance(api_object, AksScheduler)
-        and api_object.name == "upstream"
-        and (raw_config := embedded_configuration(api_object.spec.raw_config))
-    ):
-        profiles = [
-            {"schedulerName": DEFAULT_SCHEDULER} | raw_profile if isinstance(raw_profile, dict) else raw_profile
-            for raw_profile in raw_config.get("profiles") or ()
-        ]
-        scheduler_names = [profile["schedulerName"] for profile in profiles if isinstance(profile, dict)]
-        profiles += [
-            {"schedulerName": scheduler_name}
-            for scheduler_name in (DEFAULT_SCHEDULER, *AKS.schedulers)
-            if scheduler_name not in scheduler_names
-        ]
-        return raw_config | {"profiles": profiles}
-    return {}
+def _configuration_from_object(obj: TopLevel) -> dict[str, Any]:
+    if isinstance(obj, OpenShiftScheduler) and obj.name == "cluster" and obj.spec.profile in _OPENSHIFT_PROFILES:
+        return {**_TYPE_META, "profiles": [_OPENSHIFT_PROFILES[obj.spec.profile]]}
+    if not isinstance(obj, AksScheduler) or obj.name != "upstream":
+        return {}
+    raw_config = embedded_configuration(obj.spec.raw_config)
+    if not raw_config:
+        return {}
+    profiles = [
+        {"schedulerName": DEFAULT_SCHEDULER} | raw_profile if isinstance(raw_profile, dict) else raw_profile
+        for raw_profile in raw_config.get("profiles") or ()
+    ]
+    names = [profile["schedulerName"] for profile in profiles if isinstance(profile, dict)]
+    profiles += [{"schedulerName": name} for name in (DEFAULT_SCHEDULER, *AKS.schedulers) if name not in names]
+    return raw_config | {"profiles": profiles}
 
 
 def with_platform_profiles(configuration: SchedulerConfiguration, platform: Platform) -> SchedulerConfiguration:
     """Serve the platform's scheduler names with copies of the default profile, unless they have their own."""
     profiles = {profile.scheduler_name: profile for profile in configuration.profiles}
-    missing_schedulers = [
-        scheduler_name
-        for scheduler_name in platform.schedulers
-        if scheduler_name not in profiles and scheduler_name != FARGATE_SCHEDULER
-    ]
+    missing_schedulers = [name for name in platform.schedulers if name not in profiles and name != FARGATE_SCHEDULER]
     if not missing_schedulers or DEFAULT_SCHEDULER not in profiles:
         return configuration
     for scheduler_name in missing_schedulers:

@@ -165,11 +165,9 @@ def _validate_plugin_config(plugin_configs: Sequence[ConfiguredArgs], path: str,
 def _validate_common_queue_sort(queue_sort_sets: Sequence[PluginSet]) -> list[str]:
     """Check that all profiles have the same queueSort set. The sets are compared before `multiPoint` is expanded."""
     problems = []
-    if len(queue_sort_sets[0].enabled) > 1:
+    if (enabled_count := len(queue_sort_sets[0].enabled)) > 1:
         error_detail = "only one queue sort plugin can be enabled"
-        problems.append(
-            invalid("profiles[0].plugins.queueSort.Enabled", len(queue_sort_sets[0].enabled), error_detail)
-        )
+        problems.append(invalid("profiles[0].plugins.queueSort.Enabled", enabled_count, error_detail))
     for i, plugin_set in enumerate(queue_sort_sets):
         if plugin_set != queue_sort_sets[0]:
             path, plugin_set_json = f"profiles[{i}].plugins.queueSort", _format_plugin_set(plugin_set)
@@ -183,11 +181,8 @@ def _format_plugin_set(plugin_set: PluginSet) -> str:
     def to_plugin_dicts(plugin_refs: Sequence[PluginRef]) -> list[Mapping[str, object]] | None:
         return [{"Name": plugin_ref.name, "Weight": plugin_ref.weight} for plugin_ref in plugin_refs] or None
 
-    plugin_set_fields = {
-        "Enabled": to_plugin_dicts(plugin_set.enabled),
-        "Disabled": to_plugin_dicts(plugin_set.disabled),
-    }
-    return msgspec.json.encode(plugin_set_fields).decode()
+    fields = {"Enabled": to_plugin_dicts(plugin_set.enabled), "Disabled": to_plugin_dicts(plugin_set.disabled)}
+    return msgspec.json.encode(fields).decode()
 
 
 def _validate_extenders(extenders: Sequence[Extender]) -> list[str]:

@@ -65,11 +65,7 @@ class FeatureGates(Mapping[str, bool]):
     @property
     def changed(self) -> dict[str, bool]:
         """The gates that differ from the defaults of the version."""
-        return {
-            gate_name: self[gate_name]
-            for gate_name, gate in self.version.gates.items()
-            if self[gate_name] != gate.default
-        }
+        return {name: self[name] for name, gate in self.version.gates.items() if self[name] != gate.default}
 
 
 def feature_gates(version: Version, overrides: Mapping[str, bool] = MappingProxyType({})) -> FeatureGates:
@@ -80,9 +76,7 @@ def feature_gates(version: Version, overrides: Mapping[str, bool] = MappingProxy
     """
     for gate_name, gate_value in overrides.items():
         _check_override(version, gate_name, gate_value)
-    enabled_gates = frozenset(
-        gate_name for gate_name, gate in version.gates.items() if overrides.get(gate_name, gate.default)
-    )
+    enabled_gates = frozenset(name for name, gate in version.gates.items() if overrides.get(name, gate.default))
     if dependency_errors := list(_dependency_errors(version, enabled_gates)):
         error_message = dependency_errors[0] if len(dependency_errors) == 1 else f"[{', '.join(dependency_errors)}]"
         raise UsageError(error_message, hint="kube-scheduler would refuse to start with these feature gates.")
@@ -110,14 +104,8 @@ def parse_feature_gates(text: str) -> dict[str, bool]:
 def _dependency_errors(version: Version, enabled_gates: frozenset[str]) -> Iterator[str]:
     """Yield kube-scheduler's error for each enabled gate with a disabled dependency, sorted by name."""
     for gate_name in sorted(enabled_gates):
-        disabled_dependencies = [
-            dependency for dependency in version.gates[gate_name].needs if dependency not in enabled_gates
-        ]
-        if disabled_dependencies:
-            yield (
-                f"{gate_name} is enabled, but depends on features that are "
-                f"disabled: [{' '.join(disabled_dependencies)}]"
-            )
+        if disabled_gates := [needed for needed in version.gates[gate_name].needs if needed not in enabled_gates]:
+            yield f"{gate_name} is enabled, but depends on features that are disabled: [{' '.join(disabled_gates)}]"
 
 
 def _check_override(version: Version, gate_name: str, gate_value: bool) -> None:
@@ -125,10 +113,8 @@ def _check_override(version: Version, gate_name: str, gate_value: bool) -> None:
     if gate is None:
         raise UsageError(_unknown_gate_message(version, gate_name), hint=_suggest_gate(version.gates, gate_name))
     if gate.locked and gate_value != gate.default:
-        locked_state = "on" if gate.default else "off"
-        raise UsageError(
-            f"feature gate {gate_name} is locked: it is always {locked_state} in kube-scheduler {version}"
-        )
+        state = "on" if gate.default else "off"
+        raise UsageError(f"feature gate {gate_name} is locked: it is always {state} in kube-scheduler {version}")
 
 
 def _unknown_gate_message(version: Version, gate_name: str) -> str:
@@ -142,8 +128,6 @@ def _suggest_gate(gate_names: Iterable[str], gate_name: str) -> str:
     from difflib import get_close_matches
 
     close_matches = get_close_matches(gate_name, gate_names, n=1, cutoff=0.8)
-    return f"Did you mean {close_matches[0]}?" if close_matches else f"Known gates: {_join_sorted(gate_names)}."
-
-
-def _join_sorted(gate_names: Iterable[str]) -> str:
-    return ", ".join(sorted(gate_names))
+    if close_matches:
+        return f"Did you mean {close_matches[0]}?"
+    return f"Known gates: {', '.join(sorted(gate_names))}."

@@ -67,11 +67,9 @@ def parse_version(text: str) -> Version:
     server_version_match = _SERVER_VERSION_PATTERN.search(text)
     version_match = _match_version(server_version_match[1] if server_version_match else text)
     if version_match is None:
-        raise UnsupportedError(
-            f"{text!r} is not a Kubernetes version",
-            hint=f"Use a version such as {DEFAULT} or v{DEFAULT}.1; "
-            f"supported versions are {', '.join(map(str, SUPPORTED))}.",
-        )
+        supported = ", ".join(map(str, SUPPORTED))
+        hint = f"Use a version such as {DEFAULT} or v{DEFAULT}.1; supported versions are {supported}."
+        raise UnsupportedError(f"{text!r} is not a Kubernetes version", hint=hint)
     requested_minor, emulated_minor = int(version_match[2]), int(version_match[4] or version_match[2])
     if emulated_minor > requested_minor:
         raise UnsupportedError(f"Kubernetes 1.{requested_minor} cannot emulate 1.{emulated_minor}, which is newer")
@@ -82,12 +80,8 @@ def parse_version(text: str) -> Version:
         version = version.emulating(emulated_version)
     if _minor_number(version.minor) == requested_minor and _minor_number(emulated_version.minor) == emulated_minor:
         return version
-    return replace(
-        version,
-        asked=f"1.{requested_minor}"
-        if emulated_minor == requested_minor
-        else f"1.{requested_minor} emulating 1.{emulated_minor}",
-    )
+    emulation = "" if emulated_minor == requested_minor else f" emulating 1.{emulated_minor}"
+    return replace(version, asked=f"1.{requested_minor}{emulation}")
 
 
 def _nearest_supported(minor_number: int) -> Version:

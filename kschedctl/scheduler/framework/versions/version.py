@@ -96,13 +96,10 @@ class Version(Struct, frozen=True, eq=False):
     def at_patch(self, patch: int | None) -> Version:
         """Return this version at a given patch release."""
         version = self
-        for patch_release in self.patches if patch is not None else ():
-            if patch is not None and patch <= patch_release.last_patch:
-                version = replace(
-                    version,
-                    gates={**version.gates, **patch_release.gates},
-                    facts=replace(version.facts, **patch_release.facts),
-                )
+        for release in self.patches:
+            if patch is not None and patch <= release.last_patch:
+                facts = replace(version.facts, **release.facts)
+                version = replace(version, gates={**version.gates, **release.gates}, facts=facts)
         return replace(version, patch=patch)
 
     def successor(
@@ -111,9 +108,7 @@ class Version(Struct, frozen=True, eq=False):
         *,
         gates: Mapping[str, FeatureGate] | None = None,
         without_gates: Iterable[str] = (),
-        plugins: Callable[[tuple[DefaultPlugin, ...]], tuple[DefaultPlugin, ...]] = lambda previous_plugins: (
-            previous_plugins
-        ),
+        plugins: Callable[[tuple[DefaultPlugin, ...]], tuple[DefaultPlugin, ...]] = lambda previous: previous,
         missing_points: Mapping[str, ExtensionPoints | None] | None = None,
         patches: tuple[PatchRelease, ...] = (),
         graduated: Iterable[str] = (),
@@ -138,11 +133,7 @@ class Version(Struct, frozen=True, eq=False):
         return Version(
             minor=minor,
             gates={
-                name: gate
-                if always_on_gates.isdisjoint(gate.needs)
-                else gate.depends_on(
-                    *(needed_gate for needed_gate in gate.needs if needed_gate not in always_on_gates)
-                )
+                name: gate.depends_on(*(needed for needed in gate.needs if needed not in always_on_gates))
                 for name, gate in {**self.gates, **(gates or {})}.items()
                 if name not in removed_gates
             },

@@ -61,44 +61,33 @@ def translate_beta(beta_config: Mapping[str, Any]) -> Translation:
 class _ProfileTranslator:
     """A profile being translated."""
 
-    def __init__(
-        self, source_profile: JsonObject, version: str, field_path: str, messages: TranslationMessages
-    ) -> None:
+    def __init__(self, source_profile: JsonObject, version: str, path: str, messages: TranslationMessages) -> None:
         self._source_profile = source_profile
         self._beta_version = version
-        self._field_path = field_path
-        self._messages = messages
-        plugins = _expect_mapping(source_profile.get("plugins"), f"{field_path}.plugins")
-        self._plugin_sets = {
-            extension_point: {
-                list_name: [
-                    _expect_mapping(plugin_entry, f"{field_path}.plugins.{extension_point}.{list_name}")
-                    for plugin_entry in _expect_list(plugin_entries, field_path)
-                ]
-                for list_name, plugin_entries in _expect_mapping(
-                    plugin_set, f"{field_path}.plugins.{extension_point}"
-                ).items()
+        self._path = path
+        self._notes = messages.notes
+        self._dropped = messages.dropped_settings
+        self._plugin_sets: dict[str, dict[str, list[JsonObject]]] = {}
+        for point, plugin_set in _expect_mapping(source_profile.get("plugins"), f"{path}.plugins").items():
+            set_path = f"{path}.plugins.{point}"
+            self._plugin_sets[point] = {
+                list_name: [_expect_mapping(entry, f"{set_path}.{list_name}") for entry in _expect_list(entries, path)]
+                for list_name, entries in _expect_mapping(plugin_set, set_path).items()
             }
-            for extension_point, plugin_set in plugins.items()
-        }
-        self._args_by_plugin = {
-            str(plugin_entry.get("name")): _expect_mapping(plugin_entry.get("args"), f"{field_path}.pluginConfig")
-            for plugin_entry in (
-                _expect_mapping(raw_entry, f"{field_path}.pluginConfig")
-                for raw_entry in _expect_list(source_profile.get("pluginConfig"), f"{field_path}.pluginConfig")
-            )
-        }
+        self._args_by_plugin: dict[str, JsonObject] = {}
+        config_path = f"{path}.pluginConfig"
+        for raw_entry in _expect_list(source_profile.get("pluginConfig"), config_path):
+            entry = _expect_mapping(raw_entry, config_path)
+            self._args_by_plugin[str(entry.get("name"))] = _expect_mapping(entry.get("args"), config_path)
 
     def translate(self) -> JsonObject:
         """Return the profile in terms of v1."""
         self._convert_node_label_plugin()
         self._convert_resource_score_plugins()
-        for extension_point, plugin_set in self._plugin_sets.items():
-            for list_name, plugin_entries in plugin_set.items():
+        for point, plugin_set in self._plugin_sets.items():
+            for list_name, entries in plugin_set.items():
                 plugin_set[list_name] = [
-                    plugin_ref
-                    for plugin_ref in plugin_entries
-                    if not self._report_if_removed(extension_point, list_name, str(plugin_ref.get("name")))
+                    entry for entry in entries if not self._report_if_removed(point, list_name, str(entry.get("name")))
                 ]
         for plugin_name in REMOVED_PLUGINS.keys() & self._args_by_plugin.keys():
             del self._args_by_plugin[plugin_name]
@@ -107,158 +96,103 @@ class _ProfileTranslator:
             self._args_by_plugin["PodTopologySpread"] = {**spread_args, "defaultingType": "List"}
         if self._beta_version != BETA_VERSIONS[-1]:
             self._keep_old_default_weights()
-        profile = {
-            field_name: field_value
-            for field_name, field_value in self._source_profile.items()
-            if field_name not in ("plugins", "pluginConfig")
-        }
-        plugin_sets = {
-            extension_point: {list_key: plugin_ref for list_key, plugin_ref in plugin_set.items() if plugin_ref}
-            for extension_point, plugin_set in self._plugin_sets.items()
-        }
-        if plugin_sets := {
-            extension_point: plugin_set for extension_point, plugin_set in plugin_sets.items() if plugin_set
-        }:
-            profile["plugins"] = plugin_sets
+        profile = {key: value for key, value in self._source_profile.items() if key not in ("plugins", "pluginConfig")}
+        for point, plugin_set in self._plugin_sets.items():
+            if non_empty_lists := {list_name: entries for list_name, entries in plugin_set.items() if entries}:
+                profile.setdefault("plugins", {})[point] = non_empty_lists
         if self._args_by_plugin:
             profile["pluginConfig"] = [
-                {"name": configured_plugin, "args": _without_type_meta(args)}
-                for configured_plugin, args in self._args_by_plugin.items()
+                {"name": name, "args": _without_type_meta(args)} for name, args in self._args_by_plugin.items()
             ]
         return profile
 
-    def _report_if_removed(self, extension_point: str, list_name: str, plugin_name: str) -> bool:
+    def _report_if_removed(self, point: str, list_name: str, plugin_name: str) -> bool:
         if plugin_name not in REMOVED_PLUGINS:
             return False
         if list_name == "enabled" and plugin_name != "NodeLabel":
-            removal_message = (
-                f"{self._field_path}.plugins.{extension_point}: {plugin_name} "
-                f"was removed: {REMOVED_PLUGINS[plugin_name]}"
-            )
-            (
-                self._messages.notes
-                if plugin_name in IN_TREE_VOLUME_LIMIT_PLUGINS
-                else self._messages.dropped_settings
-            ).append(removal_message)
+            self._report_removed(point, plugin_name)
         return True
 
-    def _plugin_names(self, extension_point: str, list_name: str) -> list[str]:
-        return [
-            str(plugin_entry.get("name"))
-            for plugin_entry in self._plugin_sets.get(extension_point, {}).get(list_name, ())
-        ]
+    def _report_removed(self, point: str, plugin_name: str) -> None:
+        messages = self._notes if plugin_name in IN_TREE_VOLUME_LIMIT_PLUGINS else self._dropped
+        messages.append(f"{self._path}.plugins.{point}: {plugin_name} was removed: {REMOVED_PLUGINS[plugin_name]}")
+
+    def _plugin_names(self, point: str, list_name: str) -> list[str]:
+        return [str(entry.get("name")) for entry in self._plugin_sets.get(point, {}).get(list_name, ())]
+
+    def _is_disabled(self, point: str, plugin_name: str) -> bool:
+        return not {plugin_name, ALL_PLUGINS}.isdisjoint(self._plugin_names(point, "disabled"))
 
     def _convert_node_label_plugin(self) -> None:
         """Replace NodeLabel filtering with NodeAffinity's `addedAffinity`. NodeLabel scoring is dropped."""
         args = self._args_by_plugin.get("NodeLabel", {})
         if "NodeLabel" in self._plugin_names("score", "enabled"):
-            self._messages.dropped_settings.append(
-                f"{self._field_path}.plugins.score: NodeLabel was removed: {REMOVED_PLUGINS['NodeLabel']}"
-            )
-        if "NodeLabel" not in self._plugin_names("filter", "enabled"):
+            self._report_removed("score", "NodeLabel")
+        filters = self._plugin_names("filter", "enabled")
+        if "NodeLabel" not in filters:
             return
-        disabled_plugins = self._plugin_names("filter", "disabled")
-        node_affinity_filters = "NodeAffinity" in self._plugin_names("filter", "enabled") or not {
-            "NodeAffinity",
-            ALL_PLUGINS,
-        } & {*disabled_plugins}
+        node_affinity_filters = "NodeAffinity" in filters or not self._is_disabled("filter", "NodeAffinity")
         if not node_affinity_filters or "addedAffinity" in self._args_by_plugin.get("NodeAffinity", {}):
-            self._messages.dropped_settings.append(
-                f"{self._field_path}.plugins.filter: NodeLabel was removed: {REMOVED_PLUGINS['NodeLabel']}"
-            )
+            self._report_removed("filter", "NodeLabel")
             return
         affinity = label_affinity(list(args.get("presentLabels") or ()), list(args.get("absentLabels") or ()))
-        self._args_by_plugin["NodeAffinity"] = {
-            **self._args_by_plugin.get("NodeAffinity", {}),
-            "addedAffinity": affinity,
-        }
-        self._messages.notes.append(f"{self._field_path}: NodeLabel was converted to NodeAffinity's addedAffinity")
+        self._args_by_plugin.setdefault("NodeAffinity", {})["addedAffinity"] = affinity
+        self._notes.append(f"{self._path}: NodeLabel was converted to NodeAffinity's addedAffinity")
 
     def _convert_resource_score_plugins(self) -> None:
         """Replace whichever of the three resource scoring plugins is enabled with a NodeResourcesFit strategy."""
         score_plugin_set = self._plugin_sets.get("score", {})
-        enabled_plugins = [
-            plugin_name for plugin_name in self._plugin_names("score", "enabled") if plugin_name in _STRATEGIES
-        ]
-        disabled_plugins = [
-            plugin_name for plugin_name in self._plugin_names("score", "disabled") if plugin_name in _STRATEGIES
-        ]
+        enabled_plugins = [name for name in self._plugin_names("score", "enabled") if name in _STRATEGIES]
+        disabled_plugins = [name for name in self._plugin_names("score", "disabled") if name in _STRATEGIES]
         default_plugin = "NodeResourcesLeastAllocated"
-        if self._beta_version == BETA_VERSIONS[0] and not {default_plugin, ALL_PLUGINS} & {
-            *self._plugin_names("score", "disabled")
-        }:
-            enabled_plugins = [
-                default_plugin,
-                *(plugin_name for plugin_name in enabled_plugins if plugin_name != default_plugin),
-            ]
+        if self._beta_version == BETA_VERSIONS[0] and not self._is_disabled("score", default_plugin):
+            enabled_plugins = [default_plugin, *(name for name in enabled_plugins if name != default_plugin)]
         chosen_plugin = enabled_plugins[0] if enabled_plugins else None
-        for plugin_name in enabled_plugins[1:]:
-            self._messages.dropped_settings.append(
-                f"{self._field_path}.plugins.score: {plugin_name}: {_FIT_PLUGIN} allows "
-                f"one strategy per profile; kept {chosen_plugin}"
-            )
-        for list_name in ("enabled", "disabled"):
-            plugin_entries = [
-                plugin_ref
-                for plugin_ref in score_plugin_set.get(list_name, ())
-                if plugin_ref.get("name") not in _STRATEGIES or plugin_ref.get("name") == chosen_plugin
+        for name in enabled_plugins[1:]:
+            reason = f"{_FIT_PLUGIN} allows one strategy per profile; kept {chosen_plugin}"
+            self._dropped.append(f"{self._path}.plugins.score: {name}: {reason}")
+        for list_name in score_plugin_set.keys() & {"enabled", "disabled"}:
+            score_plugin_set[list_name] = [
+                {**entry, "name": _FIT_PLUGIN} if entry.get("name") == chosen_plugin else entry
+                for entry in score_plugin_set[list_name]
+                if entry.get("name") not in _STRATEGIES or entry.get("name") == chosen_plugin
             ]
-            plugin_entries = [
-                {**plugin_ref, "name": _FIT_PLUGIN} if plugin_ref.get("name") == chosen_plugin else plugin_ref
-                for plugin_ref in plugin_entries
-            ]
-            if list_name in score_plugin_set:
-                score_plugin_set[list_name] = plugin_entries
         if chosen_plugin is None and disabled_plugins:
             score_plugin_set.setdefault("disabled", []).append({"name": _FIT_PLUGIN})
         self._set_scoring_strategy(chosen_plugin)
 
     def _set_scoring_strategy(self, plugin_name: str | None) -> None:
-        args = {
-            plugin_name: self._args_by_plugin.pop(plugin_name)
-            for plugin_name in _STRATEGIES
-            if plugin_name in self._args_by_plugin
-        }
+        args = {name: self._args_by_plugin.pop(name) for name in _STRATEGIES if name in self._args_by_plugin}
         if plugin_name is None or (_STRATEGIES[plugin_name] == "LeastAllocated" and plugin_name not in args):
             return
         plugin_args = args.get(plugin_name, {})
-        scoring_strategy: JsonObject = {"type": _STRATEGIES[plugin_name]}
+        strategy: JsonObject = {"type": _STRATEGIES[plugin_name]}
         if plugin_args.get("resources"):
-            scoring_strategy["resources"] = plugin_args["resources"]
+            strategy["resources"] = plugin_args["resources"]
         if "shape" in plugin_args:
-            scoring_strategy["requestedToCapacityRatio"] = {"shape": plugin_args["shape"]}
-        self._args_by_plugin[_FIT_PLUGIN] = {
-            **self._args_by_plugin.get(_FIT_PLUGIN, {}),
-            "scoringStrategy": scoring_strategy,
-        }
-        self._messages.notes.append(
-            f"{self._field_path}: {plugin_name} was converted to the "
-            f"{scoring_strategy['type']} strategy of {_FIT_PLUGIN}"
-        )
+            strategy["requestedToCapacityRatio"] = {"shape": plugin_args["shape"]}
+        self._args_by_plugin.setdefault(_FIT_PLUGIN, {})["scoringStrategy"] = strategy
+        conversion = f"{plugin_name} was converted to the {strategy['type']} strategy of {_FIT_PLUGIN}"
+        self._notes.append(f"{self._path}: {conversion}")
 
     def _keep_old_default_weights(self) -> None:
         """Set the old default weights explicitly for plugins that are enabled by default."""
-        disabled_plugins = self._plugin_names("score", "disabled")
         enabled_plugins = self._plugin_names("score", "enabled")
         old_weights = [
             {"name": plugin_name, "weight": weight}
             for plugin_name, weight in _OLD_WEIGHTS.items()
-            if not {plugin_name, ALL_PLUGINS} & {*disabled_plugins} and plugin_name not in enabled_plugins
+            if not self._is_disabled("score", plugin_name) and plugin_name not in enabled_plugins
         ]
         if old_weights:
             score_plugin_set = self._plugin_sets.setdefault("score", {})
             score_plugin_set["enabled"] = [*score_plugin_set.get("enabled", ()), *old_weights]
-            plugin_names_text = ", ".join(str(plugin_entry["name"]) for plugin_entry in old_weights)
-            self._messages.notes.append(
-                f"{self._field_path}: kept weight 1 for {plugin_names_text}, the default in {self._beta_version}"
-            )
+            names = ", ".join(str(entry["name"]) for entry in old_weights)
+            self._notes.append(f"{self._path}: kept weight 1 for {names}, the default in {self._beta_version}")
 
 
 def _without_type_meta(args: JsonObject) -> JsonObject:
     """Remove `apiVersion` and `kind` from plugin arguments, so that they inherit the file's version."""
-    return {
-        field_name: field_value for field_name, field_value in args.items() if field_name not in ("apiVersion", "kind")
-    }
+    return {name: value for name, value in args.items() if name not in ("apiVersion", "kind")}
 
 
 def _expect_mapping(field_value: Any, field_path: str) -> JsonObject:

@@ -33,7 +33,6 @@ from kschedctl.scheduler.framework.configuration.legacy.translation import (
     REMOVED_PLUGINS,
     JsonObject,
     Translation,
-    TranslationMessages,
     label_affinity,
 )
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint, PointsByPlugin
@@ -41,9 +40,7 @@ from kschedctl.scheduler.framework.versions import DefaultPlugin
 
 _SPREAD_PLUGIN: Final = "PodTopologySpread"
 FIT_PLUGIN: Final = "NodeResourcesFit"
-_POLICY_FILTER_PLUGINS: Final = frozenset(
-    name for priority_names in FILTERS_BY_PREDICATE.values() for name in priority_names
-)
+_POLICY_FILTER_PLUGINS: Final = frozenset(name for plugins in FILTERS_BY_PREDICATE.values() for name in plugins)
 _POLICY_SCORE_PLUGINS: Final = frozenset(SCORE_PLUGIN_BY_PRIORITY.values()) | {FIT_PLUGIN}
 _FILTER_POINTS: Final = (ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER)
 _SCORE_POINTS: Final = (ExtensionPoint.PRE_SCORE, ExtensionPoint.SCORE)
@@ -72,26 +69,23 @@ def build_profile(
         plugin_sets[point].setdefault(list_name, []).append(plugin_entry)
 
     for plugin in default_plugins:
-        plugin_name = plugin.name
-        if plugin_name not in _POLICY_FILTER_PLUGINS | _POLICY_SCORE_PLUGINS:
+        name = plugin.name
+        if name not in _POLICY_FILTER_PLUGINS | _POLICY_SCORE_PLUGINS:
             continue
-        if plugin_name not in filter_plugins and plugin_name not in score_weights:
-            add_plugin_entry("multiPoint", "disabled", {"name": plugin_name})
+        if name not in filter_plugins and name not in score_weights:
+            add_plugin_entry("multiPoint", "disabled", {"name": name})
             continue
-        if plugin_name in score_weights and score_weights[plugin_name] != (plugin.weight or 1):
-            add_plugin_entry("multiPoint", "enabled", {"name": plugin_name, "weight": score_weights[plugin_name]})
-        disabled_points = _FILTER_POINTS * (
-            plugin_name in _POLICY_FILTER_PLUGINS - set(filter_plugins)
-        ) + _SCORE_POINTS * (plugin_name in _POLICY_SCORE_PLUGINS - score_weights.keys())
-        for point in disabled_points:
-            if point in points_by_plugin.get(plugin_name, ()):
-                add_plugin_entry(point.value, "disabled", {"name": plugin_name})
+        if name in score_weights and score_weights[name] != (plugin.weight or 1):
+            add_plugin_entry("multiPoint", "enabled", {"name": name, "weight": score_weights[name]})
+        unused_filter_points = _FILTER_POINTS if name in _POLICY_FILTER_PLUGINS and name not in filter_plugins else ()
+        unused_score_points = _SCORE_POINTS if name in _POLICY_SCORE_PLUGINS and name not in score_weights else ()
+        for point in (*unused_filter_points, *unused_score_points):
+            if point in points_by_plugin.get(name, ()):
+                add_plugin_entry(point.value, "disabled", {"name": name})
     changed_sets = {point: plugin_set for point, plugin_set in plugin_sets.items() if plugin_set}
     profile_config: JsonObject = {"schedulerName": "default-scheduler", "plugins": changed_sets}
     if args:
-        profile_config["pluginConfig"] = [
-            {"name": plugin_name, "args": dict(args[plugin_name])} for plugin_name in sorted(args)
-        ]
+        profile_config["pluginConfig"] = [{"name": name, "args": dict(args[name])} for name in sorted(args)]
     return profile_config
 
 
@@ -116,13 +110,11 @@ def translate_policy(
     translator.translate_predicates()
     translator.translate_priorities()
     translator.translate_other_fields()
-    configuration: JsonObject = {"apiVersion": API_VERSION, "kind": KIND}
-    configuration["profiles"] = [
-        build_profile(translator.filters, translator.scores, translator.args, default_plugins, points_by_plugin)
-    ]
+    profile = build_profile(translator.filters, translator.scores, translator.args, default_plugins, points_by_plugin)
+    configuration: JsonObject = {"apiVersion": API_VERSION, "kind": KIND, "profiles": [profile]}
     if policy.extenders:
         configuration["extenders"] = [_translate_extender(extender) for extender in policy.extenders]
-    return Translation(configuration, tuple(translator.messages.dropped_settings), tuple(translator.messages.notes))
+    return Translation(configuration, tuple(translator.dropped), tuple(translator.notes))
 
 
 class _PolicyTranslator:
@@ -132,7 +124,8 @@ class _PolicyTranslator:
         filters: The Filter plugins.
         scores: Weights by Score plugin.
         args: Arguments by plugin.
-        messages: Settings that were dropped or are expressed differently.
+        dropped: Messages about settings that were dropped.
+        notes: Messages about settings that are expressed differently.
     """
 
     def __init__(self, policy: LegacyPolicy) -> None:
@@ -140,26 +133,22 @@ class _PolicyTranslator:
         self.filters: set[str] = set()
         self.scores: dict[str, int] = {}
         self.args: dict[str, JsonObject] = {}
-        self.messages = TranslationMessages.empty()
+        self.dropped: list[str] = []
+        self.notes: list[str] = []
 
     def translate_predicates(self) -> None:
         """Translate the predicates."""
-        configured_predicates = self._policy.predicates
-        predicates = (
-            [Predicate(name) for name in DEFAULT_PREDICATES]
-            if configured_predicates is None
-            else list(configured_predicates)
-        )
+        predicates = self._policy.predicates
+        if predicates is None:
+            predicates = tuple(Predicate(name) for name in DEFAULT_PREDICATES)
         present_labels, absent_labels = list[str](), list[str]()
         for index, predicate in enumerate(predicates):
-            predicate_argument = predicate.argument
-            if predicate_argument is not None and predicate_argument.labels_presence is not None:
-                labels_presence = predicate_argument.labels_presence
+            argument = predicate.argument
+            if argument is not None and argument.labels_presence is not None:
+                labels_presence = argument.labels_presence
                 (present_labels if labels_presence.presence else absent_labels).extend(labels_presence.labels)
-            elif predicate_argument is not None and predicate_argument.service_affinity is not None:
-                self.messages.dropped_settings.append(
-                    f"predicates[{index}] {predicate.name}: {REMOVED_PLUGINS['ServiceAffinity']}"
-                )
+            elif argument is not None and argument.service_affinity is not None:
+                self.dropped.append(f"predicates[{index}] {predicate.name}: {REMOVED_PLUGINS['ServiceAffinity']}")
             else:
                 self._translate_predicate(predicate.name, index)
         for name in sorted(MANDATORY_PREDICATES):
@@ -173,72 +162,58 @@ class _PolicyTranslator:
         elif name in REPLACED_PREDICATES:
             plugin, explanation = REPLACED_PREDICATES[name]
             self.filters.add(plugin)
-            self.messages.notes.append(f"predicates[{index}] {name} was converted to {plugin}: {explanation}")
+            self.notes.append(f"predicates[{index}] {name} was converted to {plugin}: {explanation}")
         else:
             raise ConfigurationError(f"predicates[{index}].name: unknown predicate {quote(name)}")
 
     def _translate_labels_presence(self, present_labels: list[str], absent_labels: list[str]) -> None:
         """Translate `labelsPresence` to `addedAffinity`, provided that NodeAffinity is already a filter."""
         if "NodeAffinity" not in self.filters:
-            self.messages.dropped_settings.append(
+            self.dropped.append(
                 f"labelsPresence of {', '.join([*present_labels, *absent_labels])}: "
                 "converting it requires NodeAffinity, which "
                 "would also enforce the node selectors that this Policy ignores"
             )
             return
         self.args["NodeAffinity"] = {"addedAffinity": label_affinity(present_labels, absent_labels)}
-        self.messages.notes.append("labelsPresence was converted to NodeAffinity's addedAffinity")
+        self.notes.append("labelsPresence was converted to NodeAffinity's addedAffinity")
 
     def translate_priorities(self) -> None:
         """Translate the priorities and their weights."""
-        configured_priorities = self._policy.priorities
-        priorities = (
-            [Priority(name, weight) for name, weight in DEFAULT_PRIORITIES.items()]
-            if configured_priorities is None
-            else list(configured_priorities)
-        )
+        priorities = self._policy.priorities
+        if priorities is None:
+            priorities = tuple(Priority(name, weight) for name, weight in DEFAULT_PRIORITIES.items())
         priority_names = {priority.name for priority in priorities}
         for index, priority in enumerate(priorities):
             if priority.weight <= 0:
                 error_message = f"priorities[{index}].weight: {quote(priority.name)} should have a positive weight"
                 raise ConfigurationError(error_message)
             self._translate_priority(priority, f"priorities[{index}] {priority.name}")
-        if _SPREAD_PLUGIN in self.scores and not priority_names & SELECTOR_SPREAD_PRIORITIES:
+        selector_priorities = sorted(priority_names & SELECTOR_SPREAD_PRIORITIES)
+        if selector_priorities:
+            conversion = f"{selector_priorities[0]} was converted to PodTopologySpread with its default constraints"
+            if "EvenPodsSpreadPriority" in priority_names:
+                conversion += " and the weight of EvenPodsSpreadPriority"
+            self.notes.append(conversion)
+        elif _SPREAD_PLUGIN in self.scores:
             self.args[_SPREAD_PLUGIN] = {"defaultingType": "List"}
-        if priority_names & SELECTOR_SPREAD_PRIORITIES:
-            has_even_pods_spread = "EvenPodsSpreadPriority" in priority_names
-            self._note_spreading(
-                sorted(priority_names & SELECTOR_SPREAD_PRIORITIES)[0], keeps_own_weight=not has_even_pods_spread
-            )
-
-    def _note_spreading(self, priority_name: str, *, keeps_own_weight: bool) -> None:
-        weight_note = "" if keeps_own_weight else " and the weight of EvenPodsSpreadPriority"
-        self.messages.notes.append(
-            f"{priority_name} was converted to PodTopologySpread with its default constraints{weight_note}"
-        )
 
     def _translate_priority(self, priority: Priority, field_path: str) -> None:
-        priority_name, priority_argument = priority.name, priority.argument
-        ratio_arguments = (
-            None if priority_argument is None else priority_argument.requested_to_capacity_ratio_arguments
-        )
-        if priority_argument is not None and priority_argument.label_preference is not None:
-            self.messages.dropped_settings.append(f"{field_path}: {REMOVED_PLUGINS['NodeLabel']}")
-        elif priority_argument is not None and priority_argument.service_anti_affinity is not None:
-            self.messages.dropped_settings.append(f"{field_path}: {REMOVED_PLUGINS['ServiceAffinity']}")
+        priority_name, argument = priority.name, priority.argument
+        ratio_arguments = None if argument is None else argument.requested_to_capacity_ratio_arguments
+        if argument is not None and argument.label_preference is not None:
+            self.dropped.append(f"{field_path}: {REMOVED_PLUGINS['NodeLabel']}")
+        elif argument is not None and argument.service_anti_affinity is not None:
+            self.dropped.append(f"{field_path}: {REMOVED_PLUGINS['ServiceAffinity']}")
         elif ratio_arguments is not None or priority_name in STRATEGY_BY_PRIORITY:
             self._translate_resource_priority(priority, ratio_arguments, field_path)
         elif priority_name in SCORE_PLUGIN_BY_PRIORITY:
             # EvenPodsSpreadPriority's weight overrides the weights of selector-based priorities.
-            if (
-                priority_name not in SELECTOR_SPREAD_PRIORITIES
-                or SCORE_PLUGIN_BY_PRIORITY[priority_name] not in self.scores
-            ):
-                self.scores[SCORE_PLUGIN_BY_PRIORITY[priority_name]] = priority.weight
+            plugin = SCORE_PLUGIN_BY_PRIORITY[priority_name]
+            if priority_name not in SELECTOR_SPREAD_PRIORITIES or plugin not in self.scores:
+                self.scores[plugin] = priority.weight
         elif priority_name in REMOVED_PRIORITIES:
-            self.messages.dropped_settings.append(
-                f"{field_path}: {REMOVED_PLUGINS[REMOVED_PRIORITIES[priority_name]]}"
-            )
+            self.dropped.append(f"{field_path}: {REMOVED_PLUGINS[REMOVED_PRIORITIES[priority_name]]}")
         elif priority_name != EQUAL_PRIORITY:
             raise ConfigurationError(f"{field_path.split()[0]}.name: unknown priority {quote(priority_name)}")
 
@@ -246,21 +221,19 @@ class _PolicyTranslator:
         self, priority: Priority, ratio_arguments: RatioArguments | None, field_path: str
     ) -> None:
         if FIT_PLUGIN in self.scores:
-            self.messages.dropped_settings.append(f"{field_path}: NodeResourcesFit allows one strategy per profile")
+            self.dropped.append(f"{field_path}: NodeResourcesFit allows one strategy per profile")
             return
         self.scores[FIT_PLUGIN] = priority.weight
         strategy = "RequestedToCapacityRatio" if ratio_arguments is not None else STRATEGY_BY_PRIORITY[priority.name]
         scoring_strategy: JsonObject = {"type": strategy}
         if ratio_arguments is not None:
-            scoring_strategy["resources"] = [
-                {"name": ratio_resource.name, "weight": ratio_resource.weight or 1}
-                for ratio_resource in ratio_arguments.resources
-            ]
+            resources = [{"name": entry.name, "weight": entry.weight or 1} for entry in ratio_arguments.resources]
+            scoring_strategy["resources"] = resources
             shape = [{"utilization": point.utilization, "score": point.score} for point in ratio_arguments.shape]
             scoring_strategy["requestedToCapacityRatio"] = {"shape": shape}
         if strategy != "LeastAllocated":
             self.args[FIT_PLUGIN] = {"scoringStrategy": scoring_strategy}
-            self.messages.notes.append(f"{field_path} was converted to the {strategy} strategy of NodeResourcesFit")
+            self.notes.append(f"{field_path} was converted to the {strategy} strategy of NodeResourcesFit")
 
     def translate_other_fields(self) -> None:
         """Translate the remaining Policy fields."""
@@ -268,7 +241,7 @@ class _PolicyTranslator:
         if weight and "InterPodAffinity" in self.scores:
             self.args["InterPodAffinity"] = {"hardPodAffinityWeight": weight}
         if self._policy.always_check_all_predicates:
-            self.messages.notes.append(
+            self.notes.append(
                 "alwaysCheckAllPredicates was removed: kube-scheduler stops at the first failing filter, which "
                 "does not change any decision"
             )

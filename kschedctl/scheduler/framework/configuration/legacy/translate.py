@@ -41,21 +41,16 @@ def translate(data: Mapping[str, Any], version: Version, gates: FeatureGates, re
         ConfigurationError: `data` is malformed or in another format.
     """
     if _is_policy(data):
-        return translate_policy(
-            data, version.default_plugins(gates.enabled), version.available_points(registry.points)
-        )
+        default_plugins = version.default_plugins(gates.enabled)
+        return translate_policy(data, default_plugins, version.available_points(registry.points))
     if _is_beta(data):
         return translate_beta(data)
     kind, api_version = data.get("kind"), data.get("apiVersion")
     if (kind, api_version) == (KIND, API_VERSION):
         raise ConfigurationError(f"nothing to translate: this is already {KIND} {API_VERSION}")
-    raise ConfigurationError(
-        f"cannot translate kind {kind} of {api_version} to {API_VERSION}",
-        hint=(
-            f"Supported: Policy (v1), a ConfigMap with a Policy in {_POLICY_KEY}, "
-            f"and {KIND} {', '.join(BETA_VERSIONS)}."
-        ),
-    )
+    beta_kinds = f"{KIND} {', '.join(BETA_VERSIONS)}"
+    hint = f"Supported: Policy (v1), a ConfigMap with a Policy in {_POLICY_KEY}, and {beta_kinds}."
+    raise ConfigurationError(f"cannot translate kind {kind} of {api_version} to {API_VERSION}", hint=hint)
 
 
 def _is_policy(raw_config: Mapping[str, Any]) -> bool:
