@@ -42,19 +42,15 @@ class HierarchyResult(Struct, eq=False):
     def placed_members(self, group: QueuedGroup | None = None) -> list[MemberAttempt]:
         """Return the placed members of groups that succeeded along with all their ancestors."""
         group = group or self.root
-        group_result = self.results.get(group)
-        if group_result is None or not group_result.status.succeeded:
+        result = self.results.get(group)
+        if result is None or not result.status.succeeded:
             return []
-        return group_result.assigned + [
-            attempt for child in group.children or () for attempt in self.placed_members(child)
-        ]
+        return result.assigned + [attempt for child in group.children or () for attempt in self.placed_members(child)]
 
     def assigned_members(self) -> list[MemberAttempt]:
         """Return all members that were assigned a node, even if their group then failed."""
         group_results = (self.results.get(group) for group in self.root.in_verdict_order())
-        return [
-            attempt for group_result in group_results if group_result is not None for attempt in group_result.assigned
-        ]
+        return [attempt for result in group_results if result is not None for attempt in result.assigned]
 
     def plugin_states(self, plugin: str) -> list[tuple[PodRecord, Any]]:
         """Return the members that were evaluated, with the state of a plugin."""
@@ -67,33 +63,24 @@ class HierarchyResult(Struct, eq=False):
         self._propagate_status(self.root, None)
 
     def _propagate_status(self, group: QueuedGroup, parent_result: GroupResult | None) -> None:
-        group_result = self.results.get(group)
-        if group_result is None or (
-            parent_result is not None and not parent_result.status.succeeded and group_result.status.succeeded
-        ):
-            group_result = self.results[group] = GroupResult(
-                group, parent_result.status if parent_result else GroupStatus()
-            )
+        result = self.results.get(group)
+        parent_failed = parent_result is not None and not parent_result.status.succeeded
+        if result is None or (parent_failed and result.status.succeeded):
+            result = self.results[group] = GroupResult(group, parent_result.status if parent_result else GroupStatus())
         for child in group.children or ():
-            self._propagate_status(child, group_result)
+            self._propagate_status(child, result)
 
     def propagate_ancestor_failure(self, group: QueuedGroup, failed_ancestor: GroupResult | None = None) -> None:
         """Complete the results below `group` like `propagate_statuses`, but name the failed ancestor."""
-        group_result = self.results.setdefault(group, GroupResult(group, GroupStatus()))
-        if (
-            failed_ancestor is not None
-            and failed_ancestor.status.code is Code.ERROR
-            and group_result.status.code is not Code.ERROR
-        ):
-            group_result.status = error_status(
-                f'ancestor composite pod group "{failed_ancestor.group.key[1]}" encountered an error'
-            )
-        elif failed_ancestor is not None and group_result.status.succeeded:
-            group_result.status = unschedulable_status(
-                f'ancestor composite pod group "{failed_ancestor.group.key[1]}" is unschedulable'
-            )
-        elif not group_result.status.succeeded:
-            failed_ancestor = group_result
+        result = self.results.setdefault(group, GroupResult(group, GroupStatus()))
+        ancestor_has_error = failed_ancestor is not None and failed_ancestor.status.code is Code.ERROR
+        ancestor = "" if failed_ancestor is None else f'ancestor composite pod group "{failed_ancestor.group.key[1]}"'
+        if ancestor_has_error and result.status.code is not Code.ERROR:
+            result.status = error_status(f"{ancestor} encountered an error")
+        elif not result.status.succeeded:
+            failed_ancestor = result
+        elif failed_ancestor is not None:
+            result.status = unschedulable_status(f"{ancestor} is unschedulable")
         for child in group.children or ():
             self.propagate_ancestor_failure(child, failed_ancestor)
 
@@ -147,8 +134,8 @@ def _place_children(context: GroupContext, group: QueuedGroup, rows: Ints) -> Hi
     assert group.children is not None
     scheduled_count, remaining_count = 0, len(group.children)
     status, can_succeed = check_feasibility(context, group, scheduled_count, remaining_count)
-    composite_result = GroupResult(group, status)
-    hierarchy_result.results[group] = composite_result
+    result = GroupResult(group, status)
+    hierarchy_result.results[group] = result
     if not can_succeed:
         return hierarchy_result
     undo_mark = context.cluster.mark()
@@ -161,22 +148,20 @@ def _place_children(context: GroupContext, group: QueuedGroup, rows: Ints) -> Hi
             if context.facts.groups.failure_messages_name_parent:
                 cause = f'child "{child.key[1]}" error: {child_result.status.cause}'
                 error_text = f'composite pod group "{group.key[1]}" evaluation failed due to {cause}'
-            composite_result.status = error_status(error_text)
+            result.status = error_status(error_text)
             return hierarchy_result
-        composite_result.any_placed = composite_result.any_placed or child_result.any_placed
+        result.any_placed = result.any_placed or child_result.any_placed
         remaining_count -= 1
         scheduled_count += child_result.status.succeeded
         rejected_count = len(group.children) - scheduled_count - remaining_count
-        composite_result.status, can_succeed = check_feasibility(
+        result.status, can_succeed = check_feasibility(
             context, group, scheduled_count, remaining_count, rejected_count
         )
         if not can_succeed:
             break
-    if can_succeed and not composite_result.status.succeeded:
-        composite_result.status = unschedulable_status(
-            *composite_result.status.reasons, error=GROUP_UNSCHEDULABLE_MESSAGE
-        )
-    if not composite_result.status.succeeded:
-        composite_result.any_placed = False
+    if can_succeed and not result.status.succeeded:
+        result.status = unschedulable_status(*result.status.reasons, error=GROUP_UNSCHEDULABLE_MESSAGE)
+    if not result.status.succeeded:
+        result.any_placed = False
         context.undo_keeping_search_start(undo_mark)
     return hierarchy_result

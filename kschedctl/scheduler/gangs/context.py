@@ -54,19 +54,10 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
         cycle_condition = self.conditions.get((group.namespace, group.name))
         if cycle_condition is not None:
             return cycle_condition
-        stored_condition = next(
-            (
-                status_condition
-                for status_condition in group.status.conditions
-                if status_condition.type == self.facts.group_condition
-            ),
-            None,
-        )
-        return (
-            None
-            if stored_condition is None
-            else GroupCondition(stored_condition.status, stored_condition.reason, stored_condition.message)
-        )
+        for stored in group.status.conditions:
+            if stored.type == self.facts.group_condition:
+                return GroupCondition(stored.status, stored.reason, stored.message)
+        return None
 
     @property
     def facts(self) -> VersionBehavior:
@@ -110,10 +101,8 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
 
     def pod_group_info(self, group: QueuedGroup) -> PodGroupInfo:
         """Return the view of a group that plugins receive."""
-        pod_records, group_members = self.cluster.pods.records, GroupMembers.for_cluster(self.cluster)
-        scheduled_pods = [
-            pod_records[pod] for leaf in group.leaves() for pod in group_members.scheduled_pod_ids(leaf.key)
-        ]
+        records, members = self.cluster.pods.records, GroupMembers.for_cluster(self.cluster)
+        scheduled_pods = [records[pod] for leaf in group.leaves() for pod in members.scheduled_pod_ids(leaf.key)]
         claims = group.api_object.spec.resource_claims if isinstance(group.api_object, PodGroup) else ()
         return PodGroupInfo(group.key, group.topology_key, scheduled_pods, group.is_composite, claims)
 
@@ -148,12 +137,10 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
         """The rows with affinity pods and the rows with required anti-affinity pods, at the start of the cycle."""
         pod_table = self.cluster.pods
         rows: tuple[set[int], set[int]] = (set(), set())
-        has_anti_by_class = {
-            pod_class.index: bool(pod_class.terms.required_anti) for pod_class in pod_table.classes.with_affinity
-        }
-        for pod in np.flatnonzero(
-            (pod_table.node >= 0) & np.isin(pod_table.pod_class, list(has_anti_by_class))
-        ).tolist():
+        affinity_classes = pod_table.classes.with_affinity
+        has_anti_by_class = {pod_class.index: bool(pod_class.terms.required_anti) for pod_class in affinity_classes}
+        has_affinity = np.isin(pod_table.pod_class, list(has_anti_by_class))
+        for pod in np.flatnonzero((pod_table.node >= 0) & has_affinity).tolist():
             row = int(pod_table.node[pod])
             rows[0].add(row)
             if has_anti_by_class[int(pod_table.pod_class[pod])]:

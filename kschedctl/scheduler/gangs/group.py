@@ -69,9 +69,8 @@ class QueuedGroup(Struct, frozen=True, eq=False):
 
         if self.children is None:
             return self
-        return replace(
-            self, children=tuple(child.sorted_by_age() for child in sorted(self.children, key=age_sort_key))
-        )
+        children = tuple(child.sorted_by_age() for child in sorted(self.children, key=age_sort_key))
+        return replace(self, children=children)
 
     def walk(self) -> Iterator[QueuedGroup]:
         """Yield this group and its descendants, parents first."""

@@ -34,12 +34,9 @@ def condition_to_write(
     if not isinstance(group.api_object, PodGroup):
         return None
     condition = replace(_condition_from_status(status), reason=reason) if reason else _condition_from_status(status)
-    current_condition = context.condition(group.api_object)
-    if current_condition is not None and (
-        current_condition == condition or (current_condition.status == "True" and condition.status != "True")
-    ):
-        return None
-    return condition
+    current = context.condition(group.api_object)
+    would_revert = current is not None and current.status == "True" and condition.status != "True"
+    return None if current == condition or would_revert else condition
 
 
 def _condition_from_status(status: GroupStatus) -> GroupCondition:
@@ -56,18 +53,11 @@ def validation_failure(
 
     Write group conditions only if `write_conditions`.
     """
-    status, reason = (error_status(error_text), "PodGroupError" if context.facts.groups.validates_hierarchy else "")
-    verdicts = tuple(
-        GroupVerdict(
-            group,
-            GroupOutcome.ERROR,
-            error_text,
-            condition_to_write(context, group, status, reason) if write_conditions else None,
-            members=tuple(
-                MemberDecision(member_pod, None, message=error_text, error=True, nomination="")
-                for member_pod in group.members
-            ),
-        )
-        for group in root.in_verdict_order()
-    )
-    return GroupDecision(root, context.cluster, None, verdicts)
+    status = error_status(error_text)
+    reason = "PodGroupError" if context.facts.groups.validates_hierarchy else ""
+    verdicts = []
+    for group in root.in_verdict_order():
+        condition = condition_to_write(context, group, status, reason) if write_conditions else None
+        members = (MemberDecision(pod, None, message=error_text, error=True, nomination="") for pod in group.members)
+        verdicts.append(GroupVerdict(group, GroupOutcome.ERROR, error_text, condition, members=tuple(members)))
+    return GroupDecision(root, context.cluster, None, tuple(verdicts))

@@ -39,23 +39,21 @@ def schedule_pod_group(context: GroupContext, root: QueuedGroup) -> GroupDecisio
 
 
 def _run_cycle(context: GroupContext, root: QueuedGroup) -> GroupDecision:
-    hierarchy_result = try_place_hierarchy(context, root)
-    root_status = hierarchy_result.results[root].status
+    hierarchy = try_place_hierarchy(context, root)
+    root_status = hierarchy.results[root].status
     root_code = root_status.code
     if context.facts.groups.failure_messages_name_parent:
-        hierarchy_result.propagate_ancestor_failure(root)
+        hierarchy.propagate_ancestor_failure(root)
     else:
-        hierarchy_result.propagate_statuses()
-    original_statuses = {group: group_result.status.copy() for group, group_result in hierarchy_result.results.items()}
+        hierarchy.propagate_statuses()
+    original_statuses = {group: group_result.status.copy() for group, group_result in hierarchy.results.items()}
     runs_post_filter = root_code is Code.UNSCHEDULABLE and context.may_preempt
-    preemption = _run_group_post_filter_plugins(context, root, hierarchy_result) if runs_post_filter else None
+    preemption = _run_group_post_filter_plugins(context, root, hierarchy) if runs_post_filter else None
     if preemption is not None and (preemption.status.message or context.failure_prefix):
-        _append_preemption_message(hierarchy_result, preemption.status)
-    will_preempt = preemption is not None and preemption.status.succeeded
+        _append_preemption_message(hierarchy, preemption.status)
+    successful_preemption = preemption if preemption is not None and preemption.status.succeeded else None
     verdicts = tuple(
-        _group_verdict(
-            context, hierarchy_result.results[group], original_statuses[group], preemption if will_preempt else None
-        )
+        _group_verdict(context, hierarchy.results[group], original_statuses[group], successful_preemption)
         for group in root.in_verdict_order()
     )
     if context.facts.groups.failures_clear_nominations:
@@ -79,9 +77,9 @@ def _with_nominations(verdict: GroupVerdict, *, root_failed: bool) -> GroupVerdi
     return replace(verdict, members=tuple(members))
 
 
-def _append_preemption_message(hierarchy_result: HierarchyResult, preemption_status: GroupStatus) -> None:
+def _append_preemption_message(hierarchy: HierarchyResult, preemption_status: GroupStatus) -> None:
     """Append the preemption message to every group's status. A shared status gets it once per group."""
-    for group_result in hierarchy_result.results.values():
+    for group_result in hierarchy.results.values():
         if preemption_status.code is Code.ERROR:
             group_result.status = preemption_status
         else:
@@ -89,18 +87,17 @@ def _append_preemption_message(hierarchy_result: HierarchyResult, preemption_sta
 
 
 def _run_group_post_filter_plugins(
-    context: GroupContext, root: QueuedGroup, hierarchy_result: HierarchyResult
+    context: GroupContext, root: QueuedGroup, hierarchy: HierarchyResult
 ) -> GroupPreemption:
     """Run the PodGroupPostFilter plugins in order."""
     reasons: list[str] = []
     side_effects: list[Callable[[], None]] = []
     for plugin_name in context.framework.profile.plugins(ExtensionPoint.POD_GROUP_POST_FILTER):
         if plugin_name == DefaultPreemption.spec.name:
-            plugin_result = preempt_for_assignments(
-                context, root, partial(_retry_placement, with_node_ranks(context, root), root)
-            )
+            retry_placement = partial(_retry_placement, with_node_ranks(context, root), root)
+            plugin_result = preempt_for_assignments(context, root, retry_placement)
         else:
-            plugin_result = _run_post_filter_plugin(context, root, hierarchy_result, plugin_name)
+            plugin_result = _run_post_filter_plugin(context, root, hierarchy, plugin_name)
         if plugin_result.apply_side_effects is not None:
             side_effects.append(plugin_result.apply_side_effects)
         if plugin_result.status.code in (Code.SUCCESS, Code.UNRESOLVABLE):
@@ -121,55 +118,38 @@ def _chain_callbacks(callbacks: Sequence[Callable[[], None]]) -> Callable[[], No
 
 
 def _run_post_filter_plugin(
-    context: GroupContext, root: QueuedGroup, hierarchy_result: HierarchyResult, plugin_name: str
+    context: GroupContext, root: QueuedGroup, hierarchy: HierarchyResult, plugin_name: str
 ) -> GroupPreemption:
     plugin = context.framework.plugin(plugin_name)
-    plugin_result = plugin.group_post_filter(
-        context.pod_group_info(root), hierarchy_result.plugin_states(plugin_name), context.cluster
-    )
-    if plugin_result is None:
+    members = hierarchy.plugin_states(plugin_name)
+    result = plugin.group_post_filter(context.pod_group_info(root), members, context.cluster)
+    if result is None:
         return GroupPreemption(unschedulable_status())
-    return GroupPreemption(
-        GroupStatus(plugin_result.status.code, list(plugin_result.status.reasons)),
-        apply_side_effects=plugin_result.apply,
-    )
+    status = GroupStatus(result.status.code, list(result.status.reasons))
+    return GroupPreemption(status, apply_side_effects=result.apply)
 
 
 def _retry_placement(context: GroupContext, root: QueuedGroup) -> tuple[GroupStatus, Sequence[MemberAttempt]]:
-    hierarchy_result = try_place_hierarchy(context, root)
-    return (
-        hierarchy_result.results[root].status,
-        hierarchy_result.assigned_members() if context.node_ranks is None else hierarchy_result.placed_members(),
-    )
+    hierarchy = try_place_hierarchy(context, root)
+    members = hierarchy.assigned_members() if context.node_ranks is None else hierarchy.placed_members()
+    return hierarchy.results[root].status, members
 
 
 def _group_verdict(
     context: GroupContext, group_result: GroupResult, original_status: GroupStatus, preemption: GroupPreemption | None
 ) -> GroupVerdict:
-    group, status = group_result.group, group_result.status
+    group, status, placement = group_result.group, group_result.status, group_result.chosen_placement
     members = tuple(
-        _member_decision(
-            context,
-            group_result,
-            original_status,
-            preemption,
-            pod,
-            group_result.attempts[index] if index < len(group_result.attempts) else None,
-        )
+        _member_decision(context, group_result, original_status, preemption, pod, group_result.attempt_at(index))
         for index, pod in enumerate(group.members)
     )
-    will_preempt = preemption is not None
     return GroupVerdict(
         group=group,
-        outcome=outcome_from_status(status, waits_for_preemption=will_preempt),
+        outcome=outcome_from_status(status, waits_for_preemption=preemption is not None),
         message=status.message,
         condition=condition_to_write(context, group, status),
-        placement=group_result.chosen_placement.name
-        if group_result.chosen_placement is not None and status.succeeded
-        else "",
-        placements=[
-            placement_result for placement_result in group_result.placements if placement_result.placement.name
-        ],
+        placement=placement.name if placement is not None and status.succeeded else "",
+        placements=[result for result in group_result.placements if result.placement.name],
         members=members,
     )
 

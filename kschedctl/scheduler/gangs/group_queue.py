@@ -53,6 +53,14 @@ class _QueueEntry(Struct, eq=False):
 _EntryKey = tuple[str, ...]
 
 
+def _entry_key(root: AnyGroup) -> _EntryKey:
+    return type(root).__name__, root.namespace, root.name
+
+
+def _member_order(member: _Member) -> tuple[int, int, int, str]:
+    return -member.pod.priority, -member.attempts, member.timestamp, member.pod.name
+
+
 class GroupQueue:
     """A queue of pods and groups, ordered by priority and then by waiting time."""
 
@@ -86,9 +94,7 @@ class GroupQueue:
             queue_entry = self._queue_entries[("", str(member.pod.id))] = _QueueEntry(None, member.timestamp)
             return queue_entry
         root = group_and_ancestors(self._cluster, group_key)[-1]
-        return self._queue_entries.setdefault(
-            (type(root).__name__, root.namespace, root.name), _QueueEntry(root, member.timestamp)
-        )
+        return self._queue_entries.setdefault(_entry_key(root), _QueueEntry(root, member.timestamp))
 
     def _run_pre_enqueue(self, queue_entry: _QueueEntry) -> None:
         """Run PreEnqueue for all members. One gated member gates the whole entry."""
@@ -102,31 +108,17 @@ class GroupQueue:
 
     def pop(self) -> PodRecord | QueuedGroup | None:
         """Remove and return the next pod or group, or None if none is active."""
-        active_entries = [
-            (entry_key, queue_entry)
-            for entry_key, queue_entry in self._queue_entries.items()
-            if queue_entry.state is MemberState.ACTIVE
-        ]
-        if not active_entries:
+        entries = self._queue_entries
+        active_keys = [key for key, entry in entries.items() if entry.state is MemberState.ACTIVE]
+        if not active_keys:
             return None
-        entry_key, next_entry = min(
-            active_entries, key=lambda keyed_entry: (-keyed_entry[1].priority, keyed_entry[1].timestamp)
-        )
-        del self._queue_entries[entry_key]
+        next_entry = entries.pop(min(active_keys, key=lambda key: (-entries[key].priority, entries[key].timestamp)))
         for member in next_entry.members:
             member.attempts += 1
         if next_entry.root is None:
             return next_entry.members[0].pod
         self._in_flight_entry = next_entry
-        ordered_members = sorted(
-            next_entry.members,
-            key=lambda queued_member: (
-                -queued_member.pod.priority,
-                -queued_member.attempts,
-                queued_member.timestamp,
-                queued_member.pod.name,
-            ),
-        )
+        ordered_members = sorted(next_entry.members, key=_member_order)
         return build_group_hierarchy(next_entry.root, [member.pod for member in ordered_members], self._cluster)
 
     def requeue_failed(self, pod: PodRecord) -> None:
@@ -145,14 +137,10 @@ class GroupQueue:
         if finished_entry is None or not self._failed_members:
             return
         assert finished_entry.root is not None
-        queue_entry = _QueueEntry(
-            finished_entry.root, finished_entry.timestamp if succeeded else self._tick(), self._failed_members
-        )
+        timestamp = finished_entry.timestamp if succeeded else self._tick()
+        queue_entry = _QueueEntry(finished_entry.root, timestamp, self._failed_members, MemberState.BACKING_OFF)
         self._failed_members = []
-        self._queue_entries[
-            (type(finished_entry.root).__name__, finished_entry.root.namespace, finished_entry.root.name)
-        ] = queue_entry
-        queue_entry.state = MemberState.BACKING_OFF
+        self._queue_entries[_entry_key(finished_entry.root)] = queue_entry
         if succeeded:
             self._run_pre_enqueue(queue_entry)
 

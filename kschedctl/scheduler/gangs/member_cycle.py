@@ -40,44 +40,33 @@ def schedule_pod_group(context: GroupContext, root: QueuedGroup) -> GroupDecisio
 
 
 def _run_cycle(context: GroupContext, root: QueuedGroup) -> GroupDecision:
-    group_result = _pod_group_scheduling_algorithm(
-        context, root, PostFilterMode(skip_preemption_message=_member_preemption_blocker(context, root))
-    )
+    post_filter = PostFilterMode(skip_preemption_message=_member_preemption_blocker(context, root))
+    result = _pod_group_scheduling_algorithm(context, root, post_filter)
     preemption: GroupPreemption | None = None
     may_preempt = context.is_gate_enabled("WorkloadAwarePreemption") and context.may_preempt
-    if may_preempt and group_result.status.code is Code.UNSCHEDULABLE:
+    if may_preempt and result.status.code is Code.UNSCHEDULABLE:
         preemption = _run_workload_aware_preemption(context, root)
         if preemption.status.succeeded:
-            group_result.waits_for_preemption = True
+            result.waits_for_preemption = True
         elif preemption.status.code is Code.ERROR:
-            group_result.status = preemption.status
+            result.status = preemption.status
         else:
-            group_result.status.reasons.append(preemption.status.message)
-    members = tuple(
-        _member_decision(
-            context, group_result, pod, group_result.attempts[index] if index < len(group_result.attempts) else None
-        )
-        for index, pod in enumerate(root.members)
-    )
+            result.status.reasons.append(preemption.status.message)
+    members = tuple(_member_decision(context, result, pod, result.attempt_at(i)) for i, pod in enumerate(root.members))
     verdict = GroupVerdict(
         group=root,
-        outcome=outcome_from_status(group_result.status, waits_for_preemption=group_result.waits_for_preemption),
-        message=group_result.status.message,
-        condition=condition_to_write(context, root, group_result.status),
-        placement=group_result.chosen_placement.name
-        if group_result.chosen_placement is not None and group_result.feasible
-        else "",
-        placements=[
-            placement_result for placement_result in group_result.placements if placement_result.placement.name
-        ],
+        outcome=outcome_from_status(result.status, waits_for_preemption=result.waits_for_preemption),
+        message=result.status.message,
+        condition=condition_to_write(context, root, result.status),
+        placement=result.chosen_placement.name if result.chosen_placement is not None and result.feasible else "",
+        placements=[tried for tried in result.placements if tried.placement.name],
         members=members,
     )
     victims = list(preemption.victims) if preemption is not None else []
-    victims += (pod for attempt in group_result.attempts if attempt.preempts for pod in _member_victims(attempt))
+    victims += (pod for attempt in result.attempts if attempt.preempts for pod in _member_victims(attempt))
     preemption_message = None if preemption is None else preemption.status.message
-    return GroupDecision(
-        root, context.cluster, context.framework, (verdict,), preemption_message, tuple(dict.fromkeys(victims))
-    )
+    unique_victims = tuple(dict.fromkeys(victims))
+    return GroupDecision(root, context.cluster, context.framework, (verdict,), preemption_message, unique_victims)
 
 
 def _pod_group_scheduling_algorithm(
@@ -114,9 +103,8 @@ def _run_workload_aware_preemption(context: GroupContext, root: QueuedGroup) -> 
         return GroupPreemption(error_status(error_text))
     if root.topology_key is not None:
         return GroupPreemption(unschedulable_status(REASON_CONSTRAINTS_UNSUPPORTED))
-    return preempt_by_rescheduling(
-        context, root, lambda: _pod_group_scheduling_algorithm(context, root, SKIP_POST_FILTER)
-    )
+    try_place_group = partial(_pod_group_scheduling_algorithm, context, root, SKIP_POST_FILTER)
+    return preempt_by_rescheduling(context, root, try_place_group)
 
 
 def _member_victims(attempt: MemberAttempt) -> tuple[int, ...]:
@@ -144,12 +132,10 @@ def _member_decision(
             node = context.cluster.nodes.names[attempt.placed_row]
             return MemberDecision(pod, attempt, message=status.message, nomination=node)
     elif not attempt.preempts or group_result.waits_for_preemption:
-        return MemberDecision(
-            pod, attempt, message=attempt.message, is_own_failure=True, nomination=_own_nomination(attempt)
-        )
-    return MemberDecision(
-        pod, attempt, message=f"{GROUP_UNSCHEDULABLE_MESSAGE}, {attempt.permit_wait_reason}", nomination=""
-    )
+        nomination = _own_nomination(attempt)
+        return MemberDecision(pod, attempt, message=attempt.message, is_own_failure=True, nomination=nomination)
+    message = f"{GROUP_UNSCHEDULABLE_MESSAGE}, {attempt.permit_wait_reason}"
+    return MemberDecision(pod, attempt, message=message, nomination="")
 
 
 def _own_nomination(attempt: MemberAttempt) -> str | None:

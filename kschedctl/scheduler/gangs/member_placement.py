@@ -5,7 +5,7 @@ Placed members stay assumed so that later members see them. The caller undoes th
 
 from __future__ import annotations
 
-from msgspec import structs
+from msgspec.structs import replace
 
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -35,25 +35,25 @@ def place_members_while_feasible(context: GroupContext, leaf_group: QueuedGroup,
     status, can_succeed = check_feasibility(context, leaf_group, scheduled_count, remaining_count)
     if not can_succeed:
         return GroupResult(leaf_group, GroupStatus(Code.UNSCHEDULABLE, status.reasons, context.failure_prefix))
-    group_result, rejected_count = GroupResult(leaf_group, status), 0
+    result, rejected_count = GroupResult(leaf_group, status), 0
     for pod in leaf_group.members:
         attempt = _attempt_member(context, pod, scope, SKIP_POST_FILTER)
-        group_result.attempts.append(attempt)
+        result.attempts.append(attempt)
         if attempt.code is Code.ERROR:
-            group_result.status = _member_error_status(attempt)
+            result.status = _member_error_status(attempt)
             break
         remaining_count -= 1
         scheduled_count += attempt.fits
         rejected_count += not attempt.fits
-        group_result.status, can_succeed = check_feasibility(
+        result.status, can_succeed = check_feasibility(
             context, leaf_group, scheduled_count, remaining_count, rejected_count
         )
         if not can_succeed:
             break
-        group_result.any_placed = group_result.any_placed or attempt.fits
-    if not group_result.status.succeeded:
-        group_result.any_placed = False
-    return group_result
+        result.any_placed = result.any_placed or attempt.fits
+    if not result.status.succeeded:
+        result.any_placed = False
+    return result
 
 
 def place_all_members(
@@ -67,32 +67,28 @@ def place_all_members(
         scope: int64 (n,), the only rows to consider, or None for all.
         post_filter: How to run PostFilter for unschedulable members.
     """
-    group_result = GroupResult(leaf_group, unschedulable_status(error=GROUP_UNSCHEDULABLE_MESSAGE))
+    result = GroupResult(leaf_group, unschedulable_status(error=GROUP_UNSCHEDULABLE_MESSAGE))
     any_member_preempts = False
     for pod in leaf_group.members:
         attempt = _attempt_member(context, pod, scope, post_filter)
         if attempt.placed_row is not None:
             context.hide_affinity_terms(pod)
         waits_on_permit = attempt.placed_row is not None and not _is_permitted(context, leaf_group)
-        attempt = structs.replace(
-            attempt, permit_wait_reason=f"{REASON_NO_QUORUM}, {_WAITS_ON_PERMIT}" if waits_on_permit else ""
-        )
-        group_result.attempts.append(attempt)
+        wait_reason = f"{REASON_NO_QUORUM}, {_WAITS_ON_PERMIT}" if waits_on_permit else ""
+        attempt = replace(attempt, permit_wait_reason=wait_reason)
+        result.attempts.append(attempt)
         if attempt.placed_row is None:
             if attempt.code is Code.ERROR:
-                group_result.status, group_result.waits_for_preemption = _member_error_status(attempt), False
+                result.status, result.waits_for_preemption = _member_error_status(attempt), False
                 break
             continue
-        group_result.any_placed = True
+        result.any_placed = True
         any_member_preempts = any_member_preempts or attempt.preempts
         if not waits_on_permit:
-            group_result.status = (
-                unschedulable_status(REASON_WAITING_FOR_PREEMPTION, error=GROUP_UNSCHEDULABLE_MESSAGE)
-                if any_member_preempts
-                else GroupStatus()
-            )
-            group_result.waits_for_preemption = any_member_preempts
-    return group_result
+            waiting_status = unschedulable_status(REASON_WAITING_FOR_PREEMPTION, error=GROUP_UNSCHEDULABLE_MESSAGE)
+            result.status = waiting_status if any_member_preempts else GroupStatus()
+            result.waits_for_preemption = any_member_preempts
+    return result
 
 
 def _is_permitted(context: GroupContext, leaf_group: QueuedGroup) -> bool:
@@ -119,15 +115,11 @@ def _attempt_member(
     nominated_row = decision.preemption.nominated if decision.preemption is not None else None
     if nominated_row is None:
         return MemberAttempt(decision, inspected=inspection_result)
-    return structs.replace(
-        _assume_member(decision.updated(selected=nominated_row), preempts=True), inspected=inspection_result
-    )
+    attempt = _assume_member(decision.updated(selected=nominated_row), preempts=True)
+    return replace(attempt, inspected=inspection_result)
 
 
 def _assume_member(decision: Decision, *, preempts: bool) -> MemberAttempt:
-    rejection = place_pod(decision)
-    return (
-        MemberAttempt(decision, reserve_rejection=rejection)
-        if rejection
-        else MemberAttempt(decision, decision.selected, preempts)
-    )
+    if rejection := place_pod(decision):
+        return MemberAttempt(decision, reserve_rejection=rejection)
+    return MemberAttempt(decision, decision.selected, preempts)

@@ -57,10 +57,8 @@ class MemberQueue:
     def _members_in_states(self, group_key: tuple[str, str], *states: MemberState) -> list[_QueuedMember]:
         """Return a group's queued members in `states`, longest waiting first."""
         members = map(self._queued_members.get, self._group_members.known_pod_ids(group_key))
-        return sorted(
-            (group_member for group_member in members if group_member is not None and group_member.state in states),
-            key=lambda group_member: group_member.timestamp,
-        )
+        matching_members = (member for member in members if member is not None and member.state in states)
+        return sorted(matching_members, key=lambda member: member.timestamp)
 
     def _run_pre_enqueue(self, member: _QueuedMember) -> bool:
         framework = self._scheduler.framework(member.pod.pod.spec.scheduler_name)
@@ -87,9 +85,7 @@ class MemberQueue:
             return next_member.pod
         candidates = self._members_in_states(group_key, MemberState.ACTIVE, MemberState.GATED, MemberState.BACKING_OFF)
         members = [
-            group_member
-            for group_member in candidates
-            if group_member.state is MemberState.ACTIVE or self._run_pre_enqueue(group_member)
+            queued for queued in candidates if queued.state is MemberState.ACTIVE or self._run_pre_enqueue(queued)
         ]
         members.sort(key=lambda member: (-member.pod.priority, member.first_active_at or 0))
         for member in members:
@@ -111,9 +107,8 @@ class MemberQueue:
 
     def on_permit_wait(self, group: QueuedGroup) -> None:
         """Activate the group's requeued members because a placed member is waiting at Permit."""
-        self.activate(
-            member.pod for member in self._members_in_states(group.key, MemberState.BACKING_OFF, MemberState.GATED)
-        )
+        requeued_members = self._members_in_states(group.key, MemberState.BACKING_OFF, MemberState.GATED)
+        self.activate(member.pod for member in requeued_members)
 
     def on_cycle_end(self, *, succeeded: bool) -> None:
         """Do nothing, because failed members were already requeued individually."""

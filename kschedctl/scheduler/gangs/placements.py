@@ -62,34 +62,25 @@ def find_best_placement(
                 break
     if not feasible_indexes:
         first_result = group_results[0]
+        has_parent = group.api_object and group.api_object.spec.parent_composite_pod_group_name
         if not first_result.feasible:
             first_result.status = _no_placement_status(context, len(placements), first_result.status)
-        elif not group.is_composite and not (
-            group.api_object and group.api_object.spec.parent_composite_pod_group_name
-        ):
-            first_result.status = _no_placement_status(
-                context, len(placements), unschedulable_status(_NOMINATED_UNUSED)
-            )
+        elif not group.is_composite and not has_parent:
+            unused_status = unschedulable_status(_NOMINATED_UNUSED)
+            first_result.status = _no_placement_status(context, len(placements), unused_status)
         first_result.placements = tried_placements
         return first_result
     best_index = feasible_indexes[0]
     if len(feasible_indexes) > 1:
-        placement_trials = [
-            _placement_trial(context, group, group_results[index], get_assigned) for index in feasible_indexes
-        ]
-        scores_by_plugin = placement_scores(context, placement_trials)
+        trials = [_placement_trial(context, group, group_results[index], get_assigned) for index in feasible_indexes]
+        scores_by_plugin = placement_scores(context, trials)
         if isinstance(scores_by_plugin, Status):
             return GroupResult(group, error_status(scores_by_plugin.message), placements=tried_placements)
-        total_scores = (
-            np.sum(list(scores_by_plugin.values()), axis=0)
-            if scores_by_plugin
-            else np.zeros(len(feasible_indexes), np.int64)
-        )
+        total_scores = sum(scores_by_plugin.values(), np.zeros(len(trials), np.int64))
         for position, index in enumerate(feasible_indexes):
             plugin_scores = {plugin: int(scores[position]) for plugin, scores in scores_by_plugin.items()}
-            tried_placements[index] = replace(
-                tried_placements[index], scores=plugin_scores, total=int(total_scores[position])
-            )
+            total = int(total_scores[position])
+            tried_placements[index] = replace(tried_placements[index], scores=plugin_scores, total=total)
         best_index = feasible_indexes[int(np.argmax(total_scores))]
     group_results[best_index].placements = tried_placements
     return group_results[best_index]
@@ -113,12 +104,9 @@ def _num_feasible_placements_to_find(context: GroupContext, placements: Sequence
         return len(placements)
     if not context.framework.plugins_at(ExtensionPoint.PLACEMENT_SCORE):
         return 1
-    profile_percentage = context.framework.profile.percentage_of_placements_to_score
-    percentage = (
-        context.scheduler.configuration.percentage_of_placements_to_score
-        if profile_percentage is None
-        else profile_percentage
-    )
+    percentage = context.framework.profile.percentage_of_placements_to_score
+    if percentage is None:
+        percentage = context.scheduler.configuration.percentage_of_placements_to_score
     adaptive_percentage = max(5, 100 - sum(len(placement.rows) for placement in placements) * 9 // 500)
     return max(1, len(placements) * (percentage or adaptive_percentage) // 100)
 
@@ -150,9 +138,8 @@ def _placement_trial(
 ) -> PlacementTrial:
     assert group_result.chosen_placement is not None
     scheduled_count = sum(context.scheduled_count(leaf.key) for leaf in group.leaves())
-    return PlacementTrial(
-        group_result.chosen_placement, scheduled_count, [attempt.pod for attempt in get_assigned(group_result)]
-    )
+    pods = [attempt.pod for attempt in get_assigned(group_result)]
+    return PlacementTrial(group_result.chosen_placement, scheduled_count, pods)
 
 
 def placement_scores(context: GroupContext, placement_trials: Sequence[PlacementTrial]) -> dict[str, Ints] | Status:

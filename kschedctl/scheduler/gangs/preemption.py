@@ -45,36 +45,31 @@ class NodeRanks:
         _, _, self._pdb_violating_pods = filter_units_with_pdb_violation(
             cluster, ordered_units, stops_at_first=False, facts=facts
         )
-        self._rows_by_unit = {
-            victim_unit: {int(cluster.pods.node[pod]) for pod in victim_unit.pods} for victim_unit in ordered_units
-        }
+        self._rows_by_unit = {unit: {int(cluster.pods.node[pod]) for pod in unit.pods} for unit in ordered_units}
         self._units_by_row: list[list[VictimUnit]] = [[] for _ in range(cluster.nodes.count)]
-        for victim_unit, rows in self._rows_by_unit.items():
+        for unit, rows in self._rows_by_unit.items():
             for row in rows:
-                self._units_by_row[row].append(victim_unit)
+                self._units_by_row[row].append(unit)
         self._cost_by_row = [self._victim_cost(units) for units in self._units_by_row]
 
     def __call__(self) -> npt.NDArray[np.int64]:
         """Return each node's rank, int64 (N,), lowest first. Victims on the nodes of placed members cost nothing."""
         member_rows = {int(self._cluster.pods.node[pod]) for pod in self._cluster.in_flight} - {-1}
-        already_at_risk = {victim_unit for row in member_rows for victim_unit in self._units_by_row[row]}
+        already_at_risk = {unit for row in member_rows for unit in self._units_by_row[row]}
         cost_by_row = self._cost_by_row.copy()
-        for row in {row for victim_unit in already_at_risk for row in self._rows_by_unit[victim_unit]}:
+        for row in {row for unit in already_at_risk for row in self._rows_by_unit[unit]}:
             cost_by_row[row] = self._victim_cost(
-                [victim_unit for victim_unit in self._units_by_row[row] if victim_unit not in already_at_risk]
+                [unit for unit in self._units_by_row[row] if unit not in already_at_risk]
             )
         rank_by_cost = {cost: rank for rank, cost in enumerate(sorted(set(cost_by_row)))}
         return np.array([rank_by_cost[cost] for cost in cost_by_row], np.int64)
 
     def _victim_cost(self, units: Sequence[VictimUnit]) -> _VictimCost:
         """Return the sort key for victims that are ordered by importance (upstream `CompareVictimSets`)."""
-        pdb_violations = sum(pod in self._pdb_violating_pods for victim_unit in units for pod in victim_unit.pods)
-        pod_count_by_priority = Counter(victim_unit.priority for victim_unit in units for _ in victim_unit.pods)
-        return (
-            pdb_violations,
-            tuple(pod_count_by_priority.items()),
-            tuple((victim_unit.rank, len(victim_unit.pods)) for victim_unit in units),
-        )
+        pdb_violations = sum(pod in self._pdb_violating_pods for unit in units for pod in unit.pods)
+        pod_count_by_priority = Counter(unit.priority for unit in units for _ in unit.pods)
+        unit_sizes = tuple((unit.rank, len(unit.pods)) for unit in units)
+        return pdb_violations, tuple(pod_count_by_priority.items()), unit_sizes
 
 
 class GroupPreemption(Struct, frozen=True):
@@ -160,9 +155,8 @@ def preempt_for_assignments(
         violating_units, non_violating_units, _ = filter_units_with_pdb_violation(
             context.cluster, sort_units_by_importance(potential_victims), stops_at_first=False, facts=context.facts
         )
-        victims = _pod_ids(
-            sort_units_by_importance(reprieve_units(violating_units, non_violating_units, try_reprieve))
-        )
+        evicted_units = reprieve_units(violating_units, non_violating_units, try_reprieve)
+        victims = _pod_ids(sort_units_by_importance(evicted_units))
     success_text = f"found a placement for podgroup, preempting {len(victims)} victims"
     nodes = {attempt.pod.id: attempt.placed_row for attempt in assigned_members if attempt.placed_row is not None}
     return _prefixed_result(GroupStatus(reasons=[success_text]), victims, nodes)
@@ -172,9 +166,8 @@ def with_node_ranks(context: GroupContext, root: QueuedGroup) -> GroupContext:
     """Return the context for placing a group without its potential victims, which must not be removed yet."""
     if not context.facts.groups.ranks_nodes_by_victims:
         return context
-    return replace(
-        context, node_ranks=NodeRanks(context.cluster, _potential_victims(context, root, by_root=True), context.facts)
-    )
+    potential_victims = _potential_victims(context, root, by_root=True)
+    return replace(context, node_ranks=NodeRanks(context.cluster, potential_victims, context.facts))
 
 
 def _has_policy_never(context: GroupContext, root: QueuedGroup) -> bool:

@@ -112,3 +112,7 @@ class GroupResult(Struct, eq=False):
     def assigned(self) -> list[MemberAttempt]:
         """The members that were assigned a node, in order."""
         return [attempt for attempt in self.attempts if attempt.placed_row is not None]
+
+    def attempt_at(self, index: int) -> MemberAttempt | None:
+        """Return the attempt of the group's member at `index`, or None if it was not evaluated."""
+        return self.attempts[index] if index < len(self.attempts) else None

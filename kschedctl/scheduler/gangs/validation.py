@@ -16,9 +16,7 @@ def scheduler_name_mismatch(root: QueuedGroup) -> str | None:
     """Return an error if the members do not all have the same `schedulerName` (1.36)."""
     pods = list(root.pods())
     first_scheduler_name = pods[0].pod.spec.scheduler_name
-    return next(
-        (problem_text for pod in pods if (problem_text := _scheduler_problem(pod, first_scheduler_name))), None
-    )
+    return next(filter(None, (_scheduler_problem(pod, first_scheduler_name) for pod in pods)), None)
 
 
 def validate_pod_group(context: GroupContext, root: QueuedGroup) -> str | None:
@@ -62,37 +60,31 @@ def _hierarchy_problems(
     for pod in (record.pod for record in (*group.members, *running_pods)):
         if pod.spec.scheduler_name != first_pod.spec.scheduler_name:
             actual_text = " and ".join(
-                f'"{compared_pod.spec.scheduler_name}" ("{compared_pod.name}")' for compared_pod in (pod, first_pod)
+                f'"{compared.spec.scheduler_name}" ("{compared.name}")' for compared in (pod, first_pod)
             )
             yield f"{message_prefix} .spec.schedulerName set, got: {actual_text}"
         if pod.priority != root.priority:
             actual_text = f'{pod.priority} ("{pod.name}") and {root.priority} ("{entity_key(root.api_object)}")'
             yield f"{message_prefix} priority as the root pod group's priority, got {actual_text}"
         if pod.preemption_policy != preemption_policy:
-            yield (
-                f"{message_prefix} preemption policy, got {pod.preemption_policy} "
-                f'("{pod.name}") and {preemption_policy}'
-            )
+            actual_text = f'{pod.preemption_policy} ("{pod.name}") and {preemption_policy}'
+            yield f"{message_prefix} preemption policy, got {actual_text}"
 
 
 def _child_problems(child: AnyGroup, parent: AnyGroup, root: AnyGroup, preemption_policy: str) -> Iterator[str]:
     child_name, parent_name, root_name = (f'"{entity_key(group)}"' for group in (child, parent, root))
-    workload_names = [
-        compared_group.spec.workload_ref.workload_name if compared_group.spec.workload_ref else ""
-        for compared_group in (child, root)
-    ]
-    if workload_names[0] != workload_names[1]:
-        actual_text = f'"{workload_names[0]}" ({child_name}) and "{workload_names[1]}" ({root_name})'
+    child_workload = child.spec.workload_ref.workload_name if child.spec.workload_ref else ""
+    root_workload = root.spec.workload_ref.workload_name if root.spec.workload_ref else ""
+    if child_workload != root_workload:
+        actual_text = f'"{child_workload}" ({child_name}) and "{root_workload}" ({root_name})'
         yield f"pod group workload does not match root workload, got: {actual_text}"
     message_prefix = "all pod groups in a hierarchy should have the same"
     if child.spec.priority != root.spec.priority:
         actual_text = f"{child.spec.priority} ({child_name}) and {root.spec.priority} ({root_name})"
         yield f"{message_prefix} priority as the root pod group's priority, got {actual_text}"
     if child.spec.preemption_policy not in (None, preemption_policy):
-        yield (
-            f"{message_prefix} preemption policy, got {child.spec.preemption_policy} "
-            f"({child_name}) and {preemption_policy}"
-        )
+        actual_text = f"{child.spec.preemption_policy} ({child_name}) and {preemption_policy}"
+        yield f"{message_prefix} preemption policy, got {actual_text}"
     if parent.spec.scheduling_policy.gang is not None and child.spec.scheduling_policy.gang is None:
         yield f"gang parent {parent_name} cannot have basic child {child_name}"
     if parent.spec.disrupted_together and not child.spec.disrupted_together:
@@ -111,16 +103,13 @@ def _priority_problem(pod: PodRecord, root: QueuedGroup) -> str | None:
 
 
 def _policy_problem(pod: PodRecord, group_policy: str | None, first_policy: str) -> str | None:
-    pod_policy = pod.pod.preemption_policy
-    if pod_policy == (group_policy or first_policy):
+    pod_policy, expected_policy = pod.pod.preemption_policy, group_policy or first_policy
+    if pod_policy == expected_policy:
         return None
     expectation = "the same preemption policy"
     if group_policy is not None:
         expectation += " as the pod group's preemption policy"
-    return (
-        f"all pods in a single pod group should have {expectation}, got "
-        f"{pod_policy} and {group_policy or first_policy}"
-    )
+    return f"all pods in a single pod group should have {expectation}, got {pod_policy} and {expected_policy}"
 
 
 def _scheduler_problem(pod: PodRecord, first_scheduler_name: str) -> str | None:
