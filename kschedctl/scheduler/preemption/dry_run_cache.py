@@ -148,11 +148,8 @@ class _CachedDryRuns(Struct):
         candidates = self.candidates.on_rows(potential_rows)
         if len(candidates) == len(potential_rows):
             return DryRunResult(candidates, {})
-        failure_status_by_row = self.failed
-        return DryRunResult(
-            candidates,
-            {row: failure_status_by_row[row] for row in potential_rows.tolist() if row in failure_status_by_row},
-        )
+        failed = self.failed
+        return DryRunResult(candidates, {row: failed[row] for row in potential_rows.tolist() if row in failed})
 
     def _invalidate_changed_rows(self, cluster: ClusterState) -> None:
         """Invalidate the rows that changed since the last call."""

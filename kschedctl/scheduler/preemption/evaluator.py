@@ -73,58 +73,42 @@ def preempt(
     if candidate_limits is not None and len(potential_rows):
         start_offset = candidate_limits.source.randrange(len(potential_rows))
         potential_rows = np.roll(potential_rows, -start_offset)
-    if not (
-        framework.preempts_pod_groups
-        or cluster.pods.classes.has_priority_below(pod.priority)
-        or framework.is_resize(pod)
-    ):
+    may_have_victims = framework.preempts_pod_groups or cluster.pods.classes.has_priority_below(pod.priority)
+    if not may_have_victims and not framework.is_resize(pod):
         message = _no_candidates_message(cluster, [(NO_VICTIMS, len(potential_rows))] if len(potential_rows) else [])
         return PreemptionResult(eligible=True, failed=SameStatus(potential_rows, NO_VICTIMS), message=message)
     dry_run_result = dry_run_preemption(framework, phase, pod, cluster, potential_rows)
-    candidates = dry_run_result.candidates
+    candidates, failed = dry_run_result.candidates, dry_run_result.failed
     if candidate_limits is not None:
         candidates = _limit_candidates(candidates, len(potential_rows), candidate_limits)
     victimless_rows: list[int] = []
-    if extenders is not None and any(
-        extender_client.supports(ExtenderVerb.PREEMPT) for extender_client in extenders.interested_clients(pod.pod)
-    ):
-        victimless_rows = [row for row, status in dry_run_result.failed.items() if status is ALL_REPRIEVED]
-        dry_run_result = DryRunResult(
-            candidates,
-            {
-                row: node_status
-                for row, node_status in dry_run_result.failed.items()
-                if node_status is not ALL_REPRIEVED
-            },
-        )
+    clients = [] if extenders is None else extenders.interested_clients(pod.pod)
+    if any(client.supports(ExtenderVerb.PREEMPT) for client in clients):
+        victimless_rows = [row for row, status in failed.items() if status is ALL_REPRIEVED]
+        failed = {row: status for row, status in failed.items() if status is not ALL_REPRIEVED}
+        dry_run_result = DryRunResult(candidates, failed)
     if not candidates and not victimless_rows and (error_by_row := dry_run_result.errors):
         error_texts = (error_by_row[row] for row in cluster.present.order.tolist() if row in error_by_row)
-        return PreemptionResult(
-            eligible=True, message=aggregate_errors(error_texts), failed=dry_run_result.failed, error=True
-        )
+        return PreemptionResult(eligible=True, message=aggregate_errors(error_texts), failed=failed, error=True)
     if not candidates and framework.is_resize(pod):
         return _failed_resize_result(dry_run_result)
     if not candidates and not victimless_rows:
         # Most neighbors have the same status.
-        status_counts = [(status, len(list(same))) for status, same in groupby(dry_run_result.failed.values())]
-        return PreemptionResult(
-            eligible=True, failed=dry_run_result.failed, message=_no_candidates_message(cluster, status_counts)
-        )
+        status_counts = [(status, len(list(same))) for status, same in groupby(failed.values())]
+        return PreemptionResult(eligible=True, failed=failed, message=_no_candidates_message(cluster, status_counts))
     if extenders is not None:
         try:
             candidates = call_extenders(extenders, pod, cluster, candidates, victimless_rows)
         except ExtenderCallError as error:
-            return PreemptionResult(eligible=True, message=str(error), failed=dry_run_result.failed, error=True)
+            return PreemptionResult(eligible=True, message=str(error), failed=failed, error=True)
         if not candidates:
-            return PreemptionResult(
-                eligible=True, failed=dry_run_result.failed, message=REASON_NO_CANDIDATE, keeps_nomination=True
-            )
+            return PreemptionResult(eligible=True, failed=failed, message=REASON_NO_CANDIDATE, keeps_nomination=True)
     best_rows, eliminated_by = pick_one_node_for_preemption(cluster, candidates)
     best_rows.sort(key=cluster.nodes.names.__getitem__)
     return PreemptionResult(
         eligible=True,
         candidates=candidates,
-        failed=dry_run_result.failed,
+        failed=failed,
         eliminated_by=eliminated_by,
         best_rows=tuple(best_rows),
         nominated=best_rows[0],
@@ -146,9 +130,8 @@ def _ineligibility_reason(
     # Upstream lets a pod preempt again once its nominated node has become unresolvable.
     if row is None or (status_codes[row] == Code.UNRESOLVABLE and not is_resize):
         return None
-    uses_group_priority = (
-        framework.preempts_pod_groups and not framework.version.facts.groups.victims_keep_pod_priority
-    )
+    keeps_pod_priority = framework.version.facts.groups.victims_keep_pod_priority
+    uses_group_priority = framework.preempts_pod_groups and not keeps_pod_priority
     for other_pod_id in cluster.usage.pods[row]:
         pod_record = cluster.pods.records[other_pod_id]
         priority = effective_priority(cluster, pod_record) if uses_group_priority else pod_record.priority
@@ -161,13 +144,10 @@ def pod_terminating_by_preemption(pod_record: PodRecord) -> bool:
     """Return whether a pod is terminating because kube-scheduler evicted it."""
     if not pod_record.pod.is_terminating:
         return False
-    disruption_target = next(
-        (condition for condition in pod_record.pod.status.conditions if condition.type == "DisruptionTarget"), None
-    )
-    return disruption_target is not None and (disruption_target.status, disruption_target.reason) == (
-        "True",
-        "PreemptionByScheduler",
-    )
+    for condition in pod_record.pod.status.conditions:
+        if condition.type == "DisruptionTarget":
+            return condition.status == "True" and condition.reason == "PreemptionByScheduler"
+    return False
 
 
 def _limit_candidates(candidates: Candidates, node_count: int, candidate_limits: CandidateLimits) -> Candidates:
@@ -182,16 +162,10 @@ def _failed_resize_result(dry_run_result: DryRunResult) -> PreemptionResult:
     """Describe why preemption cannot free enough for a resize. Its message counts only the pod's own node."""
     from kschedctl.scheduler.preemption.select_victims import NO_VICTIMS
 
-    failure_status_by_row = {
-        row: _RESIZE_NO_VICTIMS if node_status is NO_VICTIMS else node_status
-        for row, node_status in dry_run_result.failed.items()
-    }
-    reasons = [reason for status in failure_status_by_row.values() for reason in status.reasons] or [
-        _RESIZE_NOT_HELPFUL
-    ]
-    return PreemptionResult(
-        eligible=True, failed=failure_status_by_row, message=fit_error_message(1, Counter(reasons))
-    )
+    statuses = dry_run_result.failed.items()
+    failed = {row: _RESIZE_NO_VICTIMS if status is NO_VICTIMS else status for row, status in statuses}
+    reasons = [reason for status in failed.values() for reason in status.reasons] or [_RESIZE_NOT_HELPFUL]
+    return PreemptionResult(eligible=True, failed=failed, message=fit_error_message(1, Counter(reasons)))
 
 
 def _no_candidates_message(cluster: ClusterState, status_counts: Sequence[tuple[Status, int]]) -> str:

@@ -49,9 +49,9 @@ def call_extenders(
                 raise ExtenderCallError(f'expected at least one victim pod on node "{cluster.nodes.names[row]}"')
             del accepted_candidates[row]
         candidates = _to_columns(accepted_candidates, candidates)
-    return (
-        candidates.on_rows(candidates.rows[np.diff(candidates.victim_offsets) > 0]) if victimless_rows else candidates
-    )
+    if victimless_rows:
+        return candidates.on_rows(candidates.rows[np.diff(candidates.victim_offsets) > 0])
+    return candidates
 
 
 def _victims_by_node(cluster: ClusterState, candidates: Candidates) -> dict[str, tuple[list[AdmittedPod], int]]:
@@ -74,20 +74,16 @@ def _candidates_from_reply(
         pod_id_by_uid = {cluster.pods.records[pod].pod.uid: pod for pod in cluster.usage.pods[row]}
         for uid in victims.uids:
             if uid not in pod_id_by_uid:
-                claim_text = f"claims to preempt pod (UID: &{{{uid}}}) on node: {node}"
-                extender_url = client.extender.url_prefix
-                raise ExtenderCallError(
-                    f"extender: {extender_url} {claim_text}, but the pod is not found on that node"
-                )
+                claim = f"{client.extender.url_prefix} claims to preempt pod (UID: &{{{uid}}}) on node: {node}"
+                raise ExtenderCallError(f"extender: {claim}, but the pod is not found on that node")
         candidate_by_row[row] = Candidate(row, tuple(pod_id_by_uid[uid] for uid in victims.uids), victims.violations)
     return candidate_by_row
 
 
 def _to_columns(candidate_by_row: Mapping[int, Candidate], previous_candidates: Candidates) -> Candidates:
     """Convert candidates to columns, keeping the PDB violation flags from `previous_candidates`."""
-    ordered_rows = [row for row in previous_candidates if row in candidate_by_row] + [
-        row for row in candidate_by_row if row not in previous_candidates
-    ]
+    ordered_rows = [row for row in previous_candidates if row in candidate_by_row]
+    ordered_rows += [row for row in candidate_by_row if row not in previous_candidates]
     victims = [pod for row in ordered_rows for pod in candidate_by_row[row].victims]
     violates_pdb = [
         row in previous_candidates and pod in previous_candidates[row].violating_victims

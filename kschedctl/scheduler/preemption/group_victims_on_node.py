@@ -57,7 +57,7 @@ class NodeVictimSearch(Struct, frozen=True):
     def run(self) -> NodeVictims | Status:
         """Return the victims, or the status that explains why preemption does not help."""
         units = victim_units(self.cluster, [self.row], by_root=True, facts=self.framework.version.facts)
-        potential_victims = [victim_unit for victim_unit in units if victim_unit.priority < self.pod.priority]
+        potential_victims = [unit for unit in units if unit.priority < self.pod.priority]
         if not potential_victims:
             return self.no_victims_status
         undo_mark = self.cluster.mark()
@@ -67,38 +67,34 @@ class NodeVictimSearch(Struct, frozen=True):
             self.cluster.undo_to(undo_mark)
 
     def _select_victims(self, potential_victims: Sequence[VictimUnit]) -> NodeVictims | Status:
-        row_by_pod = {
-            pod: int(self.cluster.pods.node[pod]) for victim_unit in potential_victims for pod in victim_unit.pods
-        }
-        for victim_unit in potential_victims:
-            self._remove_unit(victim_unit)
+        row_by_pod = {pod: int(self.cluster.pods.node[pod]) for unit in potential_victims for pod in unit.pods}
+        for unit in potential_victims:
+            self._remove_unit(unit)
         if (status := self._filter_status()) is not None:
             return status
 
-        def try_reprieve(victim_unit: VictimUnit) -> bool:
-            for pod in victim_unit.pods:
+        def try_reprieve(unit: VictimUnit) -> bool:
+            for pod in unit.pods:
                 self.cluster.assume(pod, row_by_pod[pod])
             if self._filter_status() is None:
                 return True
-            self._remove_unit(victim_unit)
+            self._remove_unit(unit)
             return False
 
+        facts = self.framework.version.facts
         violating_units, non_violating_units, violating_pods = filter_units_with_pdb_violation(
-            self.cluster,
-            sort_units_by_importance(potential_victims),
-            stops_at_first=False,
-            facts=self.framework.version.facts,
+            self.cluster, sort_units_by_importance(potential_victims), stops_at_first=False, facts=facts
         )
         victims = reprieve_units(violating_units, non_violating_units, try_reprieve)
         if violating_units and non_violating_units:
             victims = sort_units_by_importance(victims)
         if not victims:
-            return all_reprieved_status(self.cluster.nodes.names[self.row], self.framework.version.facts)
-        pods = tuple(pod for victim_unit in victims for pod in victim_unit.pods)
+            return all_reprieved_status(self.cluster.nodes.names[self.row], facts)
+        pods = tuple(pod for unit in victims for pod in unit.pods)
         return pods, violating_pods.intersection(pods)
 
-    def _remove_unit(self, victim_unit: VictimUnit) -> None:
-        for pod in victim_unit.pods:
+    def _remove_unit(self, unit: VictimUnit) -> None:
+        for pod in unit.pods:
             self.cluster.remove(pod, for_good=False)
 
     def _filter_status(self) -> Status | None:
@@ -122,10 +118,5 @@ def merge_candidates(candidates: Candidates, extra_victims: Mapping[int, NodeVic
     rows = [row for row in row_order.tolist() if row in victims_by_row]
     victims = [pod for row in rows for pod in victims_by_row[row][0]]
     violates_pdb = [pod in victims_by_row[row][1] for row in rows for pod in victims_by_row[row][0]]
-    victim_offsets = np.cumsum([0, *(len(victims_by_row[row][0]) for row in rows)])
-    return Candidates(
-        np.array(rows, np.int64),
-        victim_offsets.astype(np.int64),
-        np.array(victims, np.int64),
-        np.array(violates_pdb, bool),
-    )
+    offsets = np.cumsum([0, *(len(victims_by_row[row][0]) for row in rows)]).astype(np.int64)
+    return Candidates(np.array(rows, np.int64), offsets, np.array(victims, np.int64), np.array(violates_pdb, bool))

@@ -42,10 +42,9 @@ def row_statuses(filter_phase: FilterPhase, rows: Ints) -> list[Status]:
         lacks_status[rejected_positions] = False
         needs_own_status[rejected_positions] = True
         for same_reason_group in _group_by_reasons(verdicts, rows[rejected_positions]):
-            status_by_position[rejected_positions[same_reason_group]] = filter_phase.row_status(
-                int(rows[rejected_positions[same_reason_group[0]]])
-            )
-            needs_own_status[rejected_positions[same_reason_group]] = False
+            same_positions = rejected_positions[same_reason_group]
+            status_by_position[same_positions] = filter_phase.row_status(int(rows[same_positions[0]]))
+            needs_own_status[same_positions] = False
     for position in np.flatnonzero(needs_own_status | lacks_status).tolist():
         status_by_position[position] = filter_phase.row_status(int(rows[position]))
     return list(status_by_position)

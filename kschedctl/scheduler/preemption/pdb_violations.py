@@ -61,15 +61,11 @@ def count_pdb_disruptions(cluster: ClusterState, victims: PotentialVictims, fact
     has_violated = np.zeros(len(victims.pods), bool)
     disruptions_used, is_violation = np.zeros(len(pdb), np.int64), np.zeros(len(pdb), bool)
     for round_number in range(int(round_by_pdb.max(initial=0)) + 1):
-        round_pair_indexes = np.flatnonzero(round_by_pdb[pdb] == round_number)
-        is_charged = is_counted[round_pair_indexes] & ~has_violated[victim[round_pair_indexes]]
-        disruptions_used[round_pair_indexes] = np.where(
-            is_charged, _running_count(is_charged, pdb[round_pair_indexes], row[round_pair_indexes]), 0
-        )
-        is_violation[round_pair_indexes] = is_charged & (
-            disruptions_used[round_pair_indexes] > disruptions_allowed[round_pair_indexes]
-        )
-        has_violated[victim[round_pair_indexes[is_violation[round_pair_indexes]]]] = True
+        pairs = np.flatnonzero(round_by_pdb[pdb] == round_number)
+        is_charged = is_counted[pairs] & ~has_violated[victim[pairs]]
+        disruptions_used[pairs] = np.where(is_charged, _running_count(is_charged, pdb[pairs], row[pairs]), 0)
+        is_violation[pairs] = is_charged & (disruptions_used[pairs] > disruptions_allowed[pairs])
+        has_violated[victim[pairs[is_violation[pairs]]]] = True
     return PdbDisruptions(index.pdbs, pdb, victim, disruptions_used, is_violation)
 
 

@@ -41,9 +41,8 @@ def _earliest_start_time(cluster: ClusterState, candidates: Candidates) -> Ints:
     priorities, first_victims = _victim_priorities(cluster, candidates), candidates.victim_offsets[:-1]
     highest_priorities = np.repeat(priorities[first_victims], np.diff(candidates.victim_offsets))
     victim_start_times = start_times(cluster, candidates.victims)
-    return np.minimum.reduceat(
-        np.where(priorities == highest_priorities, victim_start_times, NO_START_TIME), first_victims
-    )
+    highest_start_times = np.where(priorities == highest_priorities, victim_start_times, NO_START_TIME)
+    return np.minimum.reduceat(highest_start_times, first_victims)
 
 
 CRITERIA: tuple[Criterion, ...] = (

@@ -68,11 +68,9 @@ class Candidates(Mapping[int, Candidate]):
     @property
     def num_pdb_violations(self) -> npt.NDArray[np.int64]:
         """int64 (C,): the number of PDB violations on each node."""
-        return (
-            self.extender_violations
-            if self.extender_violations is not None
-            else self.sum_by_node(self.violates_pdb.astype(np.int64))
-        )
+        if self.extender_violations is not None:
+            return self.extender_violations
+        return self.sum_by_node(self.violates_pdb.astype(np.int64))
 
     def sum_by_node(self, victim_values: npt.NDArray[np.int64]) -> npt.NDArray[np.int64]:
         """Return the sums over the victims of each candidate: int64 (V,) -> (C,)."""
@@ -94,25 +92,20 @@ class Candidates(Mapping[int, Candidate]):
         victim_counts = np.diff(self.victim_offsets)[positions]
         offsets = np.append(0, np.cumsum(victim_counts))
         victims = np.arange(offsets[-1]) + np.repeat(self.victim_offsets[positions] - offsets[:-1], victim_counts)
-        pdb_violations = None if self.extender_violations is None else self.extender_violations[positions]
-        return Candidates(
-            self.rows[positions], offsets, self.victims[victims], self.violates_pdb[victims], pdb_violations
-        )
+        violations = None if self.extender_violations is None else self.extender_violations[positions]
+        return Candidates(self.rows[positions], offsets, self.victims[victims], self.violates_pdb[victims], violations)
 
     def with_rows(self, rows: npt.NDArray[np.int64], new_candidates: Candidates) -> Candidates:
         """Replace the candidates on `rows`, int64 (R,), with `new_candidates`.
 
         Neither side may have `extender_violations` counts.
         """
-        unchanged_candidates = self.on_rows(self.rows[~np.isin(self.rows, rows)])
+        kept = self.on_rows(self.rows[~np.isin(self.rows, rows)])
         return Candidates(
-            np.append(unchanged_candidates.rows, new_candidates.rows),
-            np.append(
-                unchanged_candidates.victim_offsets,
-                unchanged_candidates.victim_offsets[-1] + new_candidates.victim_offsets[1:],
-            ),
-            np.append(unchanged_candidates.victims, new_candidates.victims),
-            np.append(unchanged_candidates.violates_pdb, new_candidates.violates_pdb),
+            np.append(kept.rows, new_candidates.rows),
+            np.append(kept.victim_offsets, kept.victim_offsets[-1] + new_candidates.victim_offsets[1:]),
+            np.append(kept.victims, new_candidates.victims),
+            np.append(kept.violates_pdb, new_candidates.violates_pdb),
         )
 
     @property

@@ -39,21 +39,17 @@ def dry_run_preemption(
     has_group_pods = rows_with_group_pods(framework, cluster, potential_rows)
     select_victims = partial(_select_victims_on_nodes, framework, phase, pod, cluster)
     dry_run_cache = DryRunCache.for_cluster(cluster)
-    dry_run_result = dry_run_cache.dry_run(
-        framework, phase, pod, cluster, potential_rows[~has_group_pods], select_victims
-    )
+    result = dry_run_cache.dry_run(framework, phase, pod, cluster, potential_rows[~has_group_pods], select_victims)
     if not has_group_pods.any():
-        return dry_run_result
+        return result
     group_victims: dict[int, NodeVictims] = {}
     for row in potential_rows[has_group_pods].tolist():
         node_victims = NodeVictimSearch(framework, pod, cluster, row, NO_VICTIMS).run()
         if isinstance(node_victims, Status):
-            dry_run_result.failed[row] = node_victims
+            result.failed[row] = node_victims
         else:
             group_victims[row] = node_victims
-    return DryRunResult(
-        merge_candidates(dry_run_result.candidates, group_victims, potential_rows), dry_run_result.failed
-    )
+    return DryRunResult(merge_candidates(result.candidates, group_victims, potential_rows), result.failed)
 
 
 def _select_victims_on_nodes(
@@ -63,10 +59,10 @@ def _select_victims_on_nodes(
     victims = lower_priority_pods(cluster, pod, potential_rows)
     victim_count_by_row = np.bincount(victims.rows, minlength=len(potential_rows))
     without_victims = potential_rows[victim_count_by_row == 0]
-    failure_status_by_row = dict.fromkeys(without_victims.tolist(), NO_VICTIMS)
+    failed = dict.fromkeys(without_victims.tolist(), NO_VICTIMS)
     with_victims = np.flatnonzero(victim_count_by_row)
     if not len(with_victims):
-        return DryRunResult(Candidates.empty(), failure_status_by_row)
+        return DryRunResult(Candidates.empty(), failed)
     potential_rows = potential_rows[with_victims]
     victims = PotentialVictims(victims.pods, np.searchsorted(with_victims, victims.rows), victims.ranks)
     trial_rows = framework.hypothetical_rows(phase, cluster, potential_rows)
@@ -76,20 +72,17 @@ def _select_victims_on_nodes(
     for position in np.flatnonzero(filters.codes == Code.ERROR).tolist():
         status = filters.row_status(position)
         assert status is not None
-        failure_status_by_row[int(potential_rows[position])] = replace(
-            status, reasons=(filters.row_error(position) or "",)
-        )
+        failed[int(potential_rows[position])] = replace(status, reasons=(filters.row_error(position) or "",))
     rejected_positions = np.flatnonzero((filters.codes != 0) & (filters.codes != Code.ERROR))
-    failure_status_by_row.update(
-        zip(potential_rows[rejected_positions].tolist(), row_statuses(filters, rejected_positions), strict=True)
-    )
+    rejected_rows = potential_rows[rejected_positions].tolist()
+    failed.update(zip(rejected_rows, row_statuses(filters, rejected_positions), strict=True))
     feasible_positions = np.flatnonzero(filters.feasible)
     candidates, reprieved_rows = _reprieve_pods(
         framework, phase, pod, trial_rows.take(feasible_positions), _victims_on_rows(victims, feasible_positions)
     )
     for row in reprieved_rows.tolist():
-        failure_status_by_row[row] = all_reprieved_status(cluster.nodes.names[row], framework.version.facts)
-    return DryRunResult(candidates, failure_status_by_row)
+        failed[row] = all_reprieved_status(cluster.nodes.names[row], framework.version.facts)
+    return DryRunResult(candidates, failed)
 
 
 def lower_priority_pods(cluster: ClusterState, pod: PodRecord, potential_rows: Ints) -> PotentialVictims:
@@ -103,9 +96,8 @@ def lower_priority_pods(cluster: ClusterState, pod: PodRecord, potential_rows: I
 def _victims_on_rows(victims: PotentialVictims, kept_rows: Ints) -> PotentialVictims:
     """Keep the victims on the ascending rows `kept_rows`, and renumber those rows."""
     is_kept = np.isin(victims.rows, kept_rows)
-    return PotentialVictims(
-        victims.pods[is_kept], np.searchsorted(kept_rows, victims.rows[is_kept]), victims.ranks[is_kept]
-    )
+    new_rows = np.searchsorted(kept_rows, victims.rows[is_kept])
+    return PotentialVictims(victims.pods[is_kept], new_rows, victims.ranks[is_kept])
 
 
 def _reprieve_pods(
@@ -121,12 +113,10 @@ def _reprieve_pods(
         The candidates, and the nodes that turn out to need no eviction.
     """
     facts = framework.version.facts
-    ranked_by_importance = sort_by_importance(trial_rows.cluster, victims, facts)
-    violating_mask = pdb_violating_victims(trial_rows.cluster, ranked_by_importance, facts)
-    sort_order = np.lexsort((ranked_by_importance.ranks, ~violating_mask, ranked_by_importance.rows))
-    reprieve_order = PotentialVictims(
-        ranked_by_importance.pods[sort_order], ranked_by_importance.rows, ranked_by_importance.ranks
-    )
+    ranked = sort_by_importance(trial_rows.cluster, victims, facts)
+    violating_mask = pdb_violating_victims(trial_rows.cluster, ranked, facts)
+    sort_order = np.lexsort((ranked.ranks, ~violating_mask, ranked.rows))
+    reprieve_order = PotentialVictims(ranked.pods[sort_order], ranked.rows, ranked.ranks)
     node_rows, row_count = trial_rows.index, len(trial_rows)
     evicted_mask = np.zeros(len(reprieve_order.pods), bool)
     position_by_rank = np.full((int(reprieve_order.ranks.max(initial=-1)) + 1, row_count), -1, np.int64)
@@ -148,9 +138,8 @@ def _reprieve_pods(
     victim_counts = np.bincount(reprieve_order.rows[evicted_mask], minlength=row_count)
     victim_offsets = np.append(0, np.cumsum(victim_counts[victim_counts > 0]))
     violates_pdb = np.isin(victim_ids, reprieve_order.pods[violating_mask[sort_order]])
-    return Candidates(node_rows[victim_counts > 0], victim_offsets, victim_ids, violates_pdb), node_rows[
-        victim_counts == 0
-    ]
+    candidates = Candidates(node_rows[victim_counts > 0], victim_offsets, victim_ids, violates_pdb)
+    return candidates, node_rows[victim_counts == 0]
 
 
 def _ordered_victims(
@@ -165,7 +154,6 @@ def _ordered_victims(
     victim_count_by_row, violating_count = np.bincount(rows), np.bincount(rows, violating_mask)
     is_on_mixed_node = ((violating_count > 0) & (violating_count < victim_count_by_row))[rows[evicted_mask]]
     victim_ids = reprieve_order.pods[evicted_mask]
-    victim_ids[is_on_mixed_node] = sort_by_importance(
-        cluster, ranked_victims(victim_ids[is_on_mixed_node], rows[evicted_mask][is_on_mixed_node]), facts
-    ).pods
+    mixed_victims = ranked_victims(victim_ids[is_on_mixed_node], rows[evicted_mask][is_on_mixed_node])
+    victim_ids[is_on_mixed_node] = sort_by_importance(cluster, mixed_victims, facts).pods
     return victim_ids

@@ -97,20 +97,17 @@ def _importance_levels(
     importance_level = level_changes - np.repeat(level_changes[row_starts], row_ends - row_starts)
     level_counts = np.add.reduceat(starts_new_level, row_starts, dtype=np.int64) + 1 if len(row_starts) else row_starts
     has_long_ties = (row_ends - row_starts > INSERTION_LIMIT) & (level_counts < row_ends - row_starts)
-    return importance_level, list(
-        zip(row_starts[has_long_ties].tolist(), row_ends[has_long_ties].tolist(), strict=True)
-    )
+    tied_ranges = zip(row_starts[has_long_ties].tolist(), row_ends[has_long_ties].tolist(), strict=True)
+    return importance_level, list(tied_ranges)
 
 
-def _go_sort_order(importance_levels: list[int]) -> Ints:
+def _go_sort_order(levels: list[int]) -> Ints:
     """Return Go's sort order for pods with these levels. Odd levels mark pods without a start time."""
-    sort_order = list(range(len(importance_levels)))
+    sort_order = list(range(len(levels)))
 
     def is_more_important(x: int, y: int) -> bool:
         # Without start times, each pod is "earlier" than the other: the clock is read for x first, then for y.
-        return importance_levels[x] < importance_levels[y] or (
-            importance_levels[x] == importance_levels[y] and importance_levels[x] % 2 == 1
-        )
+        return levels[x] < levels[y] or (levels[x] == levels[y] and levels[x] % 2 == 1)
 
     go_sort(sort_order, is_more_important)
     return np.array(sort_order, np.int64)

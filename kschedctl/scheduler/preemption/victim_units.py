@@ -69,12 +69,10 @@ def _build_unit(
     if disrupted_together:
         pods = _scheduled_group_pods(cluster, disrupted_together[-1])
         unit_rank = 3 if isinstance(disrupted_together[-1], CompositePodGroup) else 2
-    priority_group = (
-        group_lineage[-1] if group_lineage and (by_root or disrupted_together) and not keeps_pod_priority else None
-    )
+    uses_group_priority = group_lineage and (by_root or disrupted_together) and not keeps_pod_priority
     return VictimUnit(
         pods=tuple(pods),
-        priority=pod.priority if priority_group is None else priority_group.spec.priority or 0,
+        priority=(group_lineage[-1].spec.priority or 0) if uses_group_priority else pod.priority,
         rank=unit_rank,
         start=int(start_times(cluster, pods).min()),
         discovery_order=discovery_order,
@@ -85,14 +83,9 @@ def _build_unit(
 def _scheduled_group_pods(cluster: ClusterState, group: AnyGroup) -> list[int]:
     """Return the pods of a group, and of all groups below it, that are on a node, in node order."""
     node, position = cluster.pods.node, cluster.pods.place
-    group_members = GroupMembers.for_cluster(cluster)
-    pods = [
-        pod
-        for leaf_key in _leaf_group_keys(cluster, group)
-        for pod in group_members.scheduled_pod_ids(leaf_key)
-        if node[pod] >= 0
-    ]
-    return sorted(pods, key=lambda pod: (int(node[pod]), int(position[pod])))
+    members = GroupMembers.for_cluster(cluster)
+    pods = (pod for leaf_key in _leaf_group_keys(cluster, group) for pod in members.scheduled_pod_ids(leaf_key))
+    return sorted((pod for pod in pods if node[pod] >= 0), key=lambda pod: (int(node[pod]), int(position[pod])))
 
 
 def _leaf_group_keys(cluster: ClusterState, group: AnyGroup) -> Iterator[GroupKey]:
@@ -108,14 +101,8 @@ def sort_units_by_importance(units: Sequence[VictimUnit]) -> list[VictimUnit]:
 
     def importance_key(unit: VictimUnit) -> tuple[int, int, int, int, str, int]:
         group_size = len(unit.pods) if unit.rank > 1 else 0
-        return (
-            -unit.priority,
-            -unit.rank,
-            -group_size,
-            unit.start,
-            unit.uid,
-            unit.discovery_order if unit.start == NO_START_TIME else 0,
-        )
+        discovery_order = unit.discovery_order if unit.start == NO_START_TIME else 0
+        return -unit.priority, -unit.rank, -group_size, unit.start, unit.uid, discovery_order
 
     sorted_units = list(units)
     go_sort(sorted_units, lambda left, right: importance_key(left) < importance_key(right))
