@@ -46,9 +46,7 @@ class AttachedVolumes:
         self._catalog = catalog
         self._counted_plugins = counted_plugins
         self._attachments_by_class: dict[tuple[int, CountedPlugins], PodAttachments] = {}
-        self._volume_attachments = [
-            _volume_attachment_drivers(node_name, catalog) for node_name in cluster.nodes.names
-        ]
+        self._volume_attachments = [_volume_attachment_drivers(name, catalog) for name in cluster.nodes.names]
         self._may_attach = np.zeros(0, bool)
         self._rebuild()
 

@@ -23,21 +23,19 @@ class AttachmentOverlay:
 
     def take(self, positions: Ints) -> AttachmentOverlay:
         """Return an independent copy of some of the rows, positions int64 (k,)."""
-        overlay_subset = AttachmentOverlay(self._attached_volumes, self._node_rows[positions])
-        overlay_subset._attached_deltas = {
-            driver: count_delta[positions] for driver, count_delta in self._attached_deltas.items()
-        }
+        subset = AttachmentOverlay(self._attached_volumes, self._node_rows[positions])
+        subset._attached_deltas = {driver: delta[positions] for driver, delta in self._attached_deltas.items()}
         new_rows = defaultdict(list)
         for new_row, old_row in enumerate(positions.tolist()):
             new_rows[old_row].append(new_row)
         for volume_name, deltas_by_row in self._pod_count_deltas.items():
-            overlay_subset._pod_count_deltas[volume_name] = {
-                new_row: count_delta for old_row, count_delta in deltas_by_row.items() for new_row in new_rows[old_row]
+            subset._pod_count_deltas[volume_name] = {
+                new_row: delta for old_row, delta in deltas_by_row.items() for new_row in new_rows[old_row]
             }
         for old_row, pods in self._error_pod_deltas.items():
             for new_row in new_rows[old_row]:
-                overlay_subset._error_pod_deltas[new_row].update(pods)
-        return overlay_subset
+                subset._error_pod_deltas[new_row].update(pods)
+        return subset
 
     def apply_pods(self, pods: Ints, sign: int) -> None:
         """Add (+1) or remove (-1) one pod per row: ids int64 (R,), or -1 if nothing changes."""
@@ -51,15 +49,11 @@ class AttachmentOverlay:
         pod_attachments = self._attached_volumes.pod_attachments(pod, node)
         if pod_attachments.error is not None:
             self._error_pod_deltas[row][pod] += sign
-        for volume_name, driver in pod_attachments.volumes.items():
-            old_pod_count = self._pod_count(volume_name, row)
-            new_pod_count = old_pod_count + sign
-            self._pod_count_deltas[volume_name][row] = new_pod_count - self._attached_volumes.pod_count(
-                volume_name, node
-            )
-            if not (old_pod_count and new_pod_count) and not self._attached_volumes.has_volume_attachment(
-                volume_name, node
-            ):
+        for volume, driver in pod_attachments.volumes.items():
+            old_count = self._pod_count(volume, row)
+            new_count = old_count + sign
+            self._pod_count_deltas[volume][row] = new_count - self._attached_volumes.pod_count(volume, node)
+            if not (old_count and new_count) and not self._attached_volumes.has_volume_attachment(volume, node):
                 if driver not in self._attached_deltas:
                     self._attached_deltas[driver] = np.zeros(len(self._node_rows), np.int64)
                 self._attached_deltas[driver][row] += sign

@@ -78,19 +78,16 @@ def attachable_volumes(
 def _usable_claim(
     claim_use: ClaimUse, pod: PodWithVolumes, catalog: StorageCatalog, *, strict: bool
 ) -> PersistentVolumeClaim | None:
-    if not claim_use.key.name:
+    key = claim_use.key
+    if not key.name:
         raise AttachmentError("PersistentVolumeClaim had no name")
-    claim = catalog.claims.get(claim_use.key)
+    claim = catalog.claims.get(key)
     if claim is None:
         if strict:
-            raise MissingClaimError(
-                f'looking up PVC {claim_use.key}: persistentvolumeclaim "{claim_use.key.name}" not found'
-            )
+            raise MissingClaimError(f'looking up PVC {key}: persistentvolumeclaim "{key.name}" not found')
         return None
     if claim_use.ephemeral and not is_owned_by(claim, pod):
-        raise AttachmentError(
-            f"PVC {claim_use.key} was not created for pod {pod.namespace}/{pod.name} (pod is not owner)"
-        )
+        raise AttachmentError(f"PVC {key} was not created for pod {pod.namespace}/{pod.name} (pod is not owner)")
     return claim
 
 
@@ -114,11 +111,9 @@ def _claim_driver_and_handle(
 
 
 def _pv_driver_and_handle(volume: PersistentVolume, counted_plugins: Collection[str]) -> tuple[str, str] | None:
-    csi_source = volume.spec.csi
-    if csi_source is not None:
-        return (
-            (csi_source.driver, csi_source.volume_handle) if csi_source.driver and csi_source.volume_handle else None
-        )
+    csi = volume.spec.csi
+    if csi is not None:
+        return (csi.driver, csi.volume_handle) if csi.driver and csi.volume_handle else None
     plugin = in_tree_plugin(volume.spec)
     if plugin is None or plugin.name not in counted_plugins:
         return None

@@ -239,9 +239,8 @@ class _DelayedBindingSearch:
         """Honor already selected nodes, then match existing PVs, then check provisioning."""
         for claim, node in self._claims_with_node:
             is_selected_node = self._binder.node_mask(node)
-            self.conflicts.append(
-                ClaimConflict(ConflictReason.SELECTED_ELSEWHERE, claim, self._feasible_mask & ~is_selected_node)
-            )
+            rejected_mask = self._feasible_mask & ~is_selected_node
+            self.conflicts.append(ClaimConflict(ConflictReason.SELECTED_ELSEWHERE, claim, rejected_mask))
             self._feasible_mask = self._feasible_mask & is_selected_node
         if not self._feasible_mask.any():
             return
@@ -294,6 +293,5 @@ def _claim_selector(claim: PersistentVolumeClaim) -> Selector | None:
     try:
         return parse_label_selector(claim.spec.selector)
     except SelectorError as error:
-        raise _UnmatchableError(
-            f"error creating internal label selector for claim: {claim_key(claim)}: {error}"
-        ) from error
+        message = f"error creating internal label selector for claim: {claim_key(claim)}: {error}"
+        raise _UnmatchableError(message) from error

@@ -114,9 +114,7 @@ class _NodeStorageColumns:
         if mask_by_plugins is None:
             counted_plugins = self.csi_nodes.counted_plugins(portworx_by_annotation=portworx_by_annotation)
             mask_by_plugins = {
-                plugins: np.fromiter(
-                    (node_plugins == plugins for node_plugins in counted_plugins), bool, len(counted_plugins)
-                )
+                plugins: np.array([node_plugins == plugins for node_plugins in counted_plugins], bool)
                 for plugins in dict.fromkeys(counted_plugins)
             }
             self._nodes_by_plugins[portworx_by_annotation] = mask_by_plugins

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from typing import Final
 from urllib.parse import urlsplit
 
-import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.pod_volumes import AwsElasticBlockStore, AzureDisk, GcePersistentDisk, Volume
@@ -100,16 +100,13 @@ def csi_volume_handle(plugin: InTreePlugin, source: Volume | PersistentVolumeSpe
 def _ebs_handle(volume_id: str) -> str:
     if not volume_id.startswith("aws://"):
         return volume_id
+    prefix = "failed to translate Kubernetes ID to EBS Volume ID"
     try:
         path = urlsplit(volume_id).path.strip("/")
     except ValueError as error:
-        raise TranslationError(
-            f"failed to translate Kubernetes ID to EBS Volume ID Invalid disk name ({volume_id}): {error}"
-        ) from error
+        raise TranslationError(f"{prefix} Invalid disk name ({volume_id}): {error}") from error
     if re.fullmatch(r"vol-[^/]*", path) is None:
-        raise TranslationError(
-            f"failed to translate Kubernetes ID to EBS Volume ID Invalid format for AWS volume ({volume_id})"
-        )
+        raise TranslationError(f"{prefix} Invalid format for AWS volume ({volume_id})")
     return path
 
 
@@ -121,20 +118,17 @@ def _pd_handle(name: str, labels: Mapping[str, str]) -> str:
 
 
 def _region_from_zones(zones: list[str]) -> str:
+    prefix = "failed to get region from zones"
     regions = set()
     for zone in zones:
         zone_parts = zone.split("-")
         if len(zone_parts) != 3:
-            raise TranslationError(
-                "failed to get region from zones: zone in unexpected format, "
-                f"expected: {{locale}}-{{region}}-{{zone}}, got: {zone}"
-            )
+            expected_format = "{locale}-{region}-{zone}"
+            raise TranslationError(f"{prefix}: zone in unexpected format, expected: {expected_format}, got: {zone}")
         regions.add("-".join(zone_parts[:2]))
     if len(regions) != 1:
         region_list = " ".join(f"{region}:{{}}" for region in sorted(regions))
-        raise TranslationError(
-            f"failed to get region from zones: multiple or no regions gotten from zones, got: map[{region_list}]"
-        )
+        raise TranslationError(f"{prefix}: multiple or no regions gotten from zones, got: map[{region_list}]")
     return regions.pop()
 
 
@@ -173,15 +167,13 @@ def translated_affinity(plugin: InTreePlugin, volume: PersistentVolume) -> NodeS
 
 def _topology_labels(selector: NodeSelector | None, labels: Mapping[str, str]) -> tuple[str, str]:
     """Return the zone and region keys, GA or beta, that the PV uses."""
-    ga_labels, beta_labels = (ZONE, REGION), (BETA_ZONE, BETA_REGION)
     selector_keys = {expression.key for expression in _expressions(selector)}
-    for label_pair in (ga_labels, beta_labels):
-        if label_pair[0] in selector_keys:
-            return label_pair
-    for label_pair in (ga_labels, beta_labels):
-        if label_pair[0] in labels:
-            return label_pair
-    return ga_labels
+    for keys in (selector_keys, labels):
+        if ZONE in keys:
+            return ZONE, REGION
+        if BETA_ZONE in keys:
+            return BETA_ZONE, BETA_REGION
+    return ZONE, REGION
 
 
 def _expressions(selector: NodeSelector | None) -> list[NodeSelectorRequirement]:
@@ -199,13 +191,8 @@ def _with_key_replaced(selector: NodeSelector | None, label_key: str, new_key: s
         return None
 
     def with_renamed_key(term: NodeSelectorTerm) -> NodeSelectorTerm:
-        return msgspec.structs.replace(
-            term,
-            match_expressions=tuple(
-                msgspec.structs.replace(expression, key=new_key) if expression.key == label_key else expression
-                for expression in term.match_expressions
-            ),
-        )
+        renamed = (replace(expr, key=new_key) if expr.key == label_key else expr for expr in term.match_expressions)
+        return replace(term, match_expressions=tuple(renamed))
 
     return NodeSelector(node_selector_terms=tuple(with_renamed_key(term) for term in selector.node_selector_terms))
 
@@ -213,9 +200,5 @@ def _with_key_replaced(selector: NodeSelector | None, label_key: str, new_key: s
 def _with_expression(selector: NodeSelector | None, label_key: str, values: list[str]) -> NodeSelector:
     added_requirement = NodeSelectorRequirement(key=label_key, operator="In", values=tuple(values))
     terms = (selector.node_selector_terms if selector is not None else ()) or (NodeSelectorTerm(),)
-    return NodeSelector(
-        node_selector_terms=tuple(
-            msgspec.structs.replace(term, match_expressions=(*term.match_expressions, added_requirement))
-            for term in terms
-        )
-    )
+    new_terms = tuple(replace(term, match_expressions=(*term.match_expressions, added_requirement)) for term in terms)
+    return NodeSelector(node_selector_terms=new_terms)

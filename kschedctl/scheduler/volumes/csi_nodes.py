@@ -58,14 +58,12 @@ class CsiNodeColumns:
         Args:
             portworx_by_annotation: Whether Portworx counts only where the CSINode lists it, as in 1.34.
         """
-        portworx_migrated = (
-            self.migrated_nodes(PORTWORX) if portworx_by_annotation else np.ones(len(self._nodes), bool)
-        )
+        counts_portworx = self.migrated_nodes(PORTWORX) if portworx_by_annotation else np.ones(len(self._nodes), bool)
         return [
             (COUNTED_PLUGINS if with_portworx else COUNTED_PLUGINS - {PORTWORX.name})
             if node is not None
             else frozenset()
-            for node, with_portworx in zip(self._nodes, portworx_migrated, strict=True)
+            for node, with_portworx in zip(self._nodes, counts_portworx, strict=True)
         ]
 
     def migrated_nodes(self, plugin: InTreePlugin) -> Mask:

@@ -21,9 +21,8 @@ def storage_hint(pod: PodWithVolumes, catalog: StorageCatalog) -> str | None:
 def first_claim_with_missing_pv(pod: PodWithVolumes, catalog: StorageCatalog) -> PersistentVolumeClaim | None:
     """Return the pod's first PVC whose PV is missing. All of its PVCs must exist."""
     claims = (catalog.claims[claim_use.key] for claim_use in claim_uses(pod))
-    return next(
-        (claim for claim in claims if claim.spec.volume_name and claim.spec.volume_name not in catalog.volumes), None
-    )
+    claims_with_volume = (claim for claim in claims if claim.spec.volume_name)
+    return next((claim for claim in claims_with_volume if claim.spec.volume_name not in catalog.volumes), None)
 
 
 def _unusable_claim_hint(unusable_claim: UnusableClaim, catalog: StorageCatalog) -> str:

@@ -58,32 +58,23 @@ def _describe_requirement(requirement: Requirement) -> str:
 
 def conflict_group_key(conflict: ClaimConflict, binder: VolumeBinder, row: int) -> str:
     """Return the grouping key for a finding, which is the same on all nodes with that problem."""
-    claim = conflict.claim
+    claim, class_name = conflict.claim, claim_class_name(conflict.claim)
+    volume_name = claim.spec.volume_name
     match conflict.reason:
         case ConflictReason.VOLUME_MISSING:
-            return f"PV {claim.spec.volume_name} does not exist"
+            return f"PV {volume_name} does not exist"
         case ConflictReason.VOLUME_UNREACHABLE:
-            return (
-                f"PV {claim.spec.volume_name} is only reachable "
-                f"{_describe_node_affinity(claim.spec.volume_name, binder.catalog)}"
-            )
+            return f"PV {volume_name} is only reachable {_describe_node_affinity(volume_name, binder.catalog)}"
         case ConflictReason.SELECTED_ELSEWHERE:
             return f"PVC {claim.name} is being provisioned on node {binder.selected_node(claim)}"
         case ConflictReason.NOT_PROVISIONED:
-            return f"No PV of StorageClass {claim_class_name(claim)} matches PVC {claim.name}"
+            return f"No PV of StorageClass {class_name} matches PVC {claim.name}"
         case ConflictReason.OUTSIDE_TOPOLOGY:
-            return (
-                f"StorageClass {claim_class_name(claim)} provisions only "
-                f"{_describe_allowed_topology(conflict, binder.catalog)}"
-            )
+            return f"StorageClass {class_name} provisions only {_describe_allowed_topology(conflict, binder.catalog)}"
         case ConflictReason.NOT_ENOUGH_SPACE:
-            class_name = claim_class_name(claim)
-            has_published_capacity = binder.provisioning(class_name).max_volume_sizes[row] != NO_CAPACITY
-            return (
-                f"{CLASS_STORAGE_PREFIX}{class_name}"
-                if has_published_capacity
-                else f"StorageClass {class_name} has no CSIStorageCapacity"
-            )
+            if binder.provisioning(class_name).max_volume_sizes[row] == NO_CAPACITY:
+                return f"StorageClass {class_name} has no CSIStorageCapacity"
+            return f"{CLASS_STORAGE_PREFIX}{class_name}"
 
 
 def capacity_shortfall(conflict: ClaimConflict, binder: VolumeBinder, row: int) -> tuple[int, int] | None:
@@ -101,11 +92,8 @@ def describe_conflict(conflict: ClaimConflict, binder: VolumeBinder, row: int) -
         case ConflictReason.VOLUME_MISSING:
             return f"{claim_label} is bound to PV {claim.spec.volume_name}, which does not exist"
         case ConflictReason.VOLUME_UNREACHABLE:
-            volume_name = claim.spec.volume_name
-            return (
-                f"{claim_label} is bound to PV {volume_name}, which is only reachable "
-                f"{_describe_node_affinity(volume_name, binder.catalog)}"
-            )
+            location = _describe_node_affinity(claim.spec.volume_name, binder.catalog)
+            return f"{claim_label} is bound to PV {claim.spec.volume_name}, which is only reachable {location}"
         case ConflictReason.SELECTED_ELSEWHERE:
             return f"{claim_label} is being provisioned on node {binder.selected_node(claim)}"
         case ConflictReason.NOT_PROVISIONED:
@@ -140,9 +128,7 @@ def _describe_no_match(conflict: ClaimConflict, binder: VolumeBinder, row: int) 
 
 def _describe_mismatches(pool: VolumePool, conflict: ClaimConflict, row: int) -> str:
     mismatches = pool.mismatches_by_reason(conflict.claim, row)
-    return "; ".join(
-        f"{_format_volume_names(volume_names)} {reason}" for reason, volume_names in mismatches.items() if volume_names
-    )
+    return "; ".join(f"{_format_volume_names(names)} {reason}" for reason, names in mismatches.items() if names)
 
 
 def _format_volume_names(volume_names: list[str]) -> str:

@@ -62,10 +62,8 @@ class Provisioning:
 
     def options_for(self, claim: PersistentVolumeClaim) -> ProvisionOptions:
         """Return where a PVC can be provisioned. As upstream, other PVCs do not reduce the capacity."""
-        raw_quantity = claim.spec.resources.requests.get("storage")
-        requested_bytes = (
-            None if raw_quantity is None or not self._checks_capacity else parse_quantity(raw_quantity).value()
-        )
+        raw_quantity = claim.spec.resources.requests.get("storage") if self._checks_capacity else None
+        requested_bytes = None if raw_quantity is None else parse_quantity(raw_quantity).value()
         # Sizes that fit the same set of capacities share one offer.
         size_bucket = None if requested_bytes is None else bisect_left(self._size_limits, requested_bytes)
         provision_options = self._options_cache.get(size_bucket)
@@ -86,12 +84,8 @@ class Provisioning:
         ]
         for i in reversed(range(len(fitting_capacities))):
             capacity_index[self._topology.matching_rows(fitting_capacities[i][0])] = i
-        return ProvisionOptions(
-            has_provisioner,
-            self._allowed_nodes,
-            tuple(storage_capacity for _, storage_capacity in fitting_capacities),
-            capacity_index,
-        )
+        capacities = tuple(storage_capacity for _, storage_capacity in fitting_capacities)
+        return ProvisionOptions(has_provisioner, self._allowed_nodes, capacities, capacity_index)
 
     @cached_property
     def max_volume_sizes(self) -> Ints:

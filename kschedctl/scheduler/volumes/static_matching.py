@@ -45,11 +45,9 @@ class Reservations:
     def _refresh(self, volume_names: Iterable[str]) -> None:
         """Refresh the named PVs, skipping those in other pools."""
         for name in volume_names:
-            volume_index = self._index_by_name.get(name)
-            if volume_index is not None:
-                self._set_reference(
-                    volume_index, self._assumed_bindings.claim_by_volume.get(name, self._claim_refs[volume_index])
-                )
+            index = self._index_by_name.get(name)
+            if index is not None:
+                self._set_reference(index, self._assumed_bindings.claim_by_volume.get(name, self._claim_refs[index]))
 
     @property
     def claimed(self) -> Mask:
@@ -59,12 +57,8 @@ class Reservations:
     def reserved_for(self, claim: PersistentVolumeClaim) -> list[int]:
         """Return the indices of the PVs reserved for this PVC, sorted by name."""
         key, uid = claim_key(claim), claim_uid(claim)
-        volume_indexes = self._indexes_by_claim.get(key, ())
-        matching_indexes = [
-            i
-            for i in volume_indexes
-            if (claim_reference := self._current_refs[i]) is not None and claim_reference.matches(key, uid)
-        ]
+        references = ((i, self._current_refs[i]) for i in self._indexes_by_claim.get(key, ()))
+        matching_indexes = [i for i, reference in references if reference is not None and reference.matches(key, uid)]
         return sorted(matching_indexes, key=lambda i: self._volumes[i].name)
 
     def _set_reference(self, volume_index: int, claim_reference: ClaimReference | None) -> None:
@@ -97,28 +91,17 @@ class VolumePool:
     def __init__(
         self, volumes: Sequence[PersistentVolume], topology: NodeTopology, assumed_bindings: AssumedBindings
     ) -> None:
-        self.volumes = tuple(
-            sorted(
-                volumes,
-                key=lambda persistent_volume: (volume_capacity(persistent_volume).nano, persistent_volume.name),
-            )
-        )
+        self.volumes = tuple(sorted(volumes, key=lambda volume: (volume_capacity(volume).nano, volume.name)))
         self._topology = topology
         self._reservations = Reservations(self.volumes, assumed_bindings)
         self._volume_sizes = [volume_capacity(volume).nano for volume in self.volumes]
-        self._available_mask = self._to_mask(
-            [persistent_volume.status.phase == "Available" for persistent_volume in self.volumes]
-        )
-        self._deleted_mask = self._to_mask(
-            [persistent_volume.metadata.deletion_timestamp is not None for persistent_volume in self.volumes]
-        )
-        mode_keys = [_mode_key(persistent_volume) for persistent_volume in self.volumes]
+        self._available_mask = self._to_mask([volume.status.phase == "Available" for volume in self.volumes])
+        self._deleted_mask = self._to_mask([volume.metadata.deletion_timestamp is not None for volume in self.volumes])
+        mode_keys = [_mode_key(volume) for volume in self.volumes]
         self._mode_keys = list(dict.fromkeys(mode_keys))
         index_by_key = {mode_key: i for i, mode_key in enumerate(self._mode_keys)}
         self._masks_by_selector: dict[Selector, Mask] = {}
-        self._mode_key_index = np.fromiter(
-            (index_by_key[mode_key] for mode_key in mode_keys), np.int64, len(mode_keys)
-        )
+        self._mode_key_index = np.array([index_by_key[mode_key] for mode_key in mode_keys], np.int64)
 
     def _to_mask(self, volume_flags: list[bool]) -> Mask:
         return np.fromiter(volume_flags, bool, len(volume_flags))
@@ -138,9 +121,8 @@ class VolumePool:
         """
         reservations = self._reservations.sync()
         suitable_mask = self._matches_size_and_mode(claim)
-        volume_by_node = self._smallest_per_node(
-            suitable_mask & self._available_for(claim, selector) & ~reservations.claimed, already_matched
-        )
+        candidates = suitable_mask & self._available_for(claim, selector) & ~reservations.claimed
+        volume_by_node = self._smallest_per_node(candidates, already_matched)
         undecided_nodes = np.ones(self._topology.count, bool)
         for volume_index in reservations.reserved_for(claim):
             if suitable_mask[volume_index]:
@@ -149,9 +131,8 @@ class VolumePool:
                 for earlier_matches in already_matched:
                     affected_nodes &= earlier_matches != volume_index
                 reachable_mask = self._topology.mask(self._affinity_terms[volume_index])
-                volume_by_node = np.where(
-                    affected_nodes, np.where(reachable_mask, volume_index, NO_VOLUME), volume_by_node
-                )
+                reserved_volume_by_node = np.where(reachable_mask, volume_index, NO_VOLUME)
+                volume_by_node = np.where(affected_nodes, reserved_volume_by_node, volume_by_node)
                 undecided_nodes &= ~affected_nodes
         return volume_by_node
 
@@ -165,19 +146,15 @@ class VolumePool:
         selector = None if claim.spec.selector is None else parse_label_selector(claim.spec.selector)
         match_labels = claim.spec.selector.match_labels if claim.spec.selector else {}
         labels = ",".join(f"{key}={value}" for key, value in match_labels.items())
+        released_mask = self._to_mask([volume.status.phase == "Released" for volume in self.volumes])
+        unselected_mask = ~unexplained_mask if selector is None else ~self._matches_selector(selector)
         volumes_by_reason = {}
         for reason, mask in (
-            (
-                "Released, with its old claimRef",
-                self._to_mask([persistent_volume.status.phase == "Released" for persistent_volume in self.volumes]),
-            ),
+            ("Released, with its old claimRef", released_mask),
             ("bound to another PVC", claimed_mask),
             ("too small", self._to_mask([size < requested_storage(claim).nano for size in self._volume_sizes])),
             ("not available", ~self._available_mask),
-            (
-                f"not matching the PVC's selector {labels}".rstrip(),
-                ~unexplained_mask if selector is None else ~self._matches_selector(selector),
-            ),
+            (f"not matching the PVC's selector {labels}".rstrip(), unselected_mask),
             ("not reachable", ~reachable_mask[self._affinity_id_by_volume]),
             ("with another access mode, volume mode or attributes class", unexplained_mask),
         ):
@@ -220,9 +197,8 @@ class VolumePool:
         if not len(volume_indexes):
             return np.full(self._topology.count, NO_VOLUME)
         affinity_starts = np.flatnonzero(np.r_[True, affinity_ids[1:] != affinity_ids[:-1]])
-        rank_in_affinity = np.arange(len(volume_indexes)) - np.repeat(
-            affinity_starts, np.diff(np.r_[affinity_starts, len(volume_indexes)])
-        )
+        affinity_sizes = np.diff(np.r_[affinity_starts, len(volume_indexes)])
+        rank_in_affinity = np.arange(len(volume_indexes)) - np.repeat(affinity_starts, affinity_sizes)
         positions, rows = self._volume_node_pairs(volume_indexes[rank_in_affinity <= len(already_matched)])
         for earlier_matches in already_matched:
             is_unmatched = earlier_matches[rows] != positions
@@ -237,19 +213,14 @@ class VolumePool:
         affinity_ids = self._affinity_id_by_volume[volume_indexes]
         affinity_starts, node_counts = (self._affinity_offsets[affinity_ids], self._affinity_node_counts[affinity_ids])
         offsets = np.arange(node_counts.sum()) - np.repeat(np.cumsum(node_counts) - node_counts, node_counts)
-        return np.repeat(volume_indexes, node_counts), self._affinity_rows[
-            np.repeat(affinity_starts, node_counts) + offsets
-        ]
+        rows = self._affinity_rows[np.repeat(affinity_starts, node_counts) + offsets]
+        return np.repeat(volume_indexes, node_counts), rows
 
     @cached_property
     def _affinity_terms(self) -> list[TopologyTerms]:
         """Each volume's node affinity terms. Static matching never translates in-tree volumes."""
-        return [
-            affinity_terms(
-                persistent_volume.spec.node_affinity.required if persistent_volume.spec.node_affinity else None
-            )
-            for persistent_volume in self.volumes
-        ]
+        affinities = (volume.spec.node_affinity for volume in self.volumes)
+        return [affinity_terms(affinity.required if affinity else None) for affinity in affinities]
 
     @cached_property
     def _affinity_ids(self) -> dict[TopologyTerms, int]:
@@ -259,11 +230,7 @@ class VolumePool:
     @cached_property
     def _affinity_id_by_volume(self) -> Ints:
         """int64 (P,): the index of each volume's reach."""
-        return np.fromiter(
-            (self._affinity_ids[topology_terms] for topology_terms in self._affinity_terms),
-            np.int64,
-            len(self.volumes),
-        )
+        return np.array([self._affinity_ids[terms] for terms in self._affinity_terms], np.int64)
 
     @cached_property
     def _volumes_by_affinity(self) -> Ints:

@@ -95,10 +95,8 @@ class NodeTopology:
         """Return the rows that match one of the terms, int64, ascending, read-only."""
         rows = self._rows_by_terms.get(terms)
         if rows is None:
-            rows_per_term = [self._rows_matching_term(term) for term in terms]
-            rows = (
-                rows_per_term[0] if len(rows_per_term) == 1 else np.unique(np.concatenate([_NO_ROWS, *rows_per_term]))
-            )
+            term_rows = [self._rows_matching_term(term) for term in terms]
+            rows = term_rows[0] if len(term_rows) == 1 else np.unique(np.concatenate([_NO_ROWS, *term_rows]))
             self._rows_by_terms[terms] = rows
         return rows
 
@@ -110,13 +108,9 @@ class NodeTopology:
 
     def _rows_matching_term(self, term: tuple[Requirement, ...]) -> Ints:
         if len(term) == 1 and term[0].operator == "In":
-            rows_by_label_value = self._label_value_index(term[0].key)
-            rows_per_value = [
-                rows_by_label_value[value] for value in sorted(set(term[0].values)) if value in rows_by_label_value
-            ]
-            return (
-                rows_per_value[0] if len(rows_per_value) == 1 else np.sort(np.concatenate([_NO_ROWS, *rows_per_value]))
-            )
+            rows_by_value = self._label_value_index(term[0].key)
+            value_rows = [rows_by_value[value] for value in sorted(set(term[0].values)) if value in rows_by_value]
+            return value_rows[0] if len(value_rows) == 1 else np.sort(np.concatenate([_NO_ROWS, *value_rows]))
         mask = np.ones(self._node_count, bool)
         for requirement in term:
             mask &= self._nodes.match_requirement(requirement)

@@ -35,12 +35,9 @@ def utilizations(binding_result: BindingResult, row: int) -> tuple[int, ...]:
                 class_name = provision.claim.spec.storage_class_name or ""
                 requested_by_class[class_name] += requested_storage(provision.claim).value()
                 # The last PVC of a StorageClass wins, because upstream assigns here instead of adding.
-                capacity_by_class[class_name] = parse_quantity(
-                    provision.options.capacities[capacity_index].capacity or 0
-                ).value()
-    return tuple(
-        _percent(requested_by_class[class_name], capacity_by_class[class_name]) for class_name in requested_by_class
-    )
+                raw_capacity = provision.options.capacities[capacity_index].capacity
+                capacity_by_class[class_name] = parse_quantity(raw_capacity or 0).value()
+    return tuple(_percent(requested, capacity_by_class[name]) for name, requested in requested_by_class.items())
 
 
 def _percent(requested_bytes: int, capacity_bytes: int) -> int:

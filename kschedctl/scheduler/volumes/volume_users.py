@@ -42,16 +42,12 @@ class VolumeUsers:
     def pods_using(self, claim: ClaimKey) -> list[int]:
         """Return the ids of the pods on nodes that use a claim."""
         classes = self._pods.classes
-        pod_classes = [
-            class_index
-            for class_index in self.volume_counts_for_claim(claim.name)
-            if classes[class_index].namespace == claim.namespace
-        ]
+        class_indexes = self.volume_counts_for_claim(claim.name)
+        pod_classes = [index for index in class_indexes if classes[index].namespace == claim.namespace]
         if not pod_classes:
             return []
-        pod_ids: list[int] = np.flatnonzero(
-            np.isin(self._pods.pod_class, pod_classes) & (self._pods.node >= 0)
-        ).tolist()
+        uses_claim = np.isin(self._pods.pod_class, pod_classes)
+        pod_ids: list[int] = np.flatnonzero(uses_claim & (self._pods.node >= 0)).tolist()
         return pod_ids
 
     def conflicting_classes(self, disks: Sequence[LegacyDisk]) -> Ints:

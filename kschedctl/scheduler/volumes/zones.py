@@ -93,9 +93,7 @@ def _unbound_problem(claim: PersistentVolumeClaim, catalog: StorageCatalog) -> U
 def _volume_constraints(volume: PersistentVolume, claim: ClaimKey) -> list[ZoneConstraint]:
     constraints = []
     for label_key in TOPOLOGY_LABELS:
-        label_values = [
-            label_value.strip() for label_value in volume.metadata.labels.get(label_key, "").split(ZONE_SEPARATOR)
-        ]
+        label_values = [value.strip() for value in volume.metadata.labels.get(label_key, "").split(ZONE_SEPARATOR)]
         if all(label_values):  # a label with an empty part is ignored
             constraints.append(ZoneConstraint(claim, volume.name, label_key, tuple(sorted(set(label_values)))))
     return constraints
@@ -110,11 +108,9 @@ def violating_nodes(constraint: ZoneConstraint, nodes: NodeLabelColumns) -> Mask
     ga_label = _GA_LABEL_BY_BETA.get(constraint.key)
     if ga_label is not None:
         lacks_beta_label = nodes.match_requirement(Requirement(constraint.key, "DoesNotExist"))
-        in_zone_mask = in_zone_mask | (
-            lacks_beta_label & nodes.match_requirement(Requirement(ga_label, "In", constraint.values))
-        )
-    has_topology_label = np.logical_or.reduce(
-        [nodes.match_requirement(Requirement(label_key, "Exists")) for label_key in TOPOLOGY_LABELS]
-    )
+        matches_ga_label = nodes.match_requirement(Requirement(ga_label, "In", constraint.values))
+        in_zone_mask = in_zone_mask | (lacks_beta_label & matches_ga_label)
+    label_masks = [nodes.match_requirement(Requirement(key, "Exists")) for key in TOPOLOGY_LABELS]
+    has_topology_label = np.logical_or.reduce(label_masks)
     violating_mask: Mask = has_topology_label & ~in_zone_mask
     return violating_mask
