@@ -77,7 +77,7 @@ class DeviceClaims:
     def __init__(self, name: str, context: PluginContext) -> None:
         self.name = name
         self.context = context
-        self._dra_features = features_from_gates(context.gates.enabled, context.facts.devices)
+        self._features = features_from_gates(context.gates.enabled, context.facts.devices)
         self._allocatable_cache = AllocatableGroupCache()
         self._selector_cache = NodeSelectorCache()
         binding_timeout = None if context.args is None else context.args.binding_timeout
@@ -90,16 +90,16 @@ class DeviceClaims:
             return None
         group = self._group_claims(pod, cluster)
         owner_uids = () if group is None else (group.uid,)
-        claims = resolve_pod_claims(pod.pod, self._claim_tracker(cluster).find, self._dra_features.rules, owner_uids)
+        claims = resolve_pod_claims(pod.pod, self._claim_tracker(cluster).find, self._features.rules, owner_uids)
         return claims.message if isinstance(claims, DeviceClaimProblem) else None
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[DeviceClaimState]:
         """Compute the claims. Skip if the pod needs none."""
-        claim_tracker = self._claim_tracker(cluster)
+        tracker = self._claim_tracker(cluster)
         claims = pre_filter(
             pod.pod,
             _pod_requests(pod, cluster),
-            claim_tracker,
+            tracker,
             self._group_claims(pod, cluster),
             in_flight_anywhere=self.context.facts.group_cycle is GroupCycle.OF_MEMBERS,
         )
@@ -108,18 +108,13 @@ class DeviceClaims:
         if isinstance(claims, DeviceClaimProblem):
             return PreFilterResult(status=_problem_status(claims))
         state = DeviceClaimState(
-            claims,
-            claim_tracker,
-            self._allocatable_cache,
-            self._selector_cache,
-            cluster.looked_at,
-            self._binding_timeout,
+            claims, tracker, self._allocatable_cache, self._selector_cache, cluster.looked_at, self._binding_timeout
         )
         return PreFilterResult(state)
 
     def filter(self, state: DeviceClaimState, rows: Rows) -> Verdicts:
         """Reject rows that lack the requested devices or cannot access the allocated ones."""
-        if self._dra_features.node_allocatable:
+        if self._features.node_allocatable:
             return self._filter_with_node_resources(state, rows)
         status_codes = np.zeros(len(rows), np.uint8)
         mask_by_reason: dict[Reason, npt.NDArray[np.bool_]] = {}
@@ -135,11 +130,7 @@ class DeviceClaims:
             status_codes[row_group] = _CODE_BY_NAME[node_result.problem.code]
             reason = row_reason if node_result.is_node_specific else node_result.problem.message
             mask_by_reason.setdefault(reason, np.zeros(len(rows), bool))[row_group] = True
-        return (
-            Verdicts(status_codes, tuple((mask, reason) for reason, mask in mask_by_reason.items()))
-            if mask_by_reason
-            else PASS
-        )
+        return _verdicts(status_codes, mask_by_reason)
 
     def _filter_with_node_resources(self, state: DeviceClaimState, rows: Rows) -> Verdicts:
         """Filter node by node when devices consume node resources, since that depends on each node's pods."""
@@ -152,11 +143,7 @@ class DeviceClaims:
             status_codes[row] = rejection[0]
             for reason in rejection[1]:
                 mask_by_reason.setdefault(reason, np.zeros(len(rows), bool))[row] = True
-        return (
-            Verdicts(status_codes, tuple((mask, reason) for reason, mask in mask_by_reason.items()))
-            if mask_by_reason
-            else PASS
-        )
+        return _verdicts(status_codes, mask_by_reason)
 
     def _row_rejection(self, state: DeviceClaimState, rows: Rows, row: int) -> Rejection | None:
         node = rows.node(row)
@@ -166,18 +153,13 @@ class DeviceClaims:
             return _CODE_BY_NAME[sharing_problem.code], (sharing_problem.message,)
         node_result = state.evaluate_node(node)
         node_fit = node_result if isinstance(node_result, NodeFit) else node_result.fit
-        if node_fit is not node_result and self._dra_features.rules.node_costs_by_container:
+        if node_fit is not node_result and self._features.rules.node_costs_by_container:
             node_fit = None  # an unreachable claim is reported first
-        device_usage = (
-            () if node_fit is None else state.node_resource_accounting.claim_statuses(state.claims, node_fit, node)
-        )
+        device_usage = _device_usage(state, node_fit, node)
         if isinstance(device_usage, DeviceClaimProblem):
             return _CODE_BY_NAME[device_usage.code], (device_usage.message,)
-        rejection = (
-            check_node_resources(state.claims.pod, device_usage, self._dra_features.rules, rows, row)
-            if device_usage
-            else None
-        )
+        rules = self._features.rules
+        rejection = check_node_resources(state.claims.pod, device_usage, rules, rows, row) if device_usage else None
         if rejection is not None or isinstance(node_result, NodeFit):
             return rejection
         if rows.undecided is None or rows.undecided[row]:
@@ -208,10 +190,10 @@ class DeviceClaims:
     def score(self, state: DeviceClaimState, rows: Rows) -> Scores | Status:
         """Favor nodes that satisfy earlier `firstAvailable` alternatives. Scores are 0 if Filter did not run."""
         scores = np.zeros(len(rows), np.int64)
-        rules = self._dra_features.rules
+        rules = self._features.rules
         if state is None or not self._is_filter_enabled:
             return scores
-        if rules.score_requires_prioritized_list and not self._dra_features.prioritized_list:
+        if rules.score_requires_prioritized_list and not self._features.prioritized_list:
             return scores
         for row_group, node_result in state.evaluate_rows(rows, rows.present):
             if isinstance(node_result, NodeFit):
@@ -225,16 +207,13 @@ class DeviceClaims:
         """Check that Filter found devices for all claims."""
         if state is None:
             return None
-        node_result = self._filter_result(state, cluster.nodes.objects[row])
+        node = cluster.nodes.objects[row]
+        node_result = self._filter_result(state, node)
         problem = node_result.problem if isinstance(node_result, NodeRejection) else reserve(state.claims, node_result)
         if problem is not None:
             return _problem_status(problem)
-        if self._dra_features.node_allocatable and isinstance(node_result, NodeFit):
-            self._add_device_usage(
-                pod,
-                state.node_resource_accounting.claim_statuses(state.claims, node_result, cluster.nodes.objects[row]),
-                cluster,
-            )
+        if self._features.node_allocatable and isinstance(node_result, NodeFit):
+            self._add_device_usage(pod, _device_usage(state, node_result, node), cluster)
         return None
 
     def reserve_unfiltered(self, state: DeviceClaimState) -> Status | None:
@@ -258,7 +237,7 @@ class DeviceClaims:
         """Add the node resources that an assumed pod's devices consume to its usage."""
         assumed_pod = cluster.pods.records[pod.id].pod
         if not isinstance(device_usage, DeviceClaimProblem):
-            status = status_with_devices(assumed_pod, device_usage, self._dra_features.rules)
+            status = status_with_devices(assumed_pod, device_usage, self._features.rules)
             if status != assumed_pod.status:
                 cluster.count_anew(pod.id, replace(assumed_pod, status=status))
 
@@ -271,17 +250,10 @@ class DeviceClaims:
         for row in feasible.tolist():
             node = cluster.nodes.objects[row]
             node_result = state.evaluate_node(node)
-            device_usage = (
-                state.node_resource_accounting.claim_statuses(state.claims, node_result, node)
-                if isinstance(node_result, NodeFit)
-                else ()
-            )
+            device_usage = _device_usage(state, node_result, node) if isinstance(node_result, NodeFit) else ()
             if device_usage and not isinstance(device_usage, DeviceClaimProblem):
-                demand_by_row[row] = PodDemand(
-                    pod.pod.spec,
-                    status_with_devices(pod.pod, device_usage, self._dra_features.rules),
-                    base_demand.rules,
-                )
+                status = status_with_devices(pod.pod, device_usage, self._features.rules)
+                demand_by_row[row] = PodDemand(pod.pod.spec, status, base_demand.rules)
         return demand_by_row
 
     def pre_bind(self, pod: PodRecord, state: DeviceClaimState, cluster: ClusterState, row: int) -> Status | None:
@@ -290,11 +262,9 @@ class DeviceClaims:
             return None
         node = cluster.nodes.objects[row]
         node_result = self._filter_result(state, node)
-        bind_result = (
-            node_result.problem
-            if isinstance(node_result, NodeRejection)
-            else bind_claims(state.claims, node_result, node, state.ledger, in_flight=bool(cluster.in_flight))
-        )
+        if isinstance(node_result, NodeRejection):
+            return _problem_status(node_result.problem)
+        bind_result = bind_claims(state.claims, node_result, node, state.ledger, in_flight=bool(cluster.in_flight))
         if isinstance(bind_result, DeviceClaimProblem):
             return _problem_status(bind_result)
         ClusterDevices.for_cluster(cluster).record_undo(bind_result)
@@ -302,7 +272,7 @@ class DeviceClaims:
 
     def _group_claims(self, pod: PodRecord, cluster: ClusterState) -> GroupClaims | None:
         """Return the group with which a pod shares claims, or None if groups have none."""
-        group_key = pod_group_key(pod) if self._dra_features.workload_claims else None
+        group_key = pod_group_key(pod) if self._features.workload_claims else None
         group = None if group_key is None else cluster.objects.find(PodGroup, group_key[1], group_key[0])
         return None if group is None else GroupClaims(group)
 
@@ -311,14 +281,10 @@ class DeviceClaims:
         if not isinstance(state, DeviceClaimState):
             return post_filter(None, (), pod.pod)
         if state.post_filter_result is None:
-            state.post_filter_result = post_filter(state.claims, state.unavailable_claims, pod.pod)
-            group = state.claims.group
-            if (
-                not state.post_filter_result.has_changes
-                and group is not None
-                and not _has_scheduled_members(group, cluster)
-            ):
-                state.post_filter_result = plan_group_unreserve(group, state.ledger) or state.post_filter_result
+            result, group = post_filter(state.claims, state.unavailable_claims, pod.pod), state.claims.group
+            if not result.has_changes and group is not None and not _has_scheduled_members(group, cluster):
+                result = plan_group_unreserve(group, state.ledger) or result
+            state.post_filter_result = result
         return state.post_filter_result
 
     def group_post_filter(
@@ -326,9 +292,7 @@ class DeviceClaims:
     ) -> GroupPostFilterResult | None:
         """Deallocate claims of unschedulable members or, failing that, of the group (1.37)."""
         claim_states = [(pod, state) for pod, state in members if isinstance(state, DeviceClaimState)]
-        deallocations: list[Deallocation] = []
-        for pod, state in claim_states:
-            deallocations.append(post_filter(state.claims, state.unavailable_claims, pod.pod))
+        deallocations = [post_filter(state.claims, state.unavailable_claims, pod.pod) for pod, state in claim_states]
         status_text, code = GROUP_CLAIMS_FREED, Code.UNSCHEDULABLE
         if not all(deallocation.has_changes for deallocation in deallocations):
             group_deallocation = self._group_deallocation([state for _, state in claim_states], cluster)
@@ -344,16 +308,12 @@ class DeviceClaims:
 
         return GroupPostFilterResult(Status(code, (status_text,)), apply_deallocations)
 
-    def _group_deallocation(
-        self, claim_states: Sequence[DeviceClaimState], cluster: ClusterState
-    ) -> Deallocation | None:
-        group = next((state.claims.group for state in claim_states if state.claims.group is not None), None)
+    def _group_deallocation(self, states: Sequence[DeviceClaimState], cluster: ClusterState) -> Deallocation | None:
+        group = next((state.claims.group for state in states if state.claims.group is not None), None)
         if group is None or _has_scheduled_members(group, cluster):
             return None
-        group_deallocation = plan_group_deallocation(
-            group, [(state.claims, state.unavailable_claims) for state in claim_states]
-        )
-        return group_deallocation or plan_group_unreserve(group, self._claim_tracker(cluster))
+        members = [(state.claims, state.unavailable_claims) for state in states]
+        return plan_group_deallocation(group, members) or plan_group_unreserve(group, self._claim_tracker(cluster))
 
     def _filter_result(self, state: DeviceClaimState, node: Node) -> NodeFilterResult:
         """Return Filter's result for a node, or an empty fit if the profile disables Filter."""
@@ -367,39 +327,27 @@ class DeviceClaims:
         """Explain which devices each request could use and why the others were rejected."""
         node = rows.node(row)
         node_result = state.evaluate_node(node)
-        if self._dra_features.node_allocatable:
+        if self._features.node_allocatable:
             rejection = self._row_rejection(state, rows, row)
             reasons = () if rejection is None else rejection[1]
             if isinstance(node_result, NodeFit) or node_result.problem.message not in reasons:
-                status_text = self._describe_device_usage(state, node_result, node)
-                return tuple(
-                    Detail(self.name, reason, "devices", status_text, cause=Cause(CauseCode.DEVICES))
-                    for reason in reasons
-                )
+                text = self._describe_device_usage(state, node_result, node)
+                cause = Cause(CauseCode.DEVICES)
+                return tuple(Detail(self.name, reason, "devices", text, cause=cause) for reason in reasons)
         if isinstance(node_result, NodeFit):
             return ()
+        reason = node_result.problem.message
         details = []
         for explanation in explain_rejection(state.claims, node, node_result, state.holders):
-            held_devices = state.held_devices(explanation.blocking_devices)
-            cause = held_devices[0].cause if held_devices else Cause(CauseCode.DEVICES)
-            details.append(
-                Detail(
-                    self.name,
-                    node_result.problem.message,
-                    explanation.group_key,
-                    explanation.text,
-                    cause=cause,
-                    held=held_devices,
-                )
-            )
+            held = state.held_devices(explanation.blocking_devices)
+            cause = held[0].cause if held else Cause(CauseCode.DEVICES)
+            details.append(Detail(self.name, reason, explanation.group_key, explanation.text, cause=cause, held=held))
         return tuple(details)
 
     def _describe_device_usage(self, state: DeviceClaimState, node_result: NodeFilterResult, node: Node) -> str:
         """Describe the node resources that a pod's devices consume."""
         node_fit = node_result if isinstance(node_result, NodeFit) else node_result.fit
-        device_usage = (
-            () if node_fit is None else state.node_resource_accounting.claim_statuses(state.claims, node_fit, node)
-        )
+        device_usage = _device_usage(state, node_fit, node)
         if not device_usage or isinstance(device_usage, DeviceClaimProblem):
             return "The devices consume node resources, so only one pod can use them"
         return "; ".join(map(describe_claim_usage, device_usage))
@@ -418,10 +366,8 @@ class DeviceClaims:
         for row in node_rows.tolist():
             node, node_result = cluster.nodes.objects[row], node_results[row]
             if isinstance(node_result, NodeFit):
-                table_rows += [
-                    (node.name, assignment.request, assignment.devices)
-                    for assignment in devices_on_node(state.claims, node, node_result)
-                ]
+                assignments = devices_on_node(state.claims, node, node_result)
+                table_rows += [(node.name, assignment.request, assignment.devices) for assignment in assignments]
         if not table_rows:
             return ()
         phase = BackgroundPhase.FILTER if feasible is None else BackgroundPhase.SCORE
@@ -429,7 +375,16 @@ class DeviceClaims:
         return (Background(self.name, phase, "devices for the claims", columns, tuple(table_rows)),)
 
     def _claim_tracker(self, cluster: ClusterState) -> ClaimTracker:
-        return ClusterDevices.for_cluster(cluster).ledger(self._dra_features)
+        return ClusterDevices.for_cluster(cluster).ledger(self._features)
+
+
+def _verdicts(codes: npt.NDArray[np.uint8], mask_by_reason: Mapping[Reason, npt.NDArray[np.bool_]]) -> Verdicts:
+    reasons = tuple((mask, reason) for reason, mask in mask_by_reason.items())
+    return Verdicts(codes, reasons) if reasons else PASS
+
+
+def _device_usage(state: DeviceClaimState, fit: NodeFit | None, node: Node) -> ClaimStatuses | DeviceClaimProblem:
+    return () if fit is None else state.node_resource_accounting.claim_statuses(state.claims, fit, node)
 
 
 def _pod_requests(pod: PodRecord, cluster: ClusterState) -> Mapping[str, int]:

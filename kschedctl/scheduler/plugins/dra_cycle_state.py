@@ -53,19 +53,16 @@ class DeviceClaimState(Struct, dict=True):
     binding_timeout: int
     unavailable_claims: set[int] = field(default_factory=set)
     post_filter_result: Deallocation | None = None
-    _holders: ClaimsByDevice | None = None
 
     @cached_property
     def node_resource_accounting(self) -> NodeAllocatable:
         """The accounting of node resources consumed through devices."""
         return NodeAllocatable(tuple(self.ledger.allocator.slices.usable_slices), self.ledger.features.rules)
 
-    @property
+    @cached_property
     def holders(self) -> ClaimsByDevice:
         """The holders of each allocated device."""
-        if self._holders is None:
-            self._holders = describe_holders(self.ledger.claims.values())
-        return self._holders
+        return describe_holders(self.ledger.claims.values())
 
     @cached_property
     def _claims_by_device(self) -> Mapping[DeviceId, Sequence[ResourceClaim]]:
@@ -78,11 +75,7 @@ class DeviceClaimState(Struct, dict=True):
                 f"{device.pool}/{device.device}",
                 claim.namespace,
                 claim.name,
-                tuple(
-                    claim_consumer.name
-                    for claim_consumer in claim.status.reserved_for
-                    if claim_consumer.resource == "pods"
-                ),
+                tuple(consumer.name for consumer in claim.status.reserved_for if consumer.resource == "pods"),
             )
             for device in devices
             for claim in self._claims_by_device.get(device, ())
@@ -114,9 +107,8 @@ class DeviceClaimState(Struct, dict=True):
                 reachable_nodes = self.selector_cache.matching_nodes(rows.cluster.nodes.objects, claim.node_terms)
                 equivalence_keys = _combine_keys(equivalence_keys, reachable_nodes[node_rows].astype(np.int64))
             if claim.needs_optional_operations:
-                equivalence_keys = _combine_keys(
-                    equivalence_keys, np.array([declares_optional_operations(rows.node(r)) for r in positions])
-                )
+                has_feature = np.array([declares_optional_operations(rows.node(r)) for r in positions])
+                equivalence_keys = _combine_keys(equivalence_keys, has_feature)
         sort_order = np.argsort(equivalence_keys, kind="stable")
         group_starts = np.flatnonzero(np.diff(equivalence_keys[sort_order])) + 1
         return [row_group for row_group in np.split(positions[sort_order], group_starts) if len(row_group)]
@@ -135,9 +127,8 @@ class DeviceClaimState(Struct, dict=True):
         group_ids, equivalence_keys = (allocatable_groups.group_by_row[node_rows], np.zeros(len(node_rows), np.int64))
         for i in np.unique(group_ids).tolist():
             in_group = group_ids == i
-            equivalence_keys[in_group] = self._device_keys_for_allocatable(
-                nodes, allocatable_groups.allocatable_by_group[i]
-            )[node_rows[in_group]]
+            keys = self._device_keys_for_allocatable(nodes, allocatable_groups.allocatable_by_group[i])
+            equivalence_keys[in_group] = keys[node_rows[in_group]]
         return _combine_keys(equivalence_keys, group_ids)
 
     def _device_keys_for_allocatable(self, nodes: Sequence[Node], allocatable: Mapping[str, int]) -> Ints:

@@ -33,9 +33,8 @@ class DeviceBackedResources:
         self._is_gate_enabled = context.gates.enabled("DRAExtendedResource")
         self._extended_rules = context.facts.devices.extended
         self._allocatable_cache = AllocatableGroupCache()
-        self._scores_node_costs = context.facts.devices.node_costs_by_container and context.gates.enabled(
-            "DRANodeAllocatableResources"
-        )
+        has_node_costs = context.facts.devices.node_costs_by_container
+        self._scores_node_costs = has_node_costs and context.gates.enabled("DRANodeAllocatableResources")
 
     @cached_property
     def _device_claims(self) -> DeviceClaims:
@@ -56,29 +55,21 @@ class DeviceBackedResources:
         if not demand_by_row:
             return state
         resource_names = [cluster.resources.names[resource.column] for resource in state]
-        added_by_node = np.tile(
-            np.array([resource.pod_request for resource in state], np.int64), (cluster.nodes.count, 1)
-        )
+        pod_requests = np.array([resource.pod_request for resource in state], np.int64)
+        added_by_node = np.tile(pod_requests, (cluster.nodes.count, 1))
         for row, demand in demand_by_row.items():
             request_amounts = requests(demand)
             added_by_node[row] = [request_amounts.get(resource_name, 0) for resource_name in resource_names]
-        return tuple(
-            replace(resource, pod_request_by_node=added_by_node[:, position])
-            for position, resource in enumerate(state)
-        )
+        return tuple(replace(resource, pod_request_by_node=added_by_node[:, i]) for i, resource in enumerate(state))
 
     def delegated_to_dra(self, requests: Mapping[str, int], cluster: ClusterState) -> frozenset[str]:
         """Return the requests that NodeResourcesFit leaves to DRA on nodes that do not provide them."""
         if not self._is_gate_enabled:
             return frozenset()
-        scalar_names = [
-            resource_name for resource_name, amount in requests.items() if amount and is_scalar_resource(resource_name)
-        ]
+        scalar_names = [name for name, amount in requests.items() if amount and is_scalar_resource(name)]
         if self._extended_rules.ignores_unlisted_scalars and not any(map(is_extended_resource, scalar_names)):
             return frozenset(scalar_names)
-        return frozenset(
-            resource_name for resource_name in scalar_names if self._is_device_backed(resource_name, cluster)
-        )
+        return frozenset(name for name in scalar_names if self._is_device_backed(name, cluster))
 
     def nodes_providing(
         self, resource: str, allocatable_totals: Ints, cluster: ClusterState, nodes: Ints
@@ -89,30 +80,24 @@ class DeviceBackedResources:
         """
         if not self._extended_rules.zero_allocatable_counts:
             return np.asarray(allocatable_totals != 0)
-        allocatable_groups = self._allocatable_cache.groups_for(cluster.nodes.objects, (resource,))
-        lists_resource = np.array(
-            [resource in allocatable for allocatable in allocatable_groups.allocatable_by_group], bool
-        )
-        provides_resource: npt.NDArray[np.bool_] = lists_resource[allocatable_groups.group_by_row[nodes]]
+        groups = self._allocatable_cache.groups_for(cluster.nodes.objects, (resource,))
+        lists_resource = np.array([resource in allocatable for allocatable in groups.allocatable_by_group], bool)
+        provides_resource: npt.NDArray[np.bool_] = lists_resource[groups.group_by_row[nodes]]
         return provides_resource
 
     def is_provided_by_node(self, resource: str, allocatable: Mapping[str, int]) -> bool:
         """Return whether a node with the allocatable `allocatable` provides the resource itself."""
-        return (
-            resource in allocatable
-            if self._extended_rules.zero_allocatable_counts
-            else bool(allocatable.get(resource))
-        )
+        if self._extended_rules.zero_allocatable_counts:
+            return resource in allocatable
+        return bool(allocatable.get(resource))
 
     def _is_device_backed(self, resource: str, cluster: ClusterState) -> bool:
         if not cluster.objects.all(DeviceClass):
             return False
         from kschedctl.scheduler.dra.cluster_devices import ClusterDevices  # imported lazily
 
-        return (
-            ClusterDevices.for_cluster(cluster).class_index(self._extended_rules).class_for_resource(resource)
-            is not None
-        )
+        classes = ClusterDevices.for_cluster(cluster).class_index(self._extended_rules)
+        return classes.class_for_resource(resource) is not None
 
     def device_counts(self, resource: str, cluster: ClusterState) -> ClassCounts | None:
         """Return the per-node device counts that scoring uses for a resource, if devices back it.
@@ -120,9 +105,8 @@ class DeviceBackedResources:
         Raises:
             UnsupportedError: A feature gate or a selector needs something that is not modeled.
         """
-        if not (
-            self._is_gate_enabled and self._extended_rules.scores_count_devices and cluster.objects.all(DeviceClass)
-        ):
+        counts_devices = self._is_gate_enabled and self._extended_rules.scores_count_devices
+        if not counts_devices or not cluster.objects.all(DeviceClass):
             return None
         from kschedctl.scheduler.dra import device_classes
         from kschedctl.scheduler.dra.cluster_devices import ClusterDevices

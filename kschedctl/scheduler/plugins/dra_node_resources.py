@@ -18,6 +18,8 @@ from kschedctl.objects.pod_requests import (
     MEMORY,
     Resources,
     add_resources,
+    container_limits,
+    container_requests,
     container_totals,
     device_node_resources,
     is_pod_level_resource,
@@ -43,12 +45,8 @@ def status_with_devices(pod: AdmittedPod, device_usage: ClaimStatuses, rules: De
     """Return the pod status with `device_usage` in the field that this version writes."""
     if not rules.node_costs_by_container:
         return with_claim_statuses(pod.status, device_usage)
-    total_requests = ExtraNodeResources(
-        requests={
-            resource_name: str(request_quantity)
-            for resource_name, request_quantity in _device_requests(pod, device_usage).items()
-        }
-    )
+    requests = _device_requests(pod, device_usage)
+    total_requests = ExtraNodeResources(requests={name: str(quantity) for name, quantity in requests.items()})
     return replace(pod.status, extra_node_allocatable_resources=(total_requests,) if device_usage else ())
 
 
@@ -59,47 +57,32 @@ def _device_requests(pod: AdmittedPod, device_usage: ClaimStatuses) -> Resources
         resource_amounts: Resources = {}
         for device in device_usage:
             if container.name in device.containers:
-                add_resources(
-                    resource_amounts,
-                    parse_quantities(
-                        {overhead_entry.name: overhead_entry.per_container or 0 for overhead_entry in device.overhead}
-                    ),
-                )
+                per_container = parse_quantities({entry.name: entry.per_container or 0 for entry in device.overhead})
+                add_resources(resource_amounts, per_container)
         return resource_amounts
 
     def with_overhead(container: Container) -> Resources:
-        resource_amounts = parse_quantities(container.resources.requests)
+        resource_amounts = container_requests(container)
         add_resources(resource_amounts, overhead(container))
         return resource_amounts
 
     spec = pod.spec
-    without_overhead = container_totals(spec, lambda container: parse_quantities(container.resources.requests))
+    without_overhead = container_totals(spec, container_requests)
     totals_with_overhead = container_totals(spec, with_overhead)
     sidecars = tuple(container for container in spec.init_containers if container.is_sidecar)
     long_running_overhead = container_totals(replace(spec, init_containers=sidecars), overhead)
-    total_requests = device_node_resources(
-        with_claim_statuses(PodStatus(), tuple(replace(device, containers=()) for device in device_usage))
-    )
-    for resource_name in container_totals(spec, overhead):
-        add_resources(
-            total_requests,
-            {
-                resource_name: max(
-                    totals_with_overhead[resource_name] - without_overhead.get(resource_name, ZERO),
-                    long_running_overhead.get(resource_name, ZERO),
-                )
-            },
-        )
+    usage_without_containers = tuple(replace(device, containers=()) for device in device_usage)
+    total_requests = device_node_resources(with_claim_statuses(PodStatus(), usage_without_containers))
+    for name in container_totals(spec, overhead):
+        increase = totals_with_overhead[name] - without_overhead.get(name, ZERO)
+        add_resources(total_requests, {name: max(increase, long_running_overhead.get(name, ZERO))})
     return total_requests
 
 
 def describe_claim_usage(claim: NodeAllocatableClaimStatus) -> str:
     """Describe the node resources that one claim consumes."""
-    resource_amounts = device_node_resources(PodStatus(node_allocatable_resource_claim_statuses=(claim,)))
-    amounts_text = ", ".join(
-        f"{resource_name} {format_quantity(resource_name, amount)}"
-        for resource_name, amount in sorted(resource_amounts.items())
-    )
+    amounts = device_node_resources(PodStatus(node_allocatable_resource_claim_statuses=(claim,)))
+    amounts_text = ", ".join(f"{name} {format_quantity(name, amount)}" for name, amount in sorted(amounts.items()))
     return f"ResourceClaim {claim.resource_claim_name} uses {amounts_text} in addition to the container requests"
 
 
@@ -113,16 +96,16 @@ def check_node_resources(
         return Code.UNRESOLVABLE, (error_message,)
     reasons: list[str] = []
     code = Code.UNSCHEDULABLE
-    for resource_name, quantity in requests_with_devices(pod.spec, status).items():
-        amount = rows.cluster.resources.units(resource_name, quantity)
-        is_hugepages = resource_name.startswith(HUGEPAGES_PREFIX)
-        if not is_hugepages and (resource_name not in (CPU, MEMORY, EPHEMERAL_STORAGE) or amount <= 0):
+    for name, quantity in requests_with_devices(pod.spec, status).items():
+        amount = rows.cluster.resources.units(name, quantity)
+        is_hugepages = name.startswith(HUGEPAGES_PREFIX)
+        if not is_hugepages and (name not in (CPU, MEMORY, EPHEMERAL_STORAGE) or amount <= 0):
             continue
-        column = rows.cluster.resources.column(resource_name)
+        column = rows.cluster.resources.column(name)
         allocatable_amount = _amount_at(rows.allocatable, row, column)
         requested_amount = _amount_at(rows.requested, row, column)
         if amount > allocatable_amount - requested_amount:
-            reasons.append(f"Insufficient {resource_name}")
+            reasons.append(f"Insufficient {name}")
             if amount > allocatable_amount:
                 code = Code.UNRESOLVABLE
     return (code, tuple(reasons)) if reasons else None
@@ -138,18 +121,15 @@ def _pod_level_request_errors(pod: AdmittedPod, status: PodStatus, rules: Device
     pod_resources = pod.spec.resources
     if pod_resources is None:
         return
-    total_requests = container_totals(pod.spec, lambda container: parse_quantities(container.resources.requests))
+    total_requests = container_totals(pod.spec, container_requests)
     add_resources(total_requests, device_node_resources(status))
     pod_level_requests = parse_quantities(pod_resources.requests)
     overhead = {} if rules.mapped_claims_have_overhead else parse_quantities(pod.spec.overhead)
-    for resource_name in sorted(pod_level_requests):
-        covered_amount = pod_level_requests[resource_name] + overhead.get(resource_name, ZERO)
-        if (
-            is_pod_level_resource(resource_name)
-            and total_requests.get(resource_name, ZERO) + overhead.get(resource_name, ZERO) > covered_amount
-        ):
+    for name in sorted(pod_level_requests):
+        covered_amount = pod_level_requests[name] + overhead.get(name, ZERO)
+        if is_pod_level_resource(name) and total_requests.get(name, ZERO) + overhead.get(name, ZERO) > covered_amount:
             uncovered_description = "the aggregated container and node-allocatable DRA requests"
-            yield f"pod level request for {resource_name} is insufficient to cover {uncovered_description}"
+            yield f"pod level request for {name} is insufficient to cover {uncovered_description}"
     if rules.mapped_claims_have_overhead:
         yield from _pod_level_limit_errors(pod, status, parse_quantities(pod_resources.limits), rules)
 
@@ -157,26 +137,21 @@ def _pod_level_request_errors(pod: AdmittedPod, status: PodStatus, rules: Device
 def _pod_level_limit_errors(
     pod: AdmittedPod, status: PodStatus, pod_level_limits: Resources, rules: DeviceRules
 ) -> Iterator[str]:
-    total_limits = container_totals(pod.spec, lambda container: parse_quantities(container.resources.limits))
+    total_limits = container_totals(pod.spec, container_limits)
     device_usage = device_node_resources(status)
-    for resource_name in sorted(pod_level_limits):
-        if (
-            resource_name.startswith(HUGEPAGES_PREFIX)
-            and total_limits.get(resource_name, ZERO) + device_usage.get(resource_name, ZERO)
-            > pod_level_limits[resource_name]
-        ):
+    for name in sorted(pod_level_limits):
+        needed_limit = total_limits.get(name, ZERO) + device_usage.get(name, ZERO)
+        if name.startswith(HUGEPAGES_PREFIX) and needed_limit > pod_level_limits[name]:
             uncovered_description = "the aggregated container and node-allocatable DRA limits"
-            yield f"pod level limit for {resource_name} is insufficient to cover {uncovered_description}"
+            yield f"pod level limit for {name} is insufficient to cover {uncovered_description}"
     for container in (*(pod.spec.init_containers if rules.node_costs_by_container else ()), *pod.spec.containers):
-        limits = parse_quantities(container.resources.limits)
+        limits = container_limits(container)
         device_overhead = _container_device_usage(container, status)
-        for resource_name in sorted(limits.keys() & pod_level_limits.keys()):
-            if (
-                not resource_name.startswith(HUGEPAGES_PREFIX)
-                and limits[resource_name] + device_overhead.get(resource_name, ZERO) > pod_level_limits[resource_name]
-            ):
+        for name in sorted(limits.keys() & pod_level_limits.keys()):
+            needed_limit = limits[name] + device_overhead.get(name, ZERO)
+            if not name.startswith(HUGEPAGES_PREFIX) and needed_limit > pod_level_limits[name]:
                 uncovered_description = f"the limit and DRA overhead for container {container.name}"
-                yield f"pod level limit for {resource_name} is insufficient to cover {uncovered_description}"
+                yield f"pod level limit for {name} is insufficient to cover {uncovered_description}"
 
 
 def _container_device_usage(container: Container, status: PodStatus) -> Resources:

@@ -94,9 +94,8 @@ class DynamicResources(Plugin[Any, Any]):
 
         version_behavior = self.context.facts
         interests = claim_interests(version_behavior.devices, requeue_on_delete=version_behavior.deleted_claims_wake)
-        if version_behavior.devices.declared_features_requeue and self.context.gates.enabled(
-            "DRAOptionalNodeOperations"
-        ):
+        features_requeue = version_behavior.devices.declared_features_requeue
+        if features_requeue and self.context.gates.enabled("DRAOptionalNodeOperations"):
             return (*interests, OPTIONAL_OPERATIONS_INTEREST)
         return interests
 
@@ -119,9 +118,8 @@ class DynamicResources(Plugin[Any, Any]):
         if state is MISSING_STATE:
             return Status(Code.ERROR, (STATE_MISSING,))
         if not self._may_need_devices(pod, cluster):
-            return Status(
-                Code.UNSCHEDULABLE, (NO_CLAIMS_TO_DEALLOCATE,) if self.context.facts.deallocation_is_told else ()
-            )
+            reasons = (NO_CLAIMS_TO_DEALLOCATE,) if self.context.facts.deallocation_is_told else ()
+            return Status(Code.UNSCHEDULABLE, reasons)
         return self._device_claims.post_filter(pod, state, cluster)
 
     def carry_out(self, pod: PodRecord, state: Any, cluster: ClusterState) -> bool:

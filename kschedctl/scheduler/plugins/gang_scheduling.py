@@ -76,11 +76,9 @@ class GangScheduling(Plugin[None, None]):
         if group is None:
             return f'waiting for pods\'s pod group "{name}" to appear in scheduling queue'
         min_count = group.spec.min_count
-        return (
-            REASON_TOO_FEW_QUEUED
-            if min_count is not None and _known_member_count(cluster, group) < min_count
-            else None
-        )
+        if min_count is not None and _known_member_count(cluster, group) < min_count:
+            return REASON_TOO_FEW_QUEUED
+        return None
 
     def permit(
         self, pod: PodRecord, state: None, cluster: ClusterState, row: int, waiting: Sequence[PodRecord]
@@ -100,7 +98,7 @@ class GangScheduling(Plugin[None, None]):
         if len(placed_pod_ids) >= group_policy.gang.min_count:
             return PermitResult(lets_go=waiting_members)
         unplaced_pod_ids = tuple(
-            member_pod for member_pod in group_members.known_pod_ids(group_key) if member_pod not in placed_pod_ids
+            pod_id for pod_id in group_members.known_pod_ids(group_key) if pod_id not in placed_pod_ids
         )
         return PermitResult(
             wait=PERMIT_TIMEOUT_SECONDS,
@@ -140,12 +138,10 @@ def _workload_problem(pod: PodRecord, cluster: ClusterState) -> str | None:
     group_policy = _gang_policy(cluster, group_key)
     if isinstance(group_policy, str):
         return group_policy
-    if (
-        group_policy.gang is None
-        or len(GroupMembers.for_cluster(cluster).known_pod_ids(group_key)) >= group_policy.gang.min_count
-    ):
+    if group_policy.gang is None:
         return None
-    return REASON_TOO_FEW_QUEUED
+    known_count = len(GroupMembers.for_cluster(cluster).known_pod_ids(group_key))
+    return REASON_TOO_FEW_QUEUED if known_count < group_policy.gang.min_count else None
 
 
 def _quorum_problem(cluster: ClusterState, group_key: GroupKey) -> str | None:

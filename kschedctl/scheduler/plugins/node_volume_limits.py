@@ -88,45 +88,42 @@ class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
         storage = ClusterStorage.of(cluster)
         node_groups = storage.nodes_by_counted_plugins(portworx_by_annotation=self._portworx_by_annotation)
         state = tuple(
-            _volumes_to_attach(pod, storage.catalog, counted_plugins, nodes)
-            for counted_plugins, nodes in node_groups.items()
+            _volumes_to_attach(pod, storage.catalog, plugins, nodes) for plugins, nodes in node_groups.items()
         )
         return PreFilterResult(state, skip=not may_attach(pod.pod))
 
     def filter(self, state: tuple[_VolumesToAttach, ...], rows: Rows) -> Verdicts:
         """Reject rows on which a driver would exceed its attach limit."""
         check_verdicts: list[Verdicts] = []
-        for volumes_to_attach in state:
-            nodes = rows.column(volumes_to_attach.nodes)
-            if volumes_to_attach.error_message:
-                check_verdicts.append(Verdicts.reject(nodes, volumes_to_attach.code, volumes_to_attach.error_message))
-            elif volumes_to_attach.volumes and nodes.any():
-                check_verdicts += self._check_node_group(volumes_to_attach, nodes, rows)
+        for group in state:
+            nodes = rows.column(group.nodes)
+            if group.error_message:
+                check_verdicts.append(Verdicts.reject(nodes, group.code, group.error_message))
+            elif group.volumes and nodes.any():
+                check_verdicts += self._check_node_group(group, nodes, rows)
         return first_failures(*check_verdicts)
 
-    def _check_node_group(self, volumes_to_attach: _VolumesToAttach, nodes: Mask, rows: Rows) -> list[Verdicts]:
+    def _check_node_group(self, group: _VolumesToAttach, nodes: Mask, rows: Rows) -> list[Verdicts]:
         storage = ClusterStorage.of(rows.cluster)
-        check_verdicts = (
-            [self._reject_missing_drivers(volumes_to_attach, nodes, rows)] if self._checks_driver_installed else []
-        )
+        check_verdicts = [self._reject_missing_drivers(group, nodes, rows)] if self._checks_driver_installed else []
         nodes_with_limit = nodes & rows.column(storage.csi_nodes.has_attach_limit)
         if nodes_with_limit.any():
             attachments = self._row_attachments(rows, self._attached_volumes(rows.cluster))
             check_verdicts += [
                 _reject_attachment_errors(nodes_with_limit, rows, attachments),
-                _reject_over_limit(volumes_to_attach, nodes_with_limit, rows, attachments),
+                _reject_over_limit(group, nodes_with_limit, rows, attachments),
             ]
         return check_verdicts
 
-    def _reject_missing_drivers(self, volumes_to_attach: _VolumesToAttach, nodes: Mask, rows: Rows) -> Verdicts:
+    def _reject_missing_drivers(self, group: _VolumesToAttach, nodes: Mask, rows: Rows) -> Verdicts:
         """Reject nodes that lack a required driver, reporting the first one by name."""
         storage = ClusterStorage.of(rows.cluster)
         check_verdicts = []
-        for driver in sorted(set(volumes_to_attach.volumes.values())):
+        for driver in sorted(set(group.volumes.values())):
             csi_driver = storage.catalog.drivers.get(driver)
-            if csi_driver is not None and (
-                self._requires_all_drivers or csi_driver.spec.prevent_pod_scheduling_if_missing
-            ):
+            if csi_driver is None:
+                continue
+            if self._requires_all_drivers or csi_driver.spec.prevent_pod_scheduling_if_missing:
                 lacks_driver = nodes & ~rows.column(storage.csi_nodes.nodes_with_driver(driver))
                 reason = f"{driver} CSI driver is not installed on the node"
                 check_verdicts.append(Verdicts.reject(lacks_driver, Code.UNSCHEDULABLE, reason))
@@ -165,9 +162,7 @@ class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
         """Yield the drivers whose limit the pod would exceed on a row, sorted by name."""
         csi_nodes = ClusterStorage.of(rows.cluster).csi_nodes
         attachments = self._row_attachments(rows, self._attached_volumes(rows.cluster))
-        (volumes,) = (
-            volumes_to_attach.volumes for volumes_to_attach in state if volumes_to_attach.nodes[rows.index[row]]
-        )
+        (volumes,) = (group.volumes for group in state if group.nodes[rows.index[row]])
         for driver in sorted(set(volumes.values())):
             attach_limit = int(rows.column(csi_nodes.attach_limits(driver))[row])
             attached_count = int(attachments.attached_counts(driver)[row])
@@ -213,23 +208,21 @@ def _reject_over_limit(
     exceeds_limit = np.zeros(len(rows), bool)
     for driver in sorted(set(volumes_to_attach.volumes.values())):
         attach_limit = rows.column(csi_nodes.attach_limits(driver))
-        if (attach_limit != NO_LIMIT).any():
+        has_limit = attach_limit != NO_LIMIT
+        if has_limit.any():
             new_counts = _count_new_volumes(volumes_to_attach.volumes, driver, attachments, len(rows))
-            exceeds_limit |= (
-                (attach_limit != NO_LIMIT)
-                & (new_counts > 0)
-                & (attachments.attached_counts(driver) + new_counts > attach_limit)
-            )
+            total_counts = attachments.attached_counts(driver) + new_counts
+            exceeds_limit |= has_limit & (new_counts > 0) & (total_counts > attach_limit)
     return Verdicts.reject(exceeds_limit & nodes_with_limit, Code.UNSCHEDULABLE, REASON)
 
 
 def _reject_attachment_errors(nodes_with_limit: Mask, rows: Rows, attachments: AttachmentOverlay) -> Verdicts:
     """Fail on nodes that have a limit and a pod with unresolvable attachments, reporting the first such pod."""
-    pod_errors_by_row = attachments.pod_errors()
+    errors_by_row = attachments.pod_errors()
     has_attach_error = np.zeros(len(nodes_with_limit), bool)
-    has_attach_error[list(pod_errors_by_row)] = True
+    has_attach_error[list(errors_by_row)] = True
     first_error_by_row = {
-        row: next(pods[p] for p in rows.pods(row) if p in pods) for row, pods in pod_errors_by_row.items()
+        row: next(pods[p] for p in rows.pods(row) if p in pods) for row, pods in errors_by_row.items()
     }
     return Verdicts.reject(has_attach_error & nodes_with_limit, Code.ERROR, first_error_by_row.__getitem__)
 

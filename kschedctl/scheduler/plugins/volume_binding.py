@@ -142,10 +142,7 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
         """Reject rows for up to two reasons: one for bound PVCs and one for unbound PVCs."""
         binding_result: BindingResult = state.binding_result
         node_count = rows.cluster.nodes.count
-        error_verdicts = [
-            Verdicts.reject(rows.column(mask), Code.ERROR, message_text)
-            for mask, message_text in binding_result.errors
-        ]
+        error_verdicts = [Verdicts.reject(rows.column(mask), Code.ERROR, text) for mask, text in binding_result.errors]
         mask_by_reason = {
             reason: rows.column(binding_result.nodes_with_conflict(node_count, *obstacles))
             for reason, obstacles in OBSTACLES_BY_REASON.items()
@@ -176,11 +173,9 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
         if not (self._scores_capacity and self._is_filter_enabled) or state is None or not state.volumes.delayed:
             return np.zeros(len(rows), np.int64)
         row_utilizations = [utilizations(state.binding_result, row) for row in rows.index[rows.present].tolist()]
-        score_by_utilization = {
-            percentages: self._mean_shape_score(percentages) for percentages in set(row_utilizations)
-        }
+        score_by_utilization = {used: self._mean_shape_score(used) for used in set(row_utilizations)}
         scores = np.zeros(len(rows), np.int64)
-        scores[rows.present] = [score_by_utilization[percentages] for percentages in row_utilizations]
+        scores[rows.present] = [score_by_utilization[used] for used in row_utilizations]
         return scores
 
     def _mean_shape_score(self, percentages: tuple[int, ...]) -> int:
@@ -210,25 +205,15 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
 
         node, binder = int(rows.index[row]), state.storage.binder
         details = []
-        for volume_conflict in (conflict for conflict in state.binding_result.conflicts if conflict.mask[node]):
-            requested, free_capacity = capacity_shortfall(volume_conflict, binder, node) or (None, None)
-            subject_text = conflict_group_key(volume_conflict, binder, node)
-            message_text = describe_conflict(volume_conflict, binder, node)
-            claim = volume_conflict.claim
+        for conflict in (conflict for conflict in state.binding_result.conflicts if conflict.mask[node]):
+            requested, free_capacity = capacity_shortfall(conflict, binder, node) or (None, None)
+            subject = conflict_group_key(conflict, binder, node)
+            text = describe_conflict(conflict, binder, node)
+            claim, reason = conflict.claim, _REASON_BY_OBSTACLE[conflict.reason]
             cause = Cause.of_pvc(
-                _CAUSE_BY_OBSTACLE[volume_conflict.reason], claim.namespace, claim.name, claim_class_name(claim)
+                _CAUSE_BY_OBSTACLE[conflict.reason], claim.namespace, claim.name, claim_class_name(claim)
             )
-            details.append(
-                Detail(
-                    self.name,
-                    _REASON_BY_OBSTACLE[volume_conflict.reason],
-                    subject_text,
-                    message_text,
-                    requested,
-                    free_capacity,
-                    cause=cause,
-                )
-            )
+            details.append(Detail(self.name, reason, subject, text, requested, free_capacity, cause=cause))
         return tuple(details)
 
 

@@ -115,9 +115,8 @@ class VolumeRestrictions(Plugin[_PreFilterState, None]):
             return _RowConflicts(np.zeros(len(rows), np.int64), claims_in_use)
         cluster = rows.cluster
         conflict_weights = ClusterStorage.of(cluster).volume_users.conflicting_classes(state.disks)
-        return _RowConflicts(
-            cluster.pods.sum_by_node(conflict_weights, cluster.nodes.count)[rows.index], claims_in_use
-        )
+        conflicts = cluster.pods.sum_by_node(conflict_weights, cluster.nodes.count)
+        return _RowConflicts(conflicts[rows.index], claims_in_use)
 
     def change(self, state: _PreFilterState, row_state: RowState, rows: Rows, pods: Ints, sign: int) -> None:
         """Update the counts per volume. As upstream, PVCs are matched by name regardless of namespace."""
@@ -142,34 +141,19 @@ class VolumeRestrictions(Plugin[_PreFilterState, None]):
             conflicting_classes = volume_users.conflicting_classes(state.disks)
             node_pods = (cluster.pods.records[pod] for pod in rows.pods(row))
             pod_names = [pod.full_name for pod in node_pods if conflicting_classes[pod.pod_class.index]]
-            detail_text = f"Disk is in use on this node by {', '.join(pod_names)}"
-            return (
-                Detail(
-                    self.name,
-                    REASON_DISK_CONFLICT,
-                    "Disk is in use",
-                    detail_text,
-                    cause=Cause(CauseCode.VOLUME_IN_USE),
-                ),
-            )
+            text = f"Disk is in use on this node by {', '.join(pod_names)}"
+            cause = Cause(CauseCode.VOLUME_IN_USE)
+            return (Detail(self.name, REASON_DISK_CONFLICT, "Disk is in use", text, cause=cause),)
         if REASON_READ_WRITE_ONCE_POD_CONFLICT in reasons:
-            return tuple(
-                _claim_detail(claim_key, cluster, volume_users.pods_using(claim_key))
-                for claim_key in state.read_write_once_pod_pvcs
-            )
+            claim_keys = state.read_write_once_pod_pvcs
+            return tuple(_claim_detail(key, cluster, volume_users.pods_using(key)) for key in claim_keys)
         return ()
 
 
 def _claim_detail(claim_key: ClaimKey, cluster: ClusterState, pods: list[int]) -> Detail:
-    pod_names = [
-        f"{cluster.pods.records[pod].full_name} on {cluster.nodes.names[cluster.pods.node[pod]]}" for pod in pods
-    ]
-    detail_text = f"PVC {claim_key.name} is ReadWriteOncePod and in use by {', '.join(pod_names)}"
+    records, node_names = cluster.pods.records, cluster.nodes.names
+    pod_names = [f"{records[pod].full_name} on {node_names[cluster.pods.node[pod]]}" for pod in pods]
+    subject = f"PVC {claim_key.name} is in use"
+    text = f"PVC {claim_key.name} is ReadWriteOncePod and in use by {', '.join(pod_names)}"
     cause = Cause.of_pvc(CauseCode.VOLUME_IN_USE, claim_key.namespace, claim_key.name)
-    return Detail(
-        VolumeRestrictions.spec.name,
-        REASON_READ_WRITE_ONCE_POD_CONFLICT,
-        f"PVC {claim_key.name} is in use",
-        detail_text,
-        cause=cause,
-    )
+    return Detail(VolumeRestrictions.spec.name, REASON_READ_WRITE_ONCE_POD_CONFLICT, subject, text, cause=cause)

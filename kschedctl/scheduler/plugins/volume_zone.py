@@ -85,11 +85,8 @@ class VolumeZone(Plugin[Sequence[ZoneConstraint], None]):
     def details(self, state: Sequence[ZoneConstraint], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Return which volume belongs to which zone."""
         node = int(rows.index[row])
-        return tuple(
-            _zone_detail(zone_constraint)
-            for zone_constraint in state
-            if violating_nodes(zone_constraint, rows.cluster.nodes)[node]
-        )
+        violated = (constraint for constraint in state if violating_nodes(constraint, rows.cluster.nodes)[node])
+        return tuple(map(_zone_detail, violated))
 
 
 def _zone_detail(constraint: ZoneConstraint) -> Detail:
