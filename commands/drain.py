@@ -19,6 +19,7 @@ from .options import (
     ClusterOptions,
     Effects,
     Filename,
+    Jobs,
     Namespace,
     ReportOptions,
     SchedulerOptions,
@@ -102,6 +103,7 @@ def drain(
     effects: Effects = EffectsModel.IN_FLIGHT,
     timeline: Timeline = False,
     save_fix: SaveFix = None,
+    jobs: Jobs = None,
     ignore_daemonsets: Annotated[bool, typer.Option(help="If false, a DaemonSet pod blocks the drain.")] = True,
     delete_emptydir_data: Annotated[bool, typer.Option(help="If false, a pod with emptyDir blocks the drain.")] = True,
     dry_run: Annotated[
@@ -136,7 +138,7 @@ def drain(
     upgrade_settings = UpgradeSettings(max_surge, max_unavailable) if replace else None
     change_args = changes.ordered_values(option_order(context))
     with collect_timings(timing) as timings, progress_observer(report) as observer:
-        loaded_cluster = load_cluster(cluster, scheduler, observer, timings=timings, allowed=report.allowed)
+        loaded_cluster = load_cluster(cluster, scheduler, observer, timings=timings, allowed=report.allowed, jobs=jobs)
         request = DrainQuestion(
             nodes=node_targets,
             **changes.simulation(change_args, list(map(str, filename or ())), namespace),

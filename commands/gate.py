@@ -12,6 +12,7 @@ import typer
 
 from kschedctl.errors import InputError, UsageError
 from kschedctl.parallel import Workers
+from kschedctl.parallel.forks import CAN_FORK
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.report_kinds import REPORT_KINDS
 
@@ -25,6 +26,7 @@ from .options import (
     ClusterOptions,
     Filename,
     IgnorePending,
+    Jobs,
     Kustomize,
     ManifestOptions,
     Namespace,
@@ -98,17 +100,7 @@ def gate(
             "--output-file", metavar="FORMAT=PATH", help="Also write the report to a file in this format; repeatable."
         ),
     ] = None,
-    jobs: Annotated[
-        int,
-        typer.Option(
-            "--jobs",
-            "-j",
-            metavar="N",
-            min=1,
-            max=4096,
-            help="Number of processes for simulating node and zone failures.",
-        ),
-    ] = 1,
+    jobs: Jobs = None,
     ignore_pending: IgnorePending = False,
     save_fix: SaveFix = None,
 ) -> int:
@@ -144,14 +136,14 @@ def gate(
 
         def load(paths: tuple[str, ...]) -> Cluster:
             cluster_options = cluster.with_files(paths) if paths else cluster
-            loaded_cluster = load_cluster(cluster_options, scheduler, observer, allowed=report.allowed)
+            loaded_cluster = load_cluster(cluster_options, scheduler, observer, allowed=report.allowed, jobs=jobs)
             _check_age(loaded_cluster, max_age, observer)
             return loaded_cluster
 
         gate_report = run_gate(
             files,
             load,
-            scheduling_options(scheduler),
+            scheduling_options(scheduler, jobs=jobs),
             manifests=manifests,
             base=base_manifests,
             shared=SimulationOptions(
@@ -162,7 +154,9 @@ def gate(
             rollout=changes.rollout if "rollout" in option_order(context) else None,
             stdin=sys.stdin.buffer,
             observer=observer,
-            workers=Workers(jobs, folder=os.environ.get(JOBLIB_FOLDER_VARIABLE, "")),
+            workers=Workers(
+                jobs if CAN_FORK else jobs or 1, folder=os.environ.get(JOBLIB_FOLDER_VARIABLE, ""), forks=CAN_FORK
+            ),
         )
     save_first_fix(save_fix, gate_report.fixes)
     allowed_caveats = display_options(report).allowed_caveats

@@ -53,6 +53,7 @@ def load_cluster(
     namespace: str | None = None,
     timings: Timings | None = None,
     allowed: Sequence[str] = (),
+    jobs: int | None = 1,
 ) -> Cluster:
     """Load the cluster from files, the live cluster, or both.
 
@@ -65,6 +66,7 @@ def load_cluster(
         namespace: The namespace to list if cluster-wide listing is forbidden.
         timings: Collects plugin timings.
         allowed: The ids of the accepted caveats.
+        jobs: How many processes share the repeats.
 
     Raises:
         KschedError: The options conflict, or the cluster or configuration is invalid.
@@ -84,6 +86,7 @@ def load_cluster(
         namespace=namespace,
         timings=timings,
         allowed=allowed,
+        jobs=jobs,
     )
     return clusters[0]
 
@@ -99,6 +102,7 @@ def load_clusters(
     namespace: str | None = None,
     timings: Timings | None = None,
     allowed: Sequence[str] = (),
+    jobs: int | None = 1,
 ) -> list[Cluster]:
     """Read the cluster once and return it with each scheduler version (see `load_cluster`)."""
     check_stdin(cluster, scheduler, other_paths)
@@ -106,7 +110,7 @@ def load_clusters(
     config_per_version = [replace(base_config, version=version) for version in versions]
     for item in config_per_version:
         item.check()  # reject a bad configuration before the slow cluster read
-    options = replace(scheduling_options(scheduler, every_failure=every_failure), timings=timings)
+    options = replace(scheduling_options(scheduler, every_failure=every_failure, jobs=jobs), timings=timings)
     with_autoscaling = _autoscaling_setup(scheduler)
     loaded_objects, cluster_sources, connection = _load_objects(cluster, namespace, observer, base_config)
     clusters = [
@@ -230,7 +234,9 @@ def read_scheduler_config(options: SchedulerOptions) -> WrittenScheduler:
     return replace(scheduler_config, platform=options.platform, learn_mutations=not options.no_learn_mutations)
 
 
-def scheduling_options(options: SchedulerOptions, *, every_failure: bool = False) -> SchedulingOptions:
+def scheduling_options(
+    options: SchedulerOptions, *, every_failure: bool = False, jobs: int | None = 1
+) -> SchedulingOptions:
     """Return the settings for choices that kube-scheduler makes at random."""
     return SchedulingOptions(
         tie_break=options.tie_break,
@@ -239,6 +245,7 @@ def scheduling_options(options: SchedulerOptions, *, every_failure: bool = False
         every_failure=every_failure,
         orders=options.orders,
         fixes=not options.no_fixes,
+        jobs=jobs,
     )
 
 

@@ -249,6 +249,19 @@ class ManifestOptions(Struct, frozen=True):
 _AUTOSCALER_HEADING = "Node autoscaler options"
 
 
+Jobs = Annotated[
+    int | None,
+    typer.Option(
+        "--jobs",
+        "-j",
+        metavar="N",
+        min=1,
+        max=4096,
+        help="Number of processes for repeats and failures. Defaults to as many as the work and the CPUs justify.",
+    ),
+]
+
+
 class SchedulerOptions(Struct, frozen=True):
     """Scheduler options."""
 

@@ -21,6 +21,7 @@ from .options import (
     ClusterOptions,
     Headrooms,
     IgnorePending,
+    Jobs,
     ManifestOptions,
     ReportOptions,
     SchedulerOptions,
@@ -128,6 +129,7 @@ def plan(
     ] = None,
     ignore_pending: IgnorePending = False,
     save_fix: SaveFix = None,
+    jobs: Jobs = None,
 ) -> int:
     """Find the cheapest nodes to add, or the nodes that can be removed.
 
@@ -162,6 +164,7 @@ def plan(
             other_paths=other_paths,
             namespace=candidates.namespace,
             allowed=report.allowed,
+            jobs=jobs,
         )
         shared_args: _SharedRequestArgs = {
             **changes.simulation(change_args, manifest_paths, candidates.namespace),

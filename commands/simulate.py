@@ -23,6 +23,7 @@ from .options import (
     ClusterOptions,
     Effects,
     IgnorePending,
+    Jobs,
     ManifestOptions,
     ReportOptions,
     SchedulerOptions,
@@ -118,6 +119,7 @@ def simulate(
         ),
     ] = None,
     save_fix: SaveFix = None,
+    jobs: Jobs = None,
 ) -> int:
     """Apply manifests and changes, then schedule all pending pods.
 
@@ -157,6 +159,7 @@ def simulate(
             namespace=candidates.namespace,
             timings=timings,
             allowed=report.allowed,
+            jobs=jobs,
         )
         request = SimulationQuestion(
             **changes.simulation(change_args, manifest_paths, candidates.namespace),

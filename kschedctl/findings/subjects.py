@@ -346,13 +346,14 @@ class PlannedNodes(Subject, frozen=True):
 
 
 class Disruptions(Subject, frozen=True):
-    """The node failures and drains that are tried after a simulation."""
+    """The node failures and drains that are tried after a simulation. `is_survived` is set if all failures were."""
 
     cluster: ClusterInput
     result: SimulationResult
     survival: FailureTolerance
     drains: Sequence[DrainableExpectation] = ()
     release: ManifestSet | None = None
+    is_survived: bool = False
 
     @cached_property
     def displaced(self) -> list[PodRecord]:
@@ -452,7 +453,8 @@ class CheckedScenario(Subject, frozen=True):
             scenario_expectations.fail_mode,
             scenario_expectations.is_fail_mode_assumed,
         )
-        yield Disruptions(self.cluster, self.result, failure_tolerance, drains, self.release)
+        is_survived = not any(outcome.findings or outcome.excused for outcome in self.outcomes)
+        yield Disruptions(self.cluster, self.result, failure_tolerance, drains, self.release, is_survived)
 
 
 class NodeAutoscaling(Subject, frozen=True):

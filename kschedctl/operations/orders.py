@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace as replace_change
+from functools import partial
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -33,14 +34,16 @@ def repeat_question(
 ) -> RepeatedQuestion:
     """Return what the repeats show, for the checks.
 
-    `first` is the result in the order of the input, with `measures_slack`. It is simulated if it is not given.
+    `first` is the result in the order of the input, with `measures_slack`. It is simulated if it is needed.
     """
     if not can_repeat(session, options, spec):
         return RepeatedQuestion()
-    first = first or question.run(session, options, replace(spec, measures_slack=True, record_events=False))
+    run_first = partial(question.run, session, options, replace(spec, measures_slack=True, record_events=False))
+    first = first or (None if question.passed else run_first())
     comparison, repeated = compare_orders(question, session, options, spec, first), RepeatedQuestion()
     if comparison is not None:
-        fixes = _fixes_for_all_orders(comparison, session, options, spec, first, ManifestSet(tuple(spec.manifests)))
+        release = ManifestSet(tuple(spec.manifests))
+        fixes = _fixes_for_all_orders(comparison, session, options, spec, first or run_first(), release)
         repeated = next(
             (RepeatedQuestion(comparison, text, changes=fix) for fix, text in fixes), RepeatedQuestion(comparison)
         )
@@ -50,7 +53,7 @@ def repeat_question(
         else change
         for change in spec.changes
     ]
-    if question.title or changes == list(spec.changes) or question.problem(first):
+    if question.title or changes == list(spec.changes) or (first and question.problem(first)):
         return repeated
     (unreachable,) = attempts(question, session, options, replace(spec, changes=changes), [spec.order])
     return replace(repeated, problem_if_unreachable=unreachable.problem)

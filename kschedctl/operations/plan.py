@@ -39,7 +39,7 @@ from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, Fata
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.node_type_catalog import catalog_for_cluster
 from kschedctl.whatif.node_planning.requirements import PlanRequirements
-from kschedctl.whatif.orders import Question, can_repeat
+from kschedctl.whatif.orders import Course, Question, can_repeat
 from kschedctl.whatif.simulate import SimulationResult, build_api_state, simulate
 
 
@@ -86,13 +86,16 @@ def plan(
     )
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
     spec = prepared.plan(manifests=sorted(prepared.release.objects, key=lambda obj: not isinstance(obj, DaemonSet)))
+    spec = replace(spec, measures_slack=cluster.options.orders != 1)
+    inspect, first_results = Inspector(keep_node_results=False).inspect, []
     # A node type may copy a node that a change adds.
     nodes = build_api_state(cluster.objects, spec).nodes
     if type_file is not None:
         catalog = catalog_for_cluster(type_file, nodes)
     else:
-        tracked_pods = simulate(cluster.session, prepared.scheduling, spec).tasks
-        catalog = lasting_node_types(nodes, (tracked_pod.pod for tracked_pod in tracked_pods))
+        first = simulate(cluster.session, prepared.scheduling, spec, inspector=lambda _: inspect, observer=observer)
+        first_results += [] if question.headroom else [first]
+        catalog = lasting_node_types(nodes, (tracked_pod.pod for tracked_pod in first.tasks))
         if not catalog.shapes:
             raise UsageError("the cluster has no node to copy", hint="Pass node types with --catalogue FILE.")
     node_templates = [node_type.template for node_type in catalog.shapes if node_type.template is not None]
@@ -105,10 +108,9 @@ def plan(
         question.survive_zones,
         question.most_trials,
         question.fail_mode,
+        first_results=first_results,
     )
-    node_plan = find_cheapest_mix(
-        cluster.session, prepared.scheduling, requirements, Inspector(keep_node_results=False).inspect, observer
-    )
+    node_plan = find_cheapest_mix(cluster.session, prepared.scheduling, requirements, inspect, observer)
     planned = node_plan.simulation
     if cluster.autoscales and question.headroom and planned.api_state.scale_up.nodes:
         planned.api_state.scale_up.add_assumptions(["--headroom is not kept on the nodes that an autoscaler adds"])
@@ -155,7 +157,8 @@ def _repeats(
         return
     survived: list[FatalFailure] = []
     next(failure_tolerance.fatal_failures(planned.simulator, on_survived=survived.append), None)
-    for question in (Question(), *failure_tolerance.tight_trials(survived)):
+    main = Question(passed=Course.of(planned, passes=True) if planned.succeeds else None)
+    for question in (main, *failure_tolerance.tight_trials(survived)):
         yield (repeats := repeat_question(question, session, options, planned.spec))
         if repeats.comparison is not None:
             return

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterator, Sequence
 from enum import StrEnum
+from functools import partial
 from importlib.util import find_spec
 from time import monotonic
 from types import ModuleType
@@ -13,6 +13,7 @@ from typing import Final, TypeVar
 from msgspec import Struct
 
 from kschedctl.errors import UsageError
+from kschedctl.parallel.forks import forked_map, usable_cpus
 from kschedctl.parallel.job import PickledJob
 from kschedctl.parallel.job import WorkerError as WorkerError
 
@@ -46,12 +47,14 @@ class Workers(Struct, frozen=True):
         backend: The engine.
         address: The address of the Dask or Ray cluster. If empty, a local one is started.
         folder: The directory through which `LOKY` passes the data. If empty, the temporary directory is used.
+        forks: Whether to fork this process instead. Results then arrive in order.
     """
 
     jobs: int | None = 1
     backend: Backend = Backend.LOKY
     address: str = ""
     folder: str = ""
+    forks: bool = False
 
     @property
     def is_this_process(self) -> bool:
@@ -61,9 +64,7 @@ class Workers(Struct, frozen=True):
     @property
     def count(self) -> int:
         """The number of worker processes to start."""
-        if self.jobs is not None:
-            return self.jobs
-        return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+        return usable_cpus() if self.jobs is None else self.jobs
 
 
 IN_PROCESS: Final = Workers()
@@ -91,8 +92,8 @@ def parallel_map(
         WorkerError: A worker process exited, or the cluster is unreachable.
     """
     remaining_items = list(work_items)
-    if workers.is_this_process:
-        yield from (work_function(shared_input, work_item) for work_item in remaining_items)
+    if workers.is_this_process or workers.forks:
+        yield from forked_map(partial(work_function, shared_input), remaining_items, workers.jobs)
         return
     if workers.jobs is None and workers.backend is Backend.LOKY:
         can_parallelize = workers.count > 1 and find_spec("joblib") is not None

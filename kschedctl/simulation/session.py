@@ -170,6 +170,12 @@ class Session:
         return session_copy
 
     @property
+    def is_self_contained(self) -> bool:
+        """Whether no extender or out-of-tree plugin takes part. Forks must not share their files and sockets."""
+        frameworks = self.scheduler.frameworks.values()
+        return self.scheduler.transport is None and all(each.has_only_in_tree_plugins for each in frameworks)
+
+    @property
     def has_autoscaler(self) -> bool:
         """Whether the input shows a node autoscaler."""
         return has_cluster_autoscaler(self.autoscaling) or bool(self.cluster.objects.all(NodePool))

@@ -6,6 +6,7 @@ A real cluster applies, evicts and schedules concurrently. One simulation shows 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing
 from heapq import nsmallest
 from typing import Final
 
@@ -14,6 +15,7 @@ from msgspec.structs import replace
 
 from kschedctl.errors import EndlessError
 from kschedctl.objects.phrases import format_names, plural
+from kschedctl.parallel.forks import forked_map
 from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
 from kschedctl.simulation.controllers.kueue import admission_of
 from kschedctl.simulation.order import EventOrder
@@ -39,6 +41,32 @@ _PODS_STARTED_PER_CYCLE: Final = 300
 _PODS_LOADED_PER_CYCLE: Final = 80
 _CYCLES_PER_COMMAND: Final = 500
 _MIN_RUNS_FOR_FIX: Final = 6
+_SECONDS_PER_CYCLE: Final = 0.0005
+"""Decides only whether other processes help."""
+
+
+class Course(Struct, frozen=True):
+    """What one simulation shows about the need for repeats, and about their cost.
+
+    Attributes:
+        may_differ: Whether the result could be different in another order.
+        has_races: Whether anything in it depended on the order.
+        has_evictions: Whether pods were preempted.
+        cycles: The number of scheduling cycles.
+    """
+
+    may_differ: bool
+    has_races: bool
+    has_evictions: bool
+    cycles: int
+
+    @classmethod
+    def of(cls, result: SimulationResult, *, passes: bool) -> Course:
+        """Sum up a result that was simulated with `measures_slack`."""
+        meter, has_races = result.simulator.informer.meter, result.api_state.order.was_read
+        return cls(
+            is_worth_repeating(result, passes=passes), has_races, bool(result.evictions), meter.cycles if meter else 0
+        )
 
 
 class Question(Struct, frozen=True):
@@ -49,12 +77,14 @@ class Question(Struct, frozen=True):
         problem: Describes why a result fails. Empty if it passes.
         title: Names it, if it is only a part of what the user asked.
         is_one_of_many: Whether the command asks many such questions, so that each gets the fewest orders by default.
+        passed: Its course in the order of the input, if it is already known to pass there.
     """
 
     run: Callable[[Session, SchedulingOptions, SimulationSpec], SimulationResult] = simulate
     problem: Callable[[SimulationResult], str] = lambda result: describe_failure(result)
     title: str = ""
     is_one_of_many: bool = False
+    passed: Course | None = None
 
 
 class Attempt(Struct, frozen=True):
@@ -140,42 +170,53 @@ def compare_orders(
     session: Session,
     options: SchedulingOptions,
     spec: SimulationSpec,
-    first: SimulationResult,
+    first: SimulationResult | None,
     *,
     counts_failures: bool = True,
 ) -> OrderComparison | None:
     """Repeat a question whose result in the order of the input is `first`. Return None if all orders agree.
 
-    Without `counts_failures`, stop as soon as two orders disagree.
+    `first` may be None if the question has `passed`. Without `counts_failures`, stop as soon as two orders disagree.
     """
-    first_attempt = Attempt(spec.order, first, question.problem(first))
-    if not (can_repeat(session, options, spec) and is_worth_repeating(first, passes=not first_attempt.problem)):
+    first_problem = question.problem(first) if first else ""
+    course = Course.of(first, passes=not first_problem) if first else question.passed
+    if not (can_repeat(session, options, spec) and course and course.may_differ):
         return None
-    if not (spec.order.was_read or first.api_state.order.was_read or _varies_ties(session, options)):
+    if not (spec.order.was_read or course.has_races or _varies_ties(session, options)):
         return None  # nothing raced, so each order would repeat the first one step by step
-    affordable_runs = 0 if question.is_one_of_many else _affordable_runs(first, session)
-    wanted_count = _ORDERS_WITH_PREEMPTION if first.evictions else DEFAULT_ORDERS
+    affordable_runs = 0 if question.is_one_of_many else _affordable_runs(course, session)
+    wanted_count = _ORDERS_WITH_PREEMPTION if course.has_evictions else DEFAULT_ORDERS
     count = options.orders or min(wanted_count, max(_MIN_ORDERS, 1 + affordable_runs))
     orders = [spec.order, *(EventOrder(abs(options.seed) + number) for number in range(1, count))]
-    has_passed, failure = (False, first_attempt) if first_attempt.problem else (True, None)
-    failed_orders = [spec.order] if failure else []
-    for attempt in attempts(question, session, options, spec, orders[1:]):
-        if attempt.result is not None and bool(attempt.problem) == bool(first_attempt.problem):
-            first.api_state.scale_up.repeated_counts.append(len(attempt.result.api_state.scale_up.nodes))
-        if attempt.problem:
-            failure = failure or attempt
-            failed_orders.append(attempt.order)
-        else:
-            has_passed = has_passed or attempt.result is not None
-        if not has_passed and options.orders is None and len(failed_orders) == _FAILURES_TO_GIVE_UP:
-            break
-        if has_passed and failure and not counts_failures:
-            break
-    if not has_passed or failure is None:
+    failures = [Attempt(spec.order, first, first_problem)] if first_problem else []
+    has_passed, failed_orders = not failures, [spec.order] * len(failures)
+
+    def repeat(order: EventOrder) -> tuple[str, int | None]:
+        """Return the problem, and how many nodes autoscalers add. A result cannot leave another process."""
+        (attempt,) = attempts(question, session, options, spec, [order])
+        failures.extend([attempt] if attempt.problem and not failures else [])
+        return attempt.problem, attempt.result and len(attempt.result.api_state.scale_up.nodes)
+
+    seconds_each = _SECONDS_PER_CYCLE * _run_cycles(course, session)
+    with closing(
+        forked_map(repeat, orders[1:], options.jobs if session.is_self_contained else 1, seconds_each)
+    ) as repeats:
+        for order, (problem, node_count) in zip(orders[1:], repeats, strict=True):
+            if first and node_count is not None and bool(problem) == bool(first_problem):
+                first.api_state.scale_up.repeated_counts.append(node_count)
+            failed_orders += [order] if problem else []
+            has_passed = has_passed or (not problem and node_count is not None)
+            if not has_passed and options.orders is None and len(failed_orders) == _FAILURES_TO_GIVE_UP:
+                break
+            if has_passed and failed_orders and not counts_failures:
+                break
+    if not (has_passed and failed_orders):
         return None
+    if not failures or failures[0].order != failed_orders[0]:
+        failures = list(attempts(question, session, options, spec, failed_orders[:1]))
     # Only a question that has turned out to depend on the order pays for more than the repeats.
     spare_runs = 4 * count if options.orders or affordable_runs >= _MIN_RUNS_FOR_FIX else 0
-    return OrderComparison(question, orders, failed_orders, failure, spare_runs)
+    return OrderComparison(question, orders, failed_orders, failures[0], spare_runs)
 
 
 def attempts(
@@ -201,8 +242,13 @@ def _varies_ties(session: Session, options: SchedulingOptions) -> bool:
     return options.tie_break is TieBreak.RANDOM or (options.tie_break is TieBreak.UPSTREAM and is_small)
 
 
-def _affordable_runs(first: SimulationResult, session: Session) -> int:
+def _run_cycles(course: Course, session: Session) -> int:
+    return 1 + len(session.loaded_pods) // _PODS_STARTED_PER_CYCLE + course.cycles
+
+
+def _affordable_runs(course: Course, session: Session) -> int:
     """Return how many repeats cost a little less than twice as much as the command without them."""
-    meter, pod_total = first.simulator.informer.meter, len(session.loaded_pods)
-    run_cycles = 1 + pod_total // _PODS_STARTED_PER_CYCLE + (meter.cycles if meter else 0)
-    return int(1.7 * (_CYCLES_PER_COMMAND + pod_total // _PODS_LOADED_PER_CYCLE + run_cycles) / run_cycles)
+    run_cycles = _run_cycles(course, session)
+    return int(
+        1.7 * (_CYCLES_PER_COMMAND + len(session.loaded_pods) // _PODS_LOADED_PER_CYCLE + run_cycles) / run_cycles
+    )

@@ -91,7 +91,8 @@ def assumed_fail_mode(disruptions: Disruptions) -> Iterator[Finding]:
     """Report a failure that the cluster survives only in the default mode."""
     if not disruptions.survival.is_mode_assumed or disruptions.cluster.options.orders == 1:
         return
-    if failure := disruptions.survival.fatal_only_if_unreachable(disruptions.result.simulator):
+    simulator = disruptions.result.simulator
+    if failure := disruptions.survival.fatal_only_if_unreachable(simulator, is_survived=disruptions.is_survived):
         from kschedctl.whatif.orders import describe_unscheduled
 
         yield FAIL_MODE_ASSUMED.finding(

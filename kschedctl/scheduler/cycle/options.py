@@ -52,6 +52,7 @@ class SchedulingOptions(Struct, frozen=True):
         timings: Collects plugin durations. None disables timing.
         orders: In how many orders of events a tight result is simulated. None chooses by the cost of a simulation.
         fixes: Search for fixes if the answer is no.
+        jobs: How many processes share the repeats. None chooses by the work and the CPUs. The results are the same.
     """
 
     tie_break: TieBreak = TieBreak.UPSTREAM
@@ -64,3 +65,4 @@ class SchedulingOptions(Struct, frozen=True):
     timings: Timings | None = None
     orders: int | None = None
     fixes: bool = True
+    jobs: int | None = 1

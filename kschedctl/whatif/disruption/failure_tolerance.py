@@ -27,7 +27,7 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
-from kschedctl.whatif.orders import Question, slack_of, tightest
+from kschedctl.whatif.orders import Course, Question, slack_of, tightest
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
 
 _MAX_TRIALS = 20_000
@@ -56,6 +56,7 @@ class FatalFailure(Struct, frozen=True):
         autoscaler_assumptions: What autoscalers assumed, which a worker process must pass back.
         nodes: The failed nodes.
         slack: How far the pods were from not fitting, if that was measured.
+        course: What the trial shows about other orders, if the slack was measured and the failure survived.
     """
 
     failed: tuple[str, ...]
@@ -64,6 +65,7 @@ class FatalFailure(Struct, frozen=True):
     autoscaler_assumptions: tuple[str, ...] = ()
     nodes: tuple[str, ...] = ()
     slack: float = inf
+    course: Course | None = None
 
     @property
     def zones(self) -> tuple[str, ...]:
@@ -119,14 +121,15 @@ class FailureTolerance(Struct, frozen=True):
         trials = []
         for failure in survived:
             title = f"the loss of {' and '.join(failure.failed)}"
-            trials.append((failure.slack, Question(partial(simulate_node_loss, failure, self.mode), title=title)))
+            run = partial(simulate_node_loss, failure, self.mode)
+            trials.append((failure.slack, Question(run, title=title, passed=failure.course)))
         return tightest(trials)
 
-    def fatal_only_if_unreachable(self, simulator: Simulator) -> FatalFailure | None:
+    def fatal_only_if_unreachable(self, simulator: Simulator, *, is_survived: bool = False) -> FatalFailure | None:
         """Return a failure that the cluster survives if the Node objects are deleted, but not if they stay.
 
         A failure is tried only if it displaces a kind of pod for which the modes can differ, and which no earlier
-        trial has displaced.
+        trial has displaced. Pass `is_survived` if every failure is known to be survived with the Node objects deleted.
         """
         cluster = simulator.session.cluster
         label_counts = Counter(label for node in simulator.api_state.nodes for label in node.metadata.labels.items())
@@ -145,12 +148,15 @@ class FailureTolerance(Struct, frozen=True):
                     continue
                 tried |= sensitive
                 failure = FatalFailure(failed, (), nodes=nodes)
-                if pending := unscheduled_after_node_loss(
-                    simulator, nodes, FailMode.UNREACHABLE, failure.zones, explain=True
-                ):
+                with simulator.fork() as fork:
+                    fork.reporting = ReportingOptions(simulator.reporting.inspect)
+                    pending = _lose_nodes(fork, nodes, FailMode.UNREACHABLE, failure.zones)
+                    fork.explain(pending[:1])
+                if pending:
                     # If it is fatal in both modes, the answer is no in any case.
-                    is_fatal_anyway = unscheduled_after_node_loss(simulator, nodes, FailMode.GONE, failure.zones)
-                    return None if is_fatal_anyway else replace(failure, pending=pending)
+                    if not is_survived and unscheduled_after_node_loss(simulator, nodes, FailMode.GONE, failure.zones):
+                        return None
+                    return replace(failure, pending=pending)
         return None
 
     def _simulate_failures(
@@ -182,6 +188,8 @@ class FailureTolerance(Struct, frozen=True):
                 ),
                 hint=f"The limit is {_MAX_TRIALS}. Lower the number of simultaneous failures.",
             )
+        if workers.forks and not simulator.session.is_self_contained:
+            workers = Workers(workers.jobs or 1, folder=workers.folder)
         failure_results = parallel_map(
             _simulate_failure,
             (simulator, SpareNodes(simulator), nodes_by_domain, self.mode, failure_unit, on_survived is not None),
@@ -193,7 +201,7 @@ class FailureTolerance(Struct, frozen=True):
             simulator.api_state.scale_up.add_assumptions(failure.autoscaler_assumptions)
             if done_count % _PROGRESS_INTERVAL == 0:
                 observer.progress("failures", done_count, combination_count)
-            if failure.pending and workers.is_this_process:
+            if failure.pending and (workers.is_this_process or workers.forks):
                 yield failure
             elif failure.pending:
                 worker_failures.append(failure)
@@ -288,12 +296,15 @@ def _simulate_failure(
     zones = failed_domains if failure_unit is FailureUnit.ZONES else ()
     nodes = tuple(node for domain_name in failed_domains for node in nodes_by_domain[domain_name])
     unscheduled_pods: tuple[TrackedPod, ...] = ()
-    slack = inf
+    slack, course = inf, None
     if not spare_nodes.covers_failure(nodes):
         with simulator.fork() as forked_simulator:
             if measures_slack:
                 forked_simulator.measure_slack()
             unscheduled_pods = _lose_nodes(forked_simulator, nodes, fail_mode, zones)
+            if measures_slack and not unscheduled_pods:
+                result = SimulationResult(forked_simulator, SimulationSpec(ignore_pending=True), simulator.session)
+                course = Course.of(result, passes=True) if result.succeeds else None
         slack = slack_of(forked_simulator)
     return FatalFailure(
         failed_domains,
@@ -301,4 +312,5 @@ def _simulate_failure(
         autoscaler_assumptions=tuple(simulator.api_state.scale_up.unmodeled),
         nodes=nodes,
         slack=slack,
+        course=course,
     )

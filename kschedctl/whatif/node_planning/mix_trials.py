@@ -73,7 +73,10 @@ class MixSimulator:
             return self._ask_questions(additions)
         spec = replace(requirements.spec, changes=(*requirements.spec.changes, *additions, *self._headroom_changes))
         make_inspector = None if decision_inspector is None else lambda _: decision_inspector
-        result = simulate(self._base_session, self._options, spec, inspector=make_inspector)
+        known_results = () if additions else requirements.first_results
+        result = next(iter(known_results), None) or simulate(
+            self._base_session, self._options, spec, inspector=make_inspector
+        )
         tracked_pods = [
             pod
             for pod in filter(requirements.must_schedule, result.tasks)

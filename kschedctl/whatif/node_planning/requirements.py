@@ -35,7 +35,7 @@ class PlanRequirements(Struct, frozen=True):
         must_schedule: Selects the pods that must be scheduled. None selects all.
         questions: Simulations, such as drains, that must all succeed in place of that of `spec`. The nodes are
             added before the changes of `spec`, and the search uses as few of the types as it can.
-        first_results: The results of the `questions` without new nodes.
+        first_results: The results of the `questions`, or else of `spec`, without new nodes, if they are known.
         keeps_margin: Stop at the first mix with which the `questions` succeed, even if a smaller one would do.
     """
 
