@@ -195,7 +195,7 @@ def compare_orders(
         """Return the problem, and how many nodes autoscalers add. A result cannot leave another process."""
         (attempt,) = attempts(question, session, options, spec, [order])
         failures.extend([attempt] if attempt.problem and not failures else [])
-        return attempt.problem, attempt.result and len(attempt.result.api_state.scale_up.nodes)
+        return attempt.problem, len(attempt.result.api_state.scale_up.nodes) if attempt.result else None
 
     seconds_each = _SECONDS_PER_CYCLE * _run_cycles(course, session)
     with closing(
