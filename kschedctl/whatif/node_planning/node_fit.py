@@ -77,6 +77,24 @@ def free_capacity_per_node(cluster: ClusterState) -> Floats:
     return np.asarray(capacity - used_capacity, np.float64)
 
 
+def cannot_fit(requests: Floats, free_capacity: Floats) -> bool:
+    """Return True if no placement of some pods exists, however they are packed. False proves nothing.
+
+    For each resource and size, the pods of at least that size need as many slots, and as much of the resource, on
+    the nodes that have that much free (Martello and Toth's bound for bin packing).
+
+    Args:
+        requests: float64 (P, R + 1), one row for each pod.
+        free_capacity: float64 (N, R + 1), of the nodes that the pods may use.
+    """
+    for requested, free in zip(requests.T, free_capacity.T, strict=True):
+        sizes = np.unique(requested[requested > 0])[:, None]
+        is_large, slots = requested >= sizes, (free // sizes).clip(0)
+        if (is_large.sum(axis=1) > slots.sum(axis=1)).any() or (is_large @ requested > (slots > 0) @ free).any():
+            return True
+    return False
+
+
 def max_copies_per_node(pod_record: PodRecord, request: Floats, capacity: Floats) -> Ints:
     """Count the pods of one class that fit on one node of each column, int64 (S,)."""
     is_requested = request > 0

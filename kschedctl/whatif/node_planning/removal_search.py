@@ -20,7 +20,7 @@ from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, Fata
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.node_planning.consolidation_bound import KeptNodesBound, kept_nodes_lower_bound
 from kschedctl.whatif.node_planning.lower_bound import meets_requirements
-from kschedctl.whatif.node_planning.node_fit import free_capacity_per_node, request_matrix
+from kschedctl.whatif.node_planning.node_fit import cannot_fit, free_capacity_per_node, request_matrix
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
 from kschedctl.workloads.controllers import is_recreated
 
@@ -118,7 +118,8 @@ class RemovalSearch:
         }
 
     def _keep_reason(self, fork: Simulator, node_name: str) -> KeepReason:
-        tracked_pods = _evict_all_pods(fork, node_name, until_pending=not self._has_capacity_without([node_name]))
+        is_needed = not self._has_capacity_without([node_name]) or _lacks_capacity(fork, node_name, [node_name])
+        tracked_pods = _evict_all_pods(fork, node_name, until_pending=is_needed)
         pending_pods = [pod for pod in tracked_pods if not pod.placed]
         fork.explain(pending_pods[:1])
         returning_pods = [pod for pod in tracked_pods if pod.node == node_name]
@@ -210,6 +211,8 @@ class RemovalSearch:
     ) -> bool:
         """Empty the last node of `removed_nodes`, and keep the result if all requirements still hold."""
         leaving_nodes = {*cordoned_nodes, *removed_nodes}
+        if _lacks_capacity(removal_fork, removed_nodes[-1], leaving_nodes):
+            return False
         with removal_fork.fork() as forked_simulator:
             tracked_pods = _evict_all_pods(forked_simulator, removed_nodes[-1])
             if any(
@@ -350,6 +353,19 @@ class RemovalSearch:
     def has_trials_left(self) -> bool:
         """Whether more walks are allowed."""
         return self.orders_tried < self._max_orders
+
+
+def _lacks_capacity(simulator: Simulator, node: str, leaving_nodes: Collection[str]) -> bool:
+    """Return whether the free capacity of the other nodes rules out moving a node's pods, which saves a simulation."""
+    cluster = simulator.session.cluster
+    row_of = cluster.nodes.row_of
+    on_node = (cluster.pods.records[pod] for pod in cluster.usage.pods[row_of[node]])
+    pod_records = [record for record in on_node if is_recreated(record.pod) and not record.pod.is_terminating]
+    if any(cluster.pods.classes.has_priority_below(record.priority) for record in pod_records):
+        return False  # preemption may free more
+    free_capacity = free_capacity_per_node(cluster)
+    free_capacity[[row_of[name] for name in leaving_nodes]] = 0
+    return cannot_fit(request_matrix(cluster, pod_records), free_capacity)
 
 
 def _evict_all_pods(simulator: Simulator, node: str, *, until_pending: bool = False) -> list[TrackedPod]:

@@ -2,8 +2,9 @@
 
 import random
 from collections import Counter
-from itertools import combinations
+from itertools import combinations, product
 
+import numpy as np
 import pytest
 from builders import Data, pod, session
 
@@ -22,6 +23,7 @@ from kschedctl.whatif.node_planning.consolidation import (
     ConsolidationResult,
     consolidate,
 )
+from kschedctl.whatif.node_planning.node_fit import cannot_fit
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReasonCode
 from kschedctl.whatif.simulate import SimulationSpec, settled_session, simulate
@@ -368,3 +370,22 @@ def test_baseline_keeps_all_nodes_like_a_plain_simulation():
 
     base = settled_session(simulate(session(cluster), OPTIONS, SimulationSpec()))
     assert result.simulation.session.cluster.nodes.count == base.cluster.nodes.count == 6
+
+
+def test_the_packing_bound_never_rules_out_pods_that_fit():
+    rng, ruled_out, beyond_totals = random.Random(0), 0, 0
+    for _ in range(300):
+        requests, free = (
+            np.array([[rng.randint(low, high) for _ in range(2)] for _ in range(count)], float)
+            for low, high, count in ((0, 6, rng.randint(0, 5)), (-1, 9, 3))
+        )
+        requests = requests.reshape(-1, 2)
+        fits = any(
+            all((requests[np.equal(rows, row)].sum(axis=0) <= free[row].clip(0)).all() for row in set(rows))
+            for rows in product(range(3), repeat=len(requests))
+        )
+        if cannot_fit(requests, free):
+            assert not fits, (requests, free)
+            ruled_out += 1
+            beyond_totals += (requests.sum(axis=0) <= free.clip(0).sum(axis=0)).all()
+    assert ruled_out > 50 and beyond_totals > 10
