@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Sequence
 from functools import cache, cached_property
+from math import ceil
 from typing import Final
 
 from msgspec.structs import replace
@@ -172,7 +173,7 @@ class Confirmation:
         )
 
     def _with_enough_nodes(self, fix: Suggestion, with_one: Suggestion) -> Suggestion:
-        """Double the node count while that helps, then bisect for the smallest count with the same result."""
+        """Return the fix with the fewest nodes that schedule as many replicas as any number of them does."""
         with_count = fix.changes[0].with_node_count
         assert with_count is not None
 
@@ -185,6 +186,10 @@ class Confirmation:
         def left(count: int) -> int:
             return tried(count).verification.unscheduled_replicas or 0
 
+        # Further nodes take no more replicas each than were scheduled with the first, so fewer cannot do.
+        scheduled = (self._replica_count or 0) - left(1)
+        if scheduled > 0 and not left(fewest := 1 + ceil(left(1) / scheduled)):
+            return tried(fewest)
         most = 1
         while left(most) and most <= left(1) and (most < 4 or left(most) != left(most // 4)):
             most *= 2

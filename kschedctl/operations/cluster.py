@@ -201,6 +201,7 @@ class Cluster(Struct, frozen=True, dict=True):
             self.objects,
             self.scheduler,
             self.options,
+            vars(self).pop("_similar_session", None),
             snapshot_time=int(now) * 10**9 if now and is_known else None,
             transport=self.transport,
             mutator=self.mutator,
@@ -232,7 +233,11 @@ class Cluster(Struct, frozen=True, dict=True):
 
     def with_objects(self, objects: Sequence[TopLevel]) -> Cluster:
         """Return a copy with different objects."""
-        return self if objects is self.objects else replace(self, objects=objects)
+        if objects is self.objects:
+            return self
+        cluster_copy = replace(self, objects=objects)
+        vars(cluster_copy)["_similar_session"] = vars(self).get("session")
+        return cluster_copy
 
     def with_autoscaling(
         self,

@@ -194,7 +194,8 @@ def requests_from_manifests(
     objects = cluster.objects
     manifest_set = read_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
     pod_candidates = candidates_from_manifests(manifest_set, objects, paths)
-    updated_cluster = cluster.with_objects(pod_candidates.apply_to_cluster(objects, lambda: cluster.session))
+    session = cluster.session  # first, so that the updated cluster reuses its pods
+    updated_cluster = cluster.with_objects(pod_candidates.apply_to_cluster(objects, lambda: session))
     pod_candidates = one_per_daemon_set(pod_candidates, updated_cluster.session)
     pods = [pod for candidate in pod_candidates.candidates for pod in (candidate.pod, *candidate.gang_members)]
     applied_objects = AppliedObjects(cluster.input, manifest_set, pod_candidates)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import dropwhile
+from operator import attrgetter
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
@@ -23,7 +25,7 @@ if TYPE_CHECKING:
     from kschedctl.simulation.slack import SlackMeter
 
 _Change = tuple[TopLevel | None, TopLevel | None]
-_ORIGINS_AHEAD = (PodOrigin.PENDING, PodOrigin.DAEMON)
+_REPLICA_FIELDS = attrgetter("workload", "origin", "follows_rollout", "pod.metadata.labels", "pod.spec")
 
 
 class Informer:
@@ -97,11 +99,12 @@ class Informer:
         Pods that already exist, and those that start with a new node, stay ahead.
         """
         order = self.api_state.order
-        if all(tracked_pod.origin in _ORIGINS_AHEAD for tracked_pod in tracked_pods) or not order.seed:
+        racing = list(dropwhile(_is_ahead, tracked_pods))
+        if all(_are_replicas(racing[0], other) for other in racing[1:]) or not order.seed:
             return tracked_pods
 
         def rank(tracked_pod: TrackedPod) -> tuple[int, bool]:
-            if tracked_pod.origin in _ORIGINS_AHEAD:
+            if _is_ahead(tracked_pod):
                 return -1, False
             # A replacement races the new pods of its rollout. It loses in the order of the input, so it wins here.
             names = tracked_pod.workload if order.seed % 2 else tracked_pod.key
@@ -201,3 +204,12 @@ class Informer:
                     if uses_quota(p) and pod_key(p) not in api_state.uncreated_pods
                 )
                 quotas.recount(namespace, map(self.session.admission.admit_existing, pods))
+
+
+def _is_ahead(tracked_pod: TrackedPod) -> bool:
+    return tracked_pod.origin in (PodOrigin.PENDING, PodOrigin.DAEMON)
+
+
+def _are_replicas(first: TrackedPod, other: TrackedPod) -> bool:
+    """Return whether two pods differ only in name, so that it does not matter which arrives first."""
+    return _REPLICA_FIELDS(first) == _REPLICA_FIELDS(other)

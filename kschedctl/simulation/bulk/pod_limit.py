@@ -43,8 +43,8 @@ def has_hooked_workload(store: Store) -> bool:
         replace(pod_template(w).metadata, namespace=w.namespace, owner_references=controller_references(w))
         for w in workloads
     )
-    controllers = hook_controllers()
-    return any(controller.selects_in(metadata, store) for metadata in pods for controller in controllers)
+    controllers = [controller for controller in hook_controllers() if controller.is_needed(store)]
+    return bool(controllers) and any(each.selects_in(metadata, store) for metadata in pods for each in controllers)
 
 
 def total_allocatable_pods(nodes: Iterable[Node]) -> int:

@@ -48,6 +48,11 @@ class Controller:
         return pod
 
     @classmethod
+    def is_needed(cls, objects: Store | ObjectStore) -> bool:
+        """Return False if `admit_pod` applies to no pod among these objects, which saves asking for each."""
+        return True
+
+    @classmethod
     def selects(cls, metadata: ObjectMeta) -> bool:
         """Return whether `admit_pod` applies to a pod or pod template, as a webhook's selectors do.
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Collection
 from datetime import UTC, datetime
+from itertools import starmap
 from typing import Final
 
 import numpy as np
@@ -26,7 +27,7 @@ from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.scheduler.loop import ReportingOptions, SchedulerLoop
 from kschedctl.simulation.scheduling_cycle import nominated_candidate
 from kschedctl.simulation.store import pod_key
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 
 MIN_TERMINATION_SECONDS: Final = 1.0
 """The minimum seconds that a pod takes to terminate. A real deletion outlasts several scheduling cycles."""
@@ -137,6 +138,13 @@ class InFlightLoop(SchedulerLoop):
                 return
         super().explain(tracked_pod)
 
+    def _may_overtake(self, tracked_pod: TrackedPod, pod_record: PodRecord) -> bool:
+        """Return whether the queue may sort a new pod before others. DaemonSet pods of new nodes are first anyway."""
+        if tracked_pod.was_pending or tracked_pod.origin is PodOrigin.DAEMON:
+            return False
+        classes = self._informer.session.cluster.pods.classes
+        return classes.has_priority_below(pod_record.priority) or bool(pod_record.pod.spec.pod_group)
+
     def _sync(self) -> None:
         api_state, informer = self._api_state, self._informer
         while api_state.watch.terminating:
@@ -148,8 +156,10 @@ class InFlightLoop(SchedulerLoop):
                 elif (stored_pod := api_state.pod(pod_key(pod))) is not None and stored_pod.is_terminating:
                     api_state.evict_pod(stored_pod)  # its node is not in the input
         informer.sync()
-        for tracked_pod, pod_record in self._new_pods() if informer.pod_creation.schedulable else ():
-            if not tracked_pod.was_pending and api_state.order.seed:
+        new_pods = list(self._new_pods()) if informer.pod_creation.schedulable else []
+        is_one_by_one = bool(self._arriving_pods) or any(starmap(self._may_overtake, new_pods))
+        for tracked_pod, pod_record in new_pods:
+            if is_one_by_one and not tracked_pod.was_pending and api_state.order.seed:
                 self._arriving_pods.append((tracked_pod, pod_record))
             else:
                 self._run.add(pod_record)

@@ -36,6 +36,7 @@ from kschedctl.whatif.node_planning.lower_bound import PackingProblem, cost_lowe
 from kschedctl.whatif.node_planning.mix_trials import MixSimulator, MixTrial
 from kschedctl.whatif.node_planning.packing_problem import SampleCluster
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements, ReserveHeadroom
+from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.release import Release
 
@@ -95,6 +96,13 @@ def _fewest_types(problem: PackingProblem) -> list[int | None]:
     return limits
 
 
+def _pods_only_for_new_nodes(result: SimulationResult, pods_by_class: Sequence[Sequence[TrackedPod]]) -> Ints:
+    """Count each class's pods, int64 (C,), of the workloads that got no node and whose rollout would free none."""
+    exempt = {pod.workload for pod in result.tasks if pod.placed} | {rollout.workload for rollout in result.rollouts}
+    waiting = {pod for pod in result.tasks if pod.workload not in exempt}
+    return np.array([len(waiting.intersection(pods)) for pods in pods_by_class], np.int64)
+
+
 class _MixSearch:
     def __init__(
         self,
@@ -149,10 +157,14 @@ class _MixSearch:
         self._long_running_pods = [
             tracked_pod for index in np.flatnonzero(long_running_mask) for tracked_pod in pods_by_class[index]
         ]
-        # The relaxation knows neither the nodes of autoscalers nor other questions, so there it rules nothing out.
         self._autoscales = base_session.autoscaling.enabled
-        has_bound = not (self._autoscales or requirements.questions)
-        self._required_coverage = self._full_problem.coverage() if has_bound else np.zeros((0, len(zones)))
+        if self._autoscales:  # the relaxation does not know their nodes, so it rules nothing out
+            self._required_coverage: Floats = np.zeros((0, len(zones)))
+        elif requirements.questions:  # nor does it know drains and failures
+            counts = _pods_only_for_new_nodes(self._best_simulation, pods_by_class) * long_running_mask
+            self._required_coverage = packing_problem.most[counts > 0] / counts[counts > 0, None]
+        else:
+            self._required_coverage = self._full_problem.coverage()
         self._limits = _fewest_types(packing_problem) if requirements.questions else packing_problem.limit
         self._flat_price = float(packing_problem.price[0]) if len(set(packing_problem.price)) == 1 else 0.0
         self._price_by_column = packing_problem.price + self._flat_price * _SIZE_TIE_BREAK * self._node_size_ranks(
