@@ -215,11 +215,12 @@ def is_movable(record: PodRecord) -> bool:
 
 
 def pods_by_owner(records: Iterable[PodRecord], cluster: ClusterState) -> dict[WorkloadKey, list[PodRecord]]:
-    """Group pods by the top of their chain of owners, which is looked up once for each controller."""
-    owners, groups = dict[object, WorkloadKey](), dict[WorkloadKey, list[PodRecord]]()
+    """Group pods by the top of their chain of owners, which is looked up once for each template."""
+    owners, groups = dict[int, WorkloadKey](), dict[WorkloadKey, list[PodRecord]]()
     for record in records:
-        controller = record.pod.metadata.controller
-        key = (record.namespace, controller.kind, controller.name) if controller else record.id
-        owner = owners.get(key) or owners.setdefault(key, root_owner(record.pod, cluster.objects))
+        if (owner := owners.get(record.pod_class.template)) is None:
+            owner = root_owner(record.pod, cluster.objects)
+            if record.pod.metadata.controller:
+                owners[record.pod_class.template] = owner
         groups.setdefault(owner, []).append(record)
     return groups

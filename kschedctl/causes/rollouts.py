@@ -186,10 +186,11 @@ def _revision(pod: Pod) -> tuple[str, str]:
 def _old_pods(facts: PodFacts, pod: Pod, key: WorkloadKey) -> list[PodRecord]:
     """List the workload's bound pods from earlier revisions than `pod`."""
     table, ownership = facts.session.cluster.pods, facts.ownership
+    groups = table.classes.groups.in_namespaces(pod.namespace.__eq__)
     siblings = [
         (each, _revision(source) != _revision(pod))
-        for each in table.records
-        if each.namespace == pod.namespace and each is not facts.pod
+        for each in map(table.records.__getitem__, groups[table.classes.group[table.pod_class]].nonzero()[0].tolist())
+        if each is not facts.pod
         if (source := each.pod.source) is not None and key in ownership.owner_chain(source)
     ]
     if facts.is_extra_replica and all(differs for _, differs in siblings):

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator, Sequence
 from itertools import dropwhile
 from operator import attrgetter
-from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from kschedctl.admission.defaults import default_node

@@ -94,9 +94,9 @@ class Session:
         if base_session is not None and base_session.admission.context == context:
             self.admission = base_session.admission
             pod_classes = base_session.cluster.pods.classes
-            reused_records = base_session._records
+            reused_records, similar_nodes = base_session._records, base_session.cluster.nodes
         else:
-            self.admission, reused_records = AdmissionChain(context), None
+            self.admission, reused_records, similar_nodes = AdmissionChain(context), None, None
             pod_classes = PodClasses(resize_rules(gates))
         self.scheduler_names = frozenset(profile.scheduler_name for profile in configuration.profiles)
         self.cluster = build_cluster(
@@ -106,6 +106,7 @@ class Session:
             reused_records,
             self.scheduler_names,
             gated_are_nominated=configuration.version.facts.gated_pods_are_nominated,
+            similar_nodes=similar_nodes,
         )
         self.cluster.looked_at = snapshot_time
         self.cluster.baseline = self.autoscaling.loaded

@@ -64,7 +64,7 @@ class ObjectCollector(CollectedObjects):
         envelope = json_part.envelope
         if envelope is not None and is_snapshot(envelope.api_version, envelope.kind):
             try:
-                self._add_snapshot(json_part.text.view, ())
+                first_object_index += self._add_snapshot(json_part.text.view, ())
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
                 problem = syntax_problem(error, json_part.text.buffer, json_part.text.start)
                 self.problems.append(InputError(problem.message, place=json_part.position.at_line(problem.line)))
@@ -96,8 +96,8 @@ class ObjectCollector(CollectedObjects):
         self._shared_parts.share(obj)
         return obj
 
-    def _add_snapshot(self, json_text: bytes | memoryview | msgspec.Raw, object_path: FieldPath) -> None:
-        """Add a snapshot's objects, validating each pod template once."""
+    def _add_snapshot(self, json_text: bytes | memoryview | msgspec.Raw, object_path: FieldPath) -> int:
+        """Add a snapshot's objects. Return how many pods come first, whose templates are already validated."""
         from kschedctl.sources.snapshot_reader import read_snapshot
         from kschedctl.sources.stored_kinds import unstored_kinds, with_unstored_kinds
 
@@ -106,7 +106,7 @@ class ObjectCollector(CollectedObjects):
         except SchemaMismatchError as error:
             for mismatch in error.mismatches:
                 self.report_problem(object_path + mismatch.path, mismatch.message)
-            return
+            return 0
         problem_count = len(self.problems)
         for i, template in enumerate(snapshot.templates):
             for quantity_path, raw_quantity in self._quantities.find_invalid(template):
@@ -114,7 +114,7 @@ class ObjectCollector(CollectedObjects):
                     (*object_path, "podTemplates", i, *quantity_path), quantity_message(quantity_path, raw_quantity)
                 )
         if len(self.problems) > problem_count:
-            return
+            return 0
         first_object_index = len(self.objects)
         self.objects += snapshot.pods()
         self.provenance.paths += [(*object_path, "pods", i) for i in range(len(snapshot.rows))]
@@ -124,6 +124,7 @@ class ObjectCollector(CollectedObjects):
         # Only the snapshot's own objects show which release wrote it.
         unstored_types = unstored_kinds(snapshot.header, set(map(type, self.objects[first_object_index:])))
         self.snapshots.append(with_unstored_kinds(snapshot.header, unstored_types))
+        return len(snapshot.rows)
 
     def _add_items(
         self,

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable
 from itertools import groupby
-from operator import attrgetter
 
 from kschedctl.objects.apps import CronJob, Job, ReplicationController
 from kschedctl.objects.meta import LabelSelector, TopLevel
@@ -14,7 +13,11 @@ from kschedctl.objects.selectors import Selector, SelectorError, parse_label_sel
 from kschedctl.workloads.replica_sets import HASH_LABEL
 from kschedctl.workloads.workload import WORKLOAD_TYPES, Workload, WorkloadKey, workload_key
 
-_OWNERS_AND_LABELS = attrgetter("metadata.namespace", "metadata.owner_references", "metadata.labels")
+
+def _owner_fields(pod: Pod) -> object:
+    """Return all that a pod's chain of owners depends on."""
+    metadata = pod.metadata
+    return metadata.namespace, metadata.owner_references, metadata.labels.get(HASH_LABEL)
 
 
 class Ownership:
@@ -42,11 +45,10 @@ class Ownership:
 
     def owner_chain(self, pod: Pod) -> tuple[WorkloadKey, ...]:
         """Return the pod's controllers, nearest first, or only the pod's own key if it has none."""
-        metadata = pod.metadata
-        cache_key = metadata.namespace, metadata.owner_references, metadata.labels.get(HASH_LABEL)
+        cache_key = _owner_fields(pod)
         if (cached_chain := self._owner_chain_cache.get(cache_key)) is not None:
             return cached_chain
-        owner = metadata.controller
+        owner = pod.metadata.controller
         if owner is None:
             return (WorkloadKey("Pod", pod.namespace, pod.name),)
         owner_keys = [WorkloadKey(owner.kind, pod.namespace, owner.name)]
@@ -101,7 +103,7 @@ class PodsByWorkload:
         self._ownership = ownership
         self._pods_by_owner: dict[WorkloadKey, dict[str, Pod]] = defaultdict(dict)
         self._orphans_by_namespace: dict[str, dict[str, Pod]] = defaultdict(dict)
-        for _, replicas in groupby(pods, _OWNERS_AND_LABELS):
+        for _, replicas in groupby(pods, _owner_fields):
             pod_by_name = {pod.metadata.name: pod for pod in replicas}
             for pod_bucket in self._pod_buckets(next(iter(pod_by_name.values()))):
                 pod_bucket.update(pod_by_name)

@@ -10,6 +10,7 @@ from kschedctl.admission.defaults import default_node
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.cache.node_table import NodeTable
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.pod_classes import PodClasses
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -25,6 +26,7 @@ def build_cluster(
     scheduler_names: Collection[str] | None = None,
     *,
     gated_are_nominated: bool = False,
+    similar_nodes: NodeTable | None = None,
 ) -> ClusterState:
     """Build a ClusterState, adding objects in the API server's list order (the byte order of their keys).
 
@@ -40,6 +42,7 @@ def build_cluster(
             must keep the pods alive.
         scheduler_names: The `schedulerName`s whose pods are queued, or None for all.
         gated_are_nominated: Whether to honor the nomination of a pod with scheduling gates.
+        similar_nodes: That cluster's nodes.
     """
     known_records = known_records or {}
     nodes, pods, other_objects = [], [], []
@@ -61,4 +64,5 @@ def build_cluster(
             classes,
             scheduler_names,
             gated_are_nominated=gated_are_nominated,
+            similar_nodes=similar_nodes,
         )

@@ -46,11 +46,14 @@ class NodeTable:
         resources: ResourceIndex,
         previous_table: NodeTable | None = None,
         order: Sequence[str] | None = None,
+        *,
+        similar_table: NodeTable | None = None,
     ) -> None:
         """Build the table from admitted nodes, given in the order they were added.
 
         Allocatable amounts are reused from `previous_table` for identical Node objects. `order` lists node names to
         set the row order, which can no longer be derived from `nodes` once nodes have been removed.
+        `similar_table` saves work in the same way, but belongs to another cluster, whose history has no effect.
         """
         if order is None:
             rows = snapshot_order([node.metadata.labels for node in nodes])
@@ -66,7 +69,8 @@ class NodeTable:
         self.unschedulable = np.fromiter((n.spec.unschedulable for n in self.objects), bool, node_count)
         self.allowed_pods = np.zeros(node_count, np.int64)
         self._allocatable = np.zeros((node_count, len(resources)), np.int64)
-        self._fill_allocatable(previous_table)
+        known_table = similar_table if previous_table is None else previous_table
+        self._fill_allocatable(known_table)
         self.label_columns = NodeLabels(self.names, [node.metadata.labels for node in self.objects])
         self.taints: tuple[Taint, ...] = tuple(dict.fromkeys(t for n in self.objects for t in n.spec.taints))
         self.taint_counts = _taint_counts(self.objects, self.taints)
@@ -74,7 +78,7 @@ class NodeTable:
         self._image_table: list[ImageTable] = []
         """Built on first use, and shared with patched tables that have the same images."""
         self._previous_image_table: list[ImageTable] = (
-            [] if previous_table is None else previous_table._image_table or previous_table._previous_image_table
+            [] if known_table is None else known_table._image_table or known_table._previous_image_table
         )
         self._patched_nodes: dict[int, Node] = {}
         self._image_overrides: Mapping[str, ImageSpread] = {}

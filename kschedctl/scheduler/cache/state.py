@@ -74,6 +74,7 @@ class ClusterState(PodOperations, NodeOperations):
         schedulers: Collection[str] | None = None,
         *,
         gated_are_nominated: bool = False,
+        similar_nodes: NodeTable | None = None,
     ) -> None:
         """Build the columns.
 
@@ -86,12 +87,13 @@ class ClusterState(PodOperations, NodeOperations):
             classes: Pod classes to reuse from a similar cluster.
             schedulers: The `schedulerName`s whose pods are queued, or None for all.
             gated_are_nominated: Whether to honor the nomination of a pod with scheduling gates.
+            similar_nodes: The nodes of the cluster that shares `classes`, to reuse what was read from them.
         """
         self._scheduler_names = schedulers
         self._gated_are_nominated = gated_are_nominated
         self.pods = PodTable(PodClasses() if classes is None else classes, pods)
         self._resources = self.pods.classes.resources
-        self.nodes = NodeTable(nodes, self._resources)
+        self.nodes = NodeTable(nodes, self._resources, similar_table=similar_nodes)
         self.present = PresentNodes.all_rows(self.nodes.count)
         self.objects = objects
         self.journal = Journal()

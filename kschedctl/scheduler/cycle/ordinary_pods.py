@@ -35,6 +35,7 @@ from kschedctl.scheduler.plugins.spread_constraints import ConstraintBuilder
 
 _MAX_COUNTED_PODS: Final = 256
 """A rule that counts more pods than this is faster with the plugins' running counts."""
+_MAX_IMAGE_SCORES: Final = 128
 
 
 class _Domains(Struct, frozen=True):
@@ -63,6 +64,8 @@ class _Nodes:
         self.mask: Mask = cluster.present.mask & entry.static_filter_mask
         self.scores = None if isinstance(scores := entry.static_scores, int) else scores
         self.normalized_scores = entry.node_scores
+        self.image_scores: dict[int, Ints | None] = {}
+        """By pod template: the weighted scores of ImageLocality, or None if all are 0."""
         self._domains: dict[tuple[str, str | None, str | None], _Domains] = {}
 
     def domains(
@@ -198,9 +201,13 @@ class OrdinaryPods:
             totals += nodes.scores.take(feasible)
         for plugin, weight, raw_scores in nodes.normalized_scores:
             totals += weight * plugin.normalize(None, raw_scores.take(feasible), feasible)
-        image_scores = self._images.pre_score(pod, cluster, feasible).state
-        if image_scores is not None and np.count_nonzero(image_scores):
-            totals += self._image_weight * image_scores.take(feasible)
+        if (template := pod.pod_class.template) not in nodes.image_scores:
+            if len(nodes.image_scores) >= _MAX_IMAGE_SCORES:
+                nodes.image_scores.clear()
+            scores = self._images.pre_score(pod, cluster, feasible).state
+            nodes.image_scores[template] = self._image_weight * scores if scores is not None and scores.any() else None
+        if (image_scores := nodes.image_scores[template]) is not None:
+            totals += image_scores.take(feasible)
         if any(rows for _, _, rows in fit.spread):
             totals += self._spread_weight * _spread_scores(fit, feasible)
         if fit.affinity:

@@ -35,8 +35,9 @@ class LostMargin(Struct, frozen=True):
 def lost_margins(impact: Impact, expectations: Expectations) -> Iterator[LostMargin]:
     """Yield the margins that the change loses, except those that the expectations check."""
     if expectations.drainable is None and impact.after.api_state.all(PodDisruptionBudget):
-        blocked_before = _blocked_evictions(impact.before.api_state)
-        for pdb_key, reason in _blocked_evictions(impact.after.api_state).items():
+        blocked_after = _blocked_evictions(impact.after.api_state)
+        blocked_before = _blocked_evictions(impact.before.api_state) if blocked_after else {}
+        for pdb_key, reason in blocked_after.items():
             if pdb_key not in blocked_before:
                 yield LostMargin("drain", f"{pdb_key} now blocks node drains: {reason}", pdb_key)
     if impact.may_need_more and not is_too_large(impact.after):

@@ -388,4 +388,5 @@ def test_the_packing_bound_never_rules_out_pods_that_fit():
             assert not fits, (requests, free)
             ruled_out += 1
             beyond_totals += (requests.sum(axis=0) <= free.clip(0).sum(axis=0)).all()
-    assert ruled_out > 50 and beyond_totals > 10
+    assert ruled_out > 50
+    assert beyond_totals > 10
