@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import os
+import sys
 from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any, Final
@@ -79,7 +80,12 @@ class KubectlStyleCommand(TyperCommand):
         """Fill in the default for `-n`, which depends on other options, and run the command."""
         if "namespace" in ctx.params:
             ctx.params["namespace"] = ctx.params["namespace"] or context_namespace(ctx.params)
-        return super().invoke(ctx)
+        if ctx.params.get("quiet") or not sys.stderr.isatty():
+            return super().invoke(ctx)
+        from .status_line import status_line
+
+        with status_line():
+            return super().invoke(ctx)
 
     def normalize_args(self, args: Sequence[str]) -> list[str]:
         """Rewrite kubectl-style options for the parser."""

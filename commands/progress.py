@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -29,7 +30,7 @@ class _ProgressBars(StderrObserver):
 
     def __init__(self, options: ReportOptions, stack: ExitStack) -> None:
         super().__init__(options)
-        self._stack = stack
+        self._stack, self._process_id = stack, os.getpid()
         self._task_id_by_label: dict[str, TaskID] = {}
 
     @cached_property
@@ -42,6 +43,8 @@ class _ProgressBars(StderrObserver):
 
     def progress(self, what: str, done: int, total: int | None) -> None:
         """Update the task's bar."""
+        if os.getpid() != self._process_id:
+            return  # a fork has the display's locks, but not the thread that may hold them
         task_id = self._task_id_by_label.get(what)
         if task_id is None:
             task_id = self._task_id_by_label[what] = self._progress_bars.add_task(what, total=total)

@@ -147,6 +147,7 @@ def _disable_short_timers():
         patch.setattr("kschedctl.live.connection._CONNECT_SECONDS", clock.NEVER)
         patch.setattr("kschedctl.scheduler.extenders.http._seconds_left", lambda deadline: clock.NEVER)
         patch.setattr("kschedctl.parallel.monotonic", lambda: 0.0)
+        patch.setattr("kschedctl.parallel.forks.monotonic", lambda: 0.0)
         yield
 
 

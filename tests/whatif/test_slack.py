@@ -117,3 +117,16 @@ def test_tight_result_is_repeated_only_if_something_raced(kind, tie_break, is_re
     question = Question(lambda *arguments: runs.append(arguments) or simulate(*arguments))
     assert compare_orders(question, session, options, spec, simulate(session, options, spec)) is None
     assert bool(runs) == is_repeated
+
+
+@pytest.mark.parametrize(
+    ("requests", "priority_class", "races"),
+    [([500], "", False), ([500], "system-cluster-critical", True), ([500, 900], "", True)],
+)
+def test_replicas_of_one_workload_race_only_if_they_can_overtake_other_pods(requests, priority_class, races):
+    waiting = m.workload("ReplicaSet", "old", m.pod_spec(100), replicas=1)
+    cluster = [m.node("n0", "a", 8000), waiting, running(waiting, "old-1", m.pod_spec(100), "n0")]
+    release = [m.deployment(f"app{cpu}", 3, m.pod_spec(cpu, priorityClassName=priority_class)) for cpu in requests]
+    spec = SimulationSpec(objects(release), order=EventOrder())
+    assert simulate(Session(objects(cluster), CONFIGURATION), SchedulingOptions(), spec).succeeds
+    assert spec.order.was_read == races

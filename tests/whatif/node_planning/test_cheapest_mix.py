@@ -11,6 +11,7 @@ from kschedctl.whatif.disruption.failure_tolerance import FailureUnit
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.requirements import PlanRequirements
+from kschedctl.whatif.orders import Question
 from kschedctl.whatif.simulate import SimulationSpec, settled_session, simulate
 from tests.whatif.builders import fatal_losses
 from whatif.builders import node, objects, workload
@@ -156,3 +157,12 @@ def test_plan_schedules_all_pods_and_respects_the_lower_bound(seed):
             less = [n - (at == place) for at, n in enumerate(fleet.mix)]
             result = from_scratch(cluster, release, shapes, less, fleet.columns)
             assert not all(task.placed for task in result.tasks)
+
+
+def test_a_fix_tries_no_mix_that_is_too_small_for_the_pods_without_a_node():
+    shapes = [node_type("large", 8, 1.0, zones=("a", "b", "c"))]
+    release = [workload("Deployment", "batch", 3, cpu="7")]
+    plan = plan_nodes(
+        [node("small", cpu="2")], release, shapes, questions=[Question()], must_schedule=lambda pod: True
+    )
+    assert (sum(plan.mix), plan.unscheduled_pods, plan.trials) == (3, [], 2)
