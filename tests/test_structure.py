@@ -100,7 +100,8 @@ def uses_of_the_process(tree):
 
 def test_library_does_not_print_exit_or_read_environment():
     paths = [path for path in SOURCES if path.is_relative_to(ROOT / "kschedctl")]
-    assert [(short(path), use) for path in paths for use in uses_of_the_process(syntax_tree(path))] == []
+    uses = [(short(path), use) for path in paths for use in uses_of_the_process(syntax_tree(path))]
+    assert uses == [("kschedctl/parallel/forks.py", "os._exit")]  # it ends its own child, not the caller's process
 
 
 def test_readme_shows_explain_command_then_test_command():
