@@ -30,6 +30,7 @@ class ListRecords(Struct):
         resource_version, continue_token = (
             str(metadata_fields.get(key) or "") for key in ("resourceVersion", "continue")
         )
+        continue_token = "" if continue_token == "null" else continue_token  # in every list of a Rancher bundle
         remaining_item_count = metadata_fields.get("remainingItemCount")
         remaining_item_count = remaining_item_count if isinstance(remaining_item_count, int) else 0
         self.pages.append(
