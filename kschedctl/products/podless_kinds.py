@@ -92,11 +92,16 @@ PODLESS_KINDS: Final = (
     ),
     PodlessKinds("traefik.io traefik.containo.us", source="traefik/traefik"),
 )
+MACHINE_KINDS: Final = (
+    PodlessKinds("cluster.x-k8s.io controlplane.cluster.x-k8s.io", source="kubernetes-sigs/cluster-api"),
+    PodlessKinds("machine.openshift.io", source="openshift/machine-api-provider-aws: pkg/actuators/machine"),
+)
+"""Kinds whose FailedCreate Events are about nodes. In a release they can change the nodes, so they keep the caveat."""
 
 
-def podless_kind(api_version: str, kind: str) -> PodlessKinds | None:
+def podless_kind(api_version: str, kind: str, known: tuple[PodlessKinds, ...] = PODLESS_KINDS) -> PodlessKinds | None:
     """Return the row of a kind that is known not to create pods."""
-    rows = (row for row in PODLESS_KINDS if api_version.rpartition("/")[0] in row.groups.split())
+    rows = (row for row in known if api_version.rpartition("/")[0] in row.groups.split())
     return next((row for row in rows if not row.kinds or kind in row.kinds.split()), None)
 
 

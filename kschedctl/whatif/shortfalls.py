@@ -19,6 +19,7 @@ from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
+from kschedctl.products.podless_kinds import MACHINE_KINDS, podless_kind
 from kschedctl.products.sidecar_injectors import injector_of
 from kschedctl.simulation.control_plane import controller_manager_stall
 from kschedctl.simulation.nodes import is_unreachable, tolerates_forever
@@ -372,6 +373,7 @@ def _custom_shortfalls(records: Records) -> Iterator[Shortfall]:
         if (
             (record.event and record.event.is_failed_create)
             and kind_of("v1", record.subject.kind) is None
+            and not podless_kind(record.event.involved_object.api_version, record.subject.kind, MACHINE_KINDS)
             and not created_after(records.store.descendant_pods(record.subject), record.seconds)
         ):
             yield replace(_recorded(record.subject, Stage.CREATE, "failed-create", record), is_certain=False)
