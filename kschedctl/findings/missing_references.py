@@ -15,10 +15,11 @@ from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE, ObjectNames, stored_form
+from kschedctl.simulation.records import is_status_outdated
 from kschedctl.sources.completeness import PARTIAL_INPUT
 from kschedctl.sources.stored_kinds import unstored_kinds
 from kschedctl.whatif.manifests import names_of
-from kschedctl.workloads import WORKLOAD_TYPES, Ownership, workload_key
+from kschedctl.workloads import WORKLOAD_TYPES, Ownership, Workload, workload_key
 from kschedctl.workloads.release import Release, ignored_hooks
 from kschedctl.workloads.workload import pod_template
 
@@ -29,6 +30,14 @@ def template_references(pod: Pod, ownership: Ownership) -> tuple[str, ...]:
     """Return the ConfigMaps and Secrets of a cluster's pod. They are stored with its controller's template."""
     owner = next(filter(None, map(ownership.workload, ownership.owner_chain(pod))), None)
     return pod_template(owner).kschedctl_references if owner else ()
+
+
+def _stands_for_pods(workload: Workload, has_pods: bool) -> bool:
+    """Return whether a workload has pods that the input lacks. A CronJob has none between its runs."""
+    status = getattr(workload, "status", None)
+    count = getattr(status, "replicas", 0) or getattr(status, "current_number_scheduled", 0)
+    is_failing = any(each.type == "ReplicaFailure" for each in getattr(status, "conditions", ()))
+    return type(workload) is CronJob or (count > 0 and not (has_pods or is_failing or is_status_outdated(workload)))
 
 
 class ClusterNames:
@@ -59,14 +68,15 @@ class ClusterNames:
 
     @cached_property
     def in_use(self) -> dict[str, set[str]]:
-        """By namespace, what existing pods prove to exist. A CronJob counts too, as it has none between its runs."""
+        """By namespace, what existing pods prove to exist."""
         names, ownership = defaultdict[str, set[str]](set), Ownership(self._cluster.objects)
+        with_pods = {obj.namespace for obj in self._cluster.objects if type(obj) is Pod}
         for obj in self._cluster.objects:
             if type(obj) is Pod:
                 names[obj.namespace].add(f"ServiceAccount/{obj.spec.service_account_name}")
                 if obj.status.phase in ("Running", "Succeeded"):
                     names[obj.namespace].update(template_references(obj, ownership))
-            elif type(obj) is CronJob:
+            elif isinstance(obj, WORKLOAD_TYPES) and _stands_for_pods(obj, obj.namespace in with_pods):
                 names[obj.namespace].add(f"ServiceAccount/{pod_template(obj).spec.service_account_name}")
         return names
 
