@@ -117,7 +117,7 @@ def shortfall_document(report: Explanation, shortfall: ShortfallReport, context:
     """Describe the pods that one workload lacks for one cause."""
     workload, reason = shortfall.workload, shortfall.blocked_by
     title = f"{workload.kind} {workload.namespace}/{workload.name}"
-    counts = f" ({shortfall.ready}/{shortfall.desired} ready)" if shortfall.desired else ""
+    counts = f" ({shortfall.ready}/{shortfall.desired} ready)" if shortfall.ready < (shortfall.desired or 0) else ""
     facts = shortfall_facts(shortfall)
     steps = shortfall_steps(report, shortfall)
     if reason.code == "job-failed":
