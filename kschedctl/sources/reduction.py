@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import ServiceSpec
 from kschedctl.objects.meta import Condition, ObjectMeta, TimedCondition, TopLevel
-from kschedctl.objects.node import NodeStatus, NodeSystemInfo
+from kschedctl.objects.node import Node, NodeSystemInfo
 from kschedctl.objects.platforms import AksSchedulerSpec
 from kschedctl.objects.pod import ContainerStatus, Pod, PodSpec, PodStatus
 from kschedctl.objects.pod_groups import WorkloadSpec
@@ -188,7 +188,7 @@ def _reduce_pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
     return replace(status, conditions=(*map(_without_message, other_conditions), *unscheduled_conditions))
 
 
-def _is_unready(condition: Condition) -> bool:
+def _is_unready(condition: Condition | TimedCondition) -> bool:
     """Return whether to keep a Ready condition. A running pod without one counts as ready."""
     return condition.type == "Ready" and condition.status != "True"
 
@@ -223,13 +223,20 @@ def _reduce_timed_condition(condition: TimedCondition) -> TimedCondition:
     return TimedCondition(type=condition.type, status=condition.status, reason=condition.reason)
 
 
+def _reduce_node(node: Node) -> Node:
+    """Drop the conditions, unless one says that the node is not ready and no taint does."""
+    kept = (each for each in node.status.conditions if _is_unready(each) and not node.is_down)
+    conditions, info = tuple(replace(each, last_heartbeat_time=None) for each in kept), node.status.node_info
+    return replace(node, status=replace(node.status, conditions=conditions, node_info=_reduce_node_info(info)))
+
+
 _RULES: Final[dict[type[Struct], Callable[[Any, AnnotationFilter], Any]]] = {
     ObjectMeta: _reduce_metadata,
     Condition: lambda condition, _: _without_message(condition),
     TimedCondition: lambda condition, _: _reduce_timed_condition(condition),
     Pod: _reduce_pod,
     PodSpec: _reduce_pod_spec,
-    NodeStatus: lambda status, _: replace(status, conditions=(), node_info=_reduce_node_info(status.node_info)),
+    Node: lambda node, _: _reduce_node(node),
     PersistentVolumeSpec: lambda spec, _: _reduce_volume_spec(spec),
     ServiceSpec: lambda spec, _: ServiceSpec(spec.selector),
     ScaledObjectSpec: lambda spec, _: replace(

@@ -1,4 +1,4 @@
-"""Checks for pods that the scheduler places but the kubelet rejects, for their operating system or node pressure."""
+"""Checks for pods that the scheduler places, but that the kubelet rejects or cannot start."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.validation.field import Field
+from kschedctl.findings.checks.recorded_failures import RECORDED_START_FAILURE
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
@@ -89,6 +90,18 @@ def node_pressure(created: CreatedPods) -> Iterator[Finding]:
     for key, node_names in names_by_workload.items():
         nodes_text = format_names(sorted(node_names), 2)
         yield NODE_PRESSURE.finding(f"disk or PID pressure on {nodes_text} rejects the pods of {key}", [key])
+
+
+@runs_on(CreatedPods)
+def unready_nodes(created: CreatedPods) -> Iterator[Finding]:
+    """Report nodes that are not ready and lack the taint that says so. The scheduler reads only the taint."""
+    cluster, is_placed = created.session.cluster, created.simulator is not None
+    for row, node in enumerate(cluster.nodes.objects):
+        is_unready = any(each.type == "Ready" and each.status != "True" for each in node.status.conditions)
+        pods = created.pods if is_unready and not (node.is_down or node.spec.unschedulable) else ()
+        if any(cluster.pods.node[p.id] == row if is_placed else should_run_on(p.pod.spec, node) for p in pods):
+            text = f"node {node.name} is not ready, but has no taint that keeps new pods off it"
+            yield RECORDED_START_FAILURE.finding(text, next_step=f"Repair or cordon node {node.name}")
 
 
 def _requirements(pod: AdmittedPod) -> Iterator[tuple[str, str, str]]:

@@ -89,7 +89,7 @@ RECORDED_START_FAILURE = register(
     "recorded-start-failure",
     Stage.START,
     Weight.UNKNOWN,
-    "Pods with the same workload, image, node, PVC or StorageClass do not start.",
+    "Pods with the same workload, image, node, PVC or StorageClass do not start, or a node is not ready.",
     "such pods do not start now",
     "Change what the recorded message names. Starting a pod is not simulated, so only the cluster can confirm a fix",
 )
