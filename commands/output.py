@@ -112,16 +112,17 @@ class ReportedAnswers:
         unevaluated_messages = dict.fromkeys(caveat.message for caveat in self._caveats if caveat.code == "not-judged")
         for text in unevaluated_messages:
             print_stderr(text, "error" if verdict_exit_code is ExitCode.FAILED else "warning")
-        if unevaluated_messages:
-            print_stderr("`kschedctl snapshot rbac` prints the required permissions", "hint")
+        if any(caveat.code == "kind-missing" for caveat in self._caveats) and unevaluated_messages:
+            print_stderr("for a snapshot, `kschedctl snapshot rbac` prints the required permissions", "hint")
         for text in dict.fromkeys(
             reported_caveat.message
             for reported_caveat in self._caveats
             if options.quiet and reported_caveat.code == "other-version"
         ):
             print_stderr(text, "warning")
-        open_caveats = [caveat for caveat in self._caveats if caveat.is_open]
-        if not options.strict_caveats or not open_caveats or is_blocked:
+        open_caveats = [caveat for caveat in self._caveats if caveat.is_open and options.strict_caveats]
+        open_caveats += [caveat for caveat in self._caveats if caveat.voids_pass and result == "yes"]
+        if not open_caveats or is_blocked:
             return verdict_exit_code
         for text in dict.fromkeys(map(_strict_error, open_caveats)):
             print_stderr(text, "error")

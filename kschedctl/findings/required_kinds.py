@@ -78,6 +78,7 @@ class Effects(Struct, frozen=True):
         new_nodes: It adds nodes from a template, which get DaemonSet pods.
         changes: It updates existing workloads or recreates their pods.
         evicts: It evicts pods at once, and only afterward asks whether PDBs would have allowed that.
+        empties_nodes: It drains or removes nodes, and so depends on all their pods.
     """
 
     preempts: bool = False
@@ -85,6 +86,7 @@ class Effects(Struct, frozen=True):
     new_nodes: bool = False
     changes: bool = False
     evicts: bool = False
+    empties_nodes: bool = False
 
 
 def readings_of(

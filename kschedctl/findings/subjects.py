@@ -14,7 +14,15 @@ from msgspec import Struct
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.unread_kinds import Gaps, NodeResult, unevaluated_pods, why_rejected, why_unschedulable
+from kschedctl.findings.unread_kinds import (
+    NO_NODES,
+    Gaps,
+    NodeResult,
+    unevaluated_pods,
+    why_rejected,
+    why_unschedulable,
+)
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.replacement import is_guessed, replacement_pod, running_pod
@@ -104,6 +112,10 @@ class ClusterInput(Subject, frozen=True, kw_only=True):
     kubelet_version: str | None = None
     has_version: bool = True
     calls_extenders: bool = False
+
+    def lacks_nodes(self, session: Session) -> bool:
+        """Return whether the Nodes were not collected, and neither a change nor an autoscaler supplies any."""
+        return Node in self.absent and not session.cluster.nodes.count and not session.has_autoscaler
 
 
 class AppliedObjects(Subject, frozen=True):
@@ -270,6 +282,8 @@ class SettledCluster(Subject, frozen=True):
     @cached_property
     def _unreadable(self) -> dict[str, str]:
         tracked_pods = () if self.is_preparation else self.result.unscheduled
+        if self.cluster.lacks_nodes(self.result.session) and not self.further.new_nodes:
+            return {each.name: NO_NODES for each in tracked_pods if each.outcome is Outcome.UNSCHEDULABLE}
         return unevaluated_pods(self.cluster.gaps, self.result.session, tracked_pods)
 
     def parts(self) -> Iterator[Subject]:
@@ -278,8 +292,10 @@ class SettledCluster(Subject, frozen=True):
         if self.release is not None:
             with_new_pods = {tracked_pod.workload for tracked_pod in simulation_result.tasks}
             yield AppliedRelease(self.cluster, self.release, with_new_pods, simulation_result.api_state.recreated)
-        from kschedctl.whatif.changes.changes import DrainNodes
+        from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, RemoveNode
+        from kschedctl.whatif.disruption.drain import DrainSimulation
 
+        removes_nodes = any(isinstance(change, DrainNodes | FailDomain | RemoveNode) for change in spec.changes)
         yield CreatedPods(
             self.cluster,
             simulation_result.session,
@@ -290,6 +306,7 @@ class SettledCluster(Subject, frozen=True):
                 new_nodes=extra_scope.new_nodes or adds_nodes(spec.changes),
                 changes=extra_scope.changes or bool(spec.manifests or spec.changes),
                 evicts=any(isinstance(change, DrainNodes) for change in spec.changes),
+                empties_nodes=not self.is_preparation and (removes_nodes or isinstance(self.result, DrainSimulation)),
             ),
             [tracked_pod.pod for tracked_pod in simulation_result.tasks if tracked_pod.outcome is Outcome.INVALID],
             self._unreadable,
@@ -392,7 +409,7 @@ class Disruptions(Subject, frozen=True):
                 for pod in sample_pod_by_class.values()
             )
             pods = [session.cluster.add_pod(pod) for pod in admitted_pods if not isinstance(pod, AdmissionRejection)]
-            scope = Effects(changes=True)
+            scope = Effects(changes=True, empties_nodes=True)
             yield CreatedPods(
                 self.cluster,
                 session,

@@ -16,6 +16,7 @@ from kschedctl.objects.kinds import KINDS, Kind, kind_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
@@ -23,6 +24,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.snapshot import Header
 
 _MAX_NAMES: Final = 3
+NO_NODES: Final = "the input has no Nodes"
 
 
 class UnreadKind(Struct, frozen=True):
@@ -110,7 +112,17 @@ def unevaluated_pods(gaps: Gaps, session: Session, tracked_pods: Iterable[Tracke
 def _unevaluated_cause(tracked_pod: TrackedPod, gaps: Gaps, session: Session) -> str | None:
     if tracked_pod.record is None:
         return why_rejected(gaps, tracked_pod.pod)
-    return why_inspected(gaps, session, [tracked_pod.record], tracked_pod.inspected)
+    cause = why_inspected(gaps, session, [tracked_pod.record], tracked_pod.inspected)
+    return cause or uncollected_claim(gaps, session, tracked_pod.pod)
+
+
+def uncollected_claim(gaps: Gaps, session: Session, pod: Pod) -> str | None:
+    """Return the cause if a pod's PVC was not collected. No filter runs without it."""
+    if PersistentVolumeClaim not in gaps:
+        return None
+    names = (source.claim_name for each in pod.spec.volumes if (source := each.persistent_volume_claim))
+    has_all = all(session.cluster.objects.find(PersistentVolumeClaim, name, pod.namespace) for name in names)
+    return None if has_all else _describe_cause(gaps, [PersistentVolumeClaim])
 
 
 def why_inspected(gaps: Gaps, session: Session, pods: Sequence[PodRecord], pod_inspection: Any) -> str | None:

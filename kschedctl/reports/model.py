@@ -13,6 +13,7 @@ from kschedctl.objects.report_object import ReportObject as ReportObject
 from kschedctl.objects.report_object import Setting as Setting
 from kschedctl.objects.report_object import doc as doc
 from kschedctl.scheduler.framework.status import Code as StatusCode
+from kschedctl.sources.completeness import PARTIAL_INPUT
 
 API_VERSION: Final = "kschedctl.dev/v1alpha1"
 
@@ -85,6 +86,11 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
     def is_open(self) -> bool:
         """Whether it keeps the verdict from being yes without making it no."""
         return self.weight == "unknown" and not self.accepted
+
+    @property
+    def voids_pass(self) -> bool:
+        """Whether pods that a drain or failure would displace may be missing, so that a pass means nothing."""
+        return self.is_open and self.stage == "evict" and self.code in (*PARTIAL_INPUT, "no-pods")
 
 
 def failure(

@@ -41,11 +41,15 @@ _BACKGROUND_NOTES: Final = frozenset(
 """Notes that need no action and explain nothing in the result."""
 
 
-def with_findings(document: ReportDocument, caveats: Sequence[Caveat]) -> ReportDocument:
-    """Lead with the blockers, if there are any. Otherwise, qualify a success by what limits it."""
+def with_findings(document: ReportDocument, caveats: Sequence[Caveat], answer: str = "") -> ReportDocument:
+    """Lead with the blockers, if any. Otherwise, qualify a success, or mark an undecided `answer` as open."""
     simulated_headline = document.verdict
     if not (blockers := list(dict.fromkeys(caveat for caveat in caveats if caveat.blocks))):
-        rows = [] if simulated_headline.tone is Tone.NO else note_steps(caveats)
+        if answer == "undecided":
+            document = replace(document, verdict=replace(simulated_headline, tone=Tone.MIXED))
+            return with_leading_facts(document, unevaluated_steps(caveats))
+        rows = [("next step", each.next_step) for each in caveats if each.voids_pass][:1]
+        rows = [] if simulated_headline.tone is Tone.NO else rows + note_steps(caveats)
         return with_leading_facts(replace(document, verdict=qualified(simulated_headline, caveats)), rows)
     rows = blocker_facts(
         taking_turns(blockers, lambda caveat: caveat.code), None if document.fits_screen else _MAX_CAUSES
@@ -61,6 +65,11 @@ def with_findings(document: ReportDocument, caveats: Sequence[Caveat]) -> Report
     else:
         document = replace(document, lead_lines=[outcome_line, *document.lead_lines])
     return with_leading_facts(replace(document, verdict=headline), rows)
+
+
+def unevaluated_steps(caveats: Iterable[Caveat]) -> list[tuple[str, str]]:
+    """Return the step for pods that cannot be evaluated, if there are any."""
+    return [("next step", each.next_step) for each in caveats if each.code == "not-judged"][:1]
 
 
 def note_steps(caveats: Iterable[Caveat]) -> list[tuple[str, str]]:
@@ -102,6 +111,8 @@ def qualified(headline: Headline, caveats: Iterable[Caveat]) -> Headline:
     ]
     if headline.tone is Tone.NO or not limiting_caveats:
         return headline
+    if voiding := next((caveat for caveat in limiting_caveats if caveat.voids_pass), None):
+        return Headline(Tone.MIXED, f"No verdict: {voiding.summary}")
     caveat_clause = (
         f"{'uncertain:' if any(caveat.is_open for caveat in limiting_caveats) else 'but'} "
         f"{decisive_text(limiting_caveats)}"

@@ -11,12 +11,12 @@ from msgspec import Struct
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.core import PriorityClass, RuntimeClass
 from kschedctl.objects.kinds import KIND_BY_TYPE, KINDS
-from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.sources.missing_kinds import not_collected
-from kschedctl.sources.snapshot import NAMESPACE_ONLY, Header, Note
+from kschedctl.sources.snapshot import NAMESPACE_ONLY, Header, MissingKind, Note
 
 LIST_TRUNCATED: Final = "list-truncated"
 COLLECTION_ERROR: Final = "collection-error"
@@ -120,10 +120,35 @@ def _reported_pods(objects: Sequence[TopLevel]) -> Counter[str]:
 
 
 def _namespaces_with_only_volumes(objects: Sequence[TopLevel]) -> set[str]:
-    """Return the namespaces to whose PVCs volumes are bound, and of which an input with PVCs has nothing else."""
+    """Return the namespaces to whose PVCs volumes are bound, and of which the input has nothing."""
     bound = (obj.spec.claim_ref for obj in objects if type(obj) is PersistentVolume and obj.status.phase == "Bound")
-    names = {reference.namespace for reference in bound if reference} - {obj.metadata.namespace for obj in objects}
-    return names if any(type(obj) is PersistentVolumeClaim for obj in objects) else set()
+    return {reference.namespace for reference in bound if reference} - {obj.metadata.namespace for obj in objects}
+
+
+def uncollected_kinds(objects: Sequence[TopLevel]) -> tuple[MissingKind, ...]:
+    """Return the kinds that an export has no objects of, although its scheduled pods or bound PVCs name some."""
+    named: set[type[TopLevel]] = set()
+    for obj in (each for each in objects if each.metadata.resource_version):
+        if type(obj) is PersistentVolumeClaim and obj.status.phase == "Bound":
+            named.add(PersistentVolume)
+        elif type(obj) is Pod and obj.spec.node_name and not obj.is_terminal:
+            named.update(PersistentVolumeClaim for volume in obj.spec.volumes if volume.persistent_volume_claim)
+            named.update([PriorityClass] * bool(_own_priority_class(obj)))
+    named -= set(map(type, objects))
+    return tuple(not_collected(kind) for kind in KINDS if kind.type in named)
+
+
+def _own_priority_class(pod: Pod) -> str:
+    name = pod.spec.priority_class_name
+    return "" if name.startswith("system-") or pod.spec.priority is None else name
+
+
+def proven_priority_classes(objects: Iterable[TopLevel]) -> Iterator[PriorityClass]:
+    """Yield the PriorityClasses that pods name, with the values that admission gave to those pods."""
+    specs = {name: obj.spec for obj in objects if type(obj) is Pod and (name := _own_priority_class(obj))}
+    for name, spec in specs.items():
+        metadata = ObjectMeta(name=name)
+        yield PriorityClass(metadata=metadata, value=spec.priority or 0, preemption_policy=spec.preemption_policy)
 
 
 def truncation_notes(pages: Iterable[ListPage]) -> Iterator[Note]:

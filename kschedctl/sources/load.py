@@ -11,9 +11,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import Place
+from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.kinds import KIND_BY_TYPE, KINDS, kind_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
+from kschedctl.sources.completeness import proven_priority_classes
 from kschedctl.sources.content import paused_gc
 from kschedctl.sources.document import raise_all
 from kschedctl.sources.line_map import FieldPath
@@ -55,7 +57,9 @@ class LoadedObjects(Struct, frozen=True, dict=True):
         headers = (*self.snapshots, *self.other_headers)
         if not any(header.missing for header in headers):
             return headers
-        supplied_kinds = {(KIND_BY_TYPE[type_].resource, NOT_COLLECTED) for type_ in set(map(type, self.objects))}
+        proven = {each.name for each in proven_priority_classes(self.objects)}  # the loader may have added these
+        types = {type(obj) for obj in self.objects if type(obj) is not PriorityClass or obj.name not in proven}
+        supplied_kinds = {(KIND_BY_TYPE[type_].resource, NOT_COLLECTED) for type_ in types}
         return tuple(
             replace(
                 header,

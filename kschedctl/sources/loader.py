@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 from msgspec.structs import replace
 
 from kschedctl.errors import InputError, KschedError, printable_path
-from kschedctl.objects.core import Namespace
+from kschedctl.objects.core import Namespace, PriorityClass
 from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, LEASES, NAMED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import Observer
@@ -149,7 +149,13 @@ class Loader:
         headers = [*self.collector.lists.headers, *self._headers]
         if not any(note.code == NAMESPACE_ONLY for header in headers for note in header.notes):
             notes += filter(None, [completeness.namespace_only_note(self.collector.objects)])
-        return (*headers, *([Header(notes=tuple(notes))] if notes else []))
+        known = [each for header in (*headers, *collector.snapshots) for each in header.missing]
+        missing = tuple(each for each in completeness.uncollected_kinds(collector.objects) if each not in known)
+        is_unlisted = any(each.resource == KIND_BY_TYPE[PriorityClass].resource for each in (*known, *missing))
+        if is_unlisted and PriorityClass not in map(type, collector.objects):
+            for obj in completeness.proven_priority_classes(collector.objects):
+                collector.add_object(obj, ())
+        return (*headers, *([Header(missing=missing, notes=tuple(notes))] if notes or missing else []))
 
     def _load_dump(self, path: str, dump: Dump, dump_start: int) -> None:
         first_object_index, read_file_count = len(self.collector.objects), 0

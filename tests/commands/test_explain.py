@@ -350,7 +350,9 @@ def test_single_feasible_node_reports_that_scoring_is_skipped(run, tmp_path):
 
 def test_pod_is_unschedulable_in_cluster_without_nodes(run, tmp_path):
     cluster = tmp_path / "cluster.yaml"
-    cluster.write_text("{apiVersion: v1, kind: Namespace, metadata: {name: default}}")
+    cluster.write_text(
+        "{apiVersion: kschedctl.dev/v1alpha1, kind: ClusterSnapshot, takenAt: '2026-01-01T00:00:00Z', items: []}"
+    )
     result = run("explain", "-", "-c", str(cluster), stdin=(POD % "a").encode())
     assert result.code == 1
     assert "is unschedulable: the cluster has no nodes" in result.out

@@ -149,7 +149,8 @@ def test_reports_that_default_preemption_is_disabled_in_profile(run, written):
 
 
 def test_preemption_does_not_help_in_cluster_without_nodes(run, written):
-    result = run("preempt", written("pod.yaml", pod("x", "1")), "-c", written("cluster.yaml", pod("other", "1")))
+    empty = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "ClusterSnapshot", "takenAt": "2026-01-01T00:00:00Z"}
+    result = run("preempt", written("pod.yaml", pod("x", "1")), "-c", written("cluster.yaml", empty | {"items": []}))
     assert result.code == 1
     assert "default/x is unschedulable, and preemption does not help" in result.out
     assert "no nodes available to schedule pods" in result.out

@@ -166,7 +166,7 @@ class TestRbacAllowsOnlyNodesAndPods:
 
     def test_pods_with_unreadable_pvcs_are_not_evaluated_and_exit_2(self, simulate):
         result = simulate(pod("a", volumes=self.VOLUMES), pod("b", volumes=self.VOLUMES), pod("c", cpu="1"))
-        assert (result.code, result.out) == (2, "✗ 1 of 3 pods scheduled, 2 not evaluated\n")
+        assert (result.code, result.out) == (2, "! 1 of 3 pods scheduled, 2 not evaluated\n")
         assert result.err.splitlines()[1:3] == [
             "error: default/a, default/b cannot be evaluated: persistentvolumeclaims, persistentvolumes, "
             "storageclasses.storage.k8s.io and 5 more could not be read (Forbidden)",

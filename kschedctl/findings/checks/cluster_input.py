@@ -5,15 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.findings.checks.kinds import KIND_ABSENT
 from kschedctl.findings.finding import CheckResult, Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import AppliedObjects, ClusterInput
+from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
+from kschedctl.findings.unread_kinds import uncollected_claim
 from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.objects.meta import TimedCondition
+from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources import completeness
 from kschedctl.sources.snapshot import NAMESPACE_ONLY, Note
@@ -100,6 +103,18 @@ def missing_pod_findings(cluster: ClusterInput, namespace: str | None = None) ->
     return [each for each in findings if each.weight is Weight.UNKNOWN and each.check.id not in ignored]
 
 
+@runs_on(CreatedPods)
+def missing_displaced_pods(created: CreatedPods) -> Iterator[Finding]:
+    """Move the evidence of missing pods to the evict stage if nodes are emptied. A pass is then no answer at all."""
+    for finding in missing_pod_findings(created.cluster) if created.effects.empties_nodes else ():
+        nodes = (obj.metadata for obj in created.cluster.objects if type(obj) is Node)
+        is_handwritten = not any(node.uid or node.resource_version for node in nodes)
+        if finding.check is not PODS_ON_UNKNOWN_NODES and not (finding.check is NO_PODS and is_handwritten):
+            check = replace(finding.check, stage=Stage.EVICT, summary="the input may lack pods that have to move")
+            step = f"Supply the pods of all namespaces. If no others exist, use --allow-caveat {check.id}"
+            yield check.finding(finding.message, next_step=step)
+
+
 def unexplained_deployments(cluster: ClusterInput, namespace: str | None) -> Iterator[Finding]:
     """Report the Deployments that may lack pods, if the input has no ReplicaSet to show it."""
     if ReplicaSet not in cluster.absent and ReplicaSet not in cluster.gaps:
@@ -116,12 +131,4 @@ def _shows_shortfall(condition: TimedCondition) -> bool:
 
 def uncollected_claims(cluster: ClusterInput, pods: Iterable[Pod]) -> dict[str, str]:
     """Map each of some pods to the cause if it cannot be evaluated, because its PVC was not collected."""
-    if (gap := cluster.gaps.get(PersistentVolumeClaim)) is None:
-        return {}
-    objects, cause = cluster.session.cluster.objects, f"{gap.kind.resource} could not be read ({gap.reason})"
-    sources = ((pod, each.persistent_volume_claim) for pod in pods for each in pod.spec.volumes)
-    return {
-        pod.full_name: gap.text or cause
-        for pod, source in sources
-        if source and objects.find(PersistentVolumeClaim, source.claim_name, pod.namespace) is None
-    }
+    return {pod.full_name: cause for pod in pods if (cause := uncollected_claim(cluster.gaps, cluster.session, pod))}

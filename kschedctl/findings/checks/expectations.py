@@ -9,6 +9,7 @@ from kschedctl.findings.checks.kinds import NOT_JUDGED
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CheckedScenario
+from kschedctl.findings.unread_kinds import NO_NODES
 from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.stages import Stage
 
@@ -90,7 +91,9 @@ def unused_manifests(scenario: CheckedScenario) -> Iterator[Finding]:
 
 @runs_on(CheckedScenario)
 def unevaluated_violations(scenario: CheckedScenario) -> Iterator[Finding]:
-    """Report the pods that fail a drain or the loss of a node only because their PVCs were not collected."""
+    """Report a drain or the loss of a node that fails only because PVCs or Nodes were not collected."""
+    if scenario.cluster.lacks_nodes(scenario.result.session) and not all(each.passed for each in scenario.outcomes):
+        yield NOT_JUDGED.finding(f"the expectations cannot be evaluated: {NO_NODES}")
     violations = (each for outcome in scenario.outcomes for each in outcome.findings if each.failed or each.drained)
     for task in filter(None, (part.task for each in violations for part in each.parts or [each])):
         for cause in uncollected_claims(scenario.cluster, [task.pod]).values():

@@ -9,7 +9,7 @@ from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.required_kinds import Reading, readings_of
 from kschedctl.findings.subjects import AppliedObjects, CreatedPods
-from kschedctl.findings.unread_kinds import Gaps, UnreadKind, unread_versions
+from kschedctl.findings.unread_kinds import NO_NODES, Gaps, UnreadKind, unread_versions
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.core import Namespace, PodDisruptionBudget, ResourceQuota
 from kschedctl.objects.dra import ResourceSlice
@@ -56,6 +56,7 @@ NOT_JUDGED = register(
     Weight.UNKNOWN,
     "A pod cannot be evaluated, because objects that it needs could not be read.",
     "some pods cannot be evaluated",
+    "Add the missing kinds to the input: export them with kubectl get -A -o yaml, and pass that file with -c too",
 )
 
 _SILENT_IF_ABSENT: Final[frozenset[type[TopLevel]]] = frozenset(
@@ -100,6 +101,8 @@ def unreadable_kinds(created: CreatedPods) -> Iterator[Finding]:
         gaps, [*_dependencies(created, gaps), *_blocking_kinds(created)], changes=created.effects.changes
     )
     yield from unevaluated_findings(created.unevaluated)
+    if not (created.simulator or created.is_trial) and created.cluster.lacks_nodes(created.session):
+        yield NOT_JUDGED.finding(f"no pod can be evaluated: {NO_NODES}")
 
 
 def _blocking_kinds(created: CreatedPods) -> Iterator[Reading]:

@@ -62,7 +62,8 @@ def document(report: Capacity, context: DocumentContext) -> ReportDocument:
         blocks=list(_blocks(report)),
         fits_screen=True,
     )
-    return with_findings(with_autoscaler(report_document, report.cluster, name_pods=False), report.cluster.caveats)
+    report_document = with_autoscaler(report_document, report.cluster, name_pods=False)
+    return with_findings(report_document, report.cluster.caveats, report.simulated_answer())
 
 
 def _meets_target(report: Capacity) -> bool:

@@ -23,6 +23,8 @@ def verdict(report: Capacity) -> str:
     location_text = "within the ResourceQuota" if report.blocked_by_quota else location_text
     if report.blocked_by is not None and report.blocked_by.kind in ("ClusterQueue", "LocalQueue"):
         location_text = f"in {report.blocked_by.kind} {report.blocked_by.name}"
+    if report.simulated_answer() == "undecided":
+        return f"Cannot determine how many more {unit_text} fit: the input lacks objects that they need"
     if not report.sets:
         verdict_text = f"No more {unit_text} fit {location_text}"
     elif report.limit is not None:

@@ -69,7 +69,8 @@ def document(report: Drain, context: DocumentContext) -> ReportDocument:
         blocks=list(_blocks(report)),
         fits_screen=True,
     )
-    return with_findings(with_autoscaler(report_document, report.cluster), report.cluster.caveats)
+    report_document = with_autoscaler(report_document, report.cluster)
+    return with_findings(report_document, report.cluster.caveats, report.simulated_answer())
 
 
 def _leads_with_scale_down(report: Drain) -> bool:

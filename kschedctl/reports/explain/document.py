@@ -136,7 +136,8 @@ def document(
         fits_screen=not report.stories and report.searched != "fully",
     )
     report_document = with_kueue(report_document, report.kueue, report.cluster.caveats)
-    return with_findings(with_autoscaler(report_document, report.cluster, name_pods=False), report.cluster.caveats)
+    report_document = with_autoscaler(report_document, report.cluster, name_pods=False)
+    return with_findings(report_document, report.cluster.caveats, report.simulated_answer())
 
 
 def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) -> Iterator[Block]:

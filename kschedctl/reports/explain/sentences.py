@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from kschedctl.findings.unread_kinds import NO_NODES
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.explain.model import Explanation, FaultReport, Holder, NodeReport, PreemptionReport, Victim
@@ -27,7 +28,7 @@ def verdict(report: Explanation) -> str:
         case outcome if outcome in UNEVALUATED_VERDICTS:
             return f"{pod_title} {UNEVALUATED_VERDICTS[outcome][is_plural]}"
         case _ if report.cluster.unevaluated:
-            return f"{pod_title} cannot be evaluated: {UNREADABLE_DEPENDENCIES_TEXT}"
+            return f"{pod_title} cannot be evaluated: {UNREADABLE_DEPENDENCIES_TEXT if node_count else NO_NODES}"
         case _ if not node_count:
             return f"{pod_title} {'are' if is_plural else 'is'} unschedulable: the cluster has no nodes"
         case _ if group_verdict is not None:

@@ -197,6 +197,8 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
         # The blocker that rejects an invalid template decides, even if the base revision excuses it.
         cluster = self.simulation.cluster
         is_rejected = replace(cluster, caveats=[*cluster.caveats, *self.excused_caveats]).rejects_manifests
+        if not is_met and (self.simulation.undecided or (cluster.unevaluated and not cluster.nodes)):
+            return "undecided"
         if (self.simulation.failed and not is_rejected) or (self.simulation.not_judged and not is_met):
             return "error"
         unevaluated = {name for each in self.caveats if each.code == "not-judged" for name in each.workloads}

@@ -22,7 +22,7 @@ from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
 from kschedctl.reports.suggest.remedies import is_complete
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.upgrade.document import WITHOUT_SURGE_SETTING
-from kschedctl.reports.verdicts import allow_flags, note_steps, qualified
+from kschedctl.reports.verdicts import allow_flags, note_steps, qualified, unevaluated_steps
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.whatif.scenarios.registry import expectation_types
 
@@ -35,13 +35,15 @@ def headline(report: Gate) -> Headline:
     text = verdict(report)
     if margins := {margin for scenario in report.scenarios for margin in margin_rows(scenario) if report.passed}:
         text += f", but the cluster loses {plural(len(margins), 'safety margin')}"
+    if report.verdict == "unknown" and report.simulated_answer() == "undecided":
+        return Headline(Tone.MIXED, text)
     headline = Headline(Tone.YES if report.passed else Tone.NO, text, is_qualified=bool(margins))
     return qualified(headline, report.all_caveats())
 
 
 def tone(scenario: ScenarioResult) -> Tone:
     """Return the mark for a scenario."""
-    if scenario.error is not None:
+    if scenario.error is not None or (scenario.simulated_answer() == "undecided" and not scenario.blockers):
         return Tone.MIXED
     if not scenario.passed:
         return Tone.NO
@@ -113,6 +115,8 @@ def _step_rows(
 ) -> list[tuple[str, str]]:
     if scenario.passed:
         return [*(("next step", text) for text in caveat_steps(scenario.caveats)), *note_steps(scenario.caveats)]
+    if scenario.simulated_answer() == "undecided" and (rows := unevaluated_steps(scenario.caveats)):
+        return rows
     has_steps = scenario.findings or scenario.remedies
     rows = list(simulation_steps(simulation, workloads, scenario.remedies)) if has_steps else []
     unfixed = [each for each in scenario.expectations if not (each.passed or is_complete(scenario.remedies))]

@@ -66,7 +66,8 @@ def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
         blocks=list(_blocks(report)),
         fits_screen=True,
     )
-    return with_findings(with_autoscaler(report_document, report.cluster), report.cluster.caveats)
+    report_document = with_autoscaler(report_document, report.cluster)
+    return with_findings(report_document, report.cluster.caveats, report.simulated_answer())
 
 
 def _build_charts(report: NodePlan) -> list[Chart]:
@@ -87,6 +88,8 @@ def _build_charts(report: NodePlan) -> list[Chart]:
 
 def _verdict_text(report: NodePlan) -> str:
     added_text, pod_count_text = _added_nodes_text(report), plural(report.pods, "pod")
+    if report.simulated_answer() == "undecided":
+        return "Cannot determine which nodes to add: some pods were not evaluated"
     if report.blocker:
         return f"No plan found: {report.blocker}"
     if report.failed:

@@ -132,7 +132,8 @@ def document(
         nodes=report.rooms or [NamedNode(node_name) for node_name in _node_names(report)],
     )
     report_document = with_kueue(report_document, report.kueue, report.cluster.caveats)
-    return with_findings(with_autoscaler(report_document, report.cluster, name_pods=False), report.cluster.caveats)
+    report_document = with_autoscaler(report_document, report.cluster, name_pods=False)
+    return with_findings(report_document, report.cluster.caveats, report.simulated_answer())
 
 
 def _node_names(report: Preemption) -> set[str]:

@@ -89,7 +89,7 @@ def document(report: Simulation, context: DocumentContext) -> ReportDocument:
     caveats = report.cluster.caveats
     if is_complete(report.remedies):  # with that fix, no pod is refused
         caveats = [replace(each, next_step="") if each.blocks and each.stage == "create" else each for each in caveats]
-    return with_findings(with_autoscaler(report_document, report.cluster), caveats)
+    return with_findings(with_autoscaler(report_document, report.cluster), caveats, report.simulated_answer())
 
 
 def _blocks(report: Simulation) -> Iterator[Block]:

@@ -65,7 +65,7 @@ def document(report: SweepReport, context: DocumentContext) -> ReportDocument:
         fits_screen=True,
         nodes=_lost_nodes(report),
     )
-    return with_findings(report_document, report.cluster.caveats)
+    return with_findings(report_document, report.cluster.caveats, report.simulated_answer())
 
 
 def _lost_nodes(report: SweepReport) -> list[NamedNode]:
@@ -91,8 +91,10 @@ def _verdict_text(report: SweepReport) -> str:
         passed_text = "1 scenario passed" if report.scenarios == 1 else f"all {scenario_count_text} passed"
         return f"{report.name}: {passed_text}"
     outcome_phrases = []
-    if failed_count := len(report.failed):
+    if failed_count := len(report.failed) - len(report.unevaluated):
         outcome_phrases.append(f"{failed_count} of {scenario_count_text} failed")
+    if report.unevaluated:
+        outcome_phrases.append(f"{len(report.unevaluated)} of {scenario_count_text} could not be evaluated")
     if error_count := len(report.errors):
         outcome_phrases.append(f"{error_count} of {scenario_count_text} could not be run")
     return f"{report.name}: {', '.join(outcome_phrases)}"

@@ -124,8 +124,15 @@ class SweepReport(DiagnosedReport, frozen=True, kw_only=True):
         """Scenarios that could not be run."""
         return [sweep_trial for sweep_trial in self.trials if sweep_trial.error is not None]
 
+    @property
+    def unevaluated(self) -> list[SweepTrial]:
+        """The failed scenarios with pods that could not be evaluated."""
+        return [trial for trial in self.failed if any(caveat.code == "not-judged" for caveat in trial.caveats)]
+
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""
+        if 0 < len(self.unevaluated) == len(self.failed) and not self.errors:
+            return "undecided"
         if self.errors or any(trial.undecided for trial in self.trials):
             return "error"
         return "no" if self.failed else "yes"
