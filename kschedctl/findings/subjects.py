@@ -14,14 +14,7 @@ from msgspec import Struct
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.unread_kinds import (
-    NO_NODES,
-    Gaps,
-    NodeResult,
-    unevaluated_pods,
-    why_rejected,
-    why_unschedulable,
-)
+from kschedctl.findings.unread_kinds import Gaps, NodeResult, unevaluated_pods, why_rejected, why_unschedulable
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.decision import Outcome
@@ -55,6 +48,7 @@ if TYPE_CHECKING:
     from kschedctl.workloads import Workload, WorkloadKey
 
 T = TypeVar("T")
+NO_NODES = "the input has no Nodes"
 
 
 class Subject(Struct, frozen=True, dict=True, eq=False):

@@ -24,7 +24,6 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.snapshot import Header
 
 _MAX_NAMES: Final = 3
-NO_NODES: Final = "the input has no Nodes"
 
 
 class UnreadKind(Struct, frozen=True):

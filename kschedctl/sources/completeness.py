@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.core import PriorityClass, RuntimeClass
@@ -147,8 +148,8 @@ def proven_priority_classes(objects: Iterable[TopLevel]) -> Iterator[PriorityCla
     """Yield the PriorityClasses that pods name, with the values that admission gave to those pods."""
     specs = {name: obj.spec for obj in objects if type(obj) is Pod and (name := _own_priority_class(obj))}
     for name, spec in specs.items():
-        metadata = ObjectMeta(name=name)
-        yield PriorityClass(metadata=metadata, value=spec.priority or 0, preemption_policy=spec.preemption_policy)
+        blank = PriorityClass(api_version="scheduling.k8s.io/v1", kind="PriorityClass", metadata=ObjectMeta(name=name))
+        yield replace(blank, value=spec.priority or 0, preemption_policy=spec.preemption_policy)
 
 
 def truncation_notes(pages: Iterable[ListPage]) -> Iterator[Note]:

@@ -9,7 +9,9 @@ from pathlib import Path
 import pytest
 
 from commands import main
+from kschedctl import Cluster
 from kschedctl.findings.checks.kinds import NOT_JUDGED
+from kschedctl.objects.core import PriorityClass
 from tests.consistency import cli
 from tests.consistency import manifests as m
 from tests.findings import recorded_states as s
@@ -173,6 +175,23 @@ def test_running_pod_proves_its_priority_class(in_tmp_path, name):
     assert cli.run("explain", "new.json", *export(items), "--strict-caveats").report["pod"]["priority"] == 700
     listed = m.manifest("scheduling.k8s.io/v1", "PriorityClass", "system-node-critical", value=2000001000)
     assert answer("explain", "new.json", *export([*items, listed]))[:2] == (1, "no")
+
+
+@pytest.mark.parametrize("options", ["--to snapshot", "--to list", "--redact names"])
+def test_proven_priority_class_survives_a_conversion_and_completes_no_list(in_tmp_path, options):
+    export([*NODES, SYSTEM_POD, *workload(priorityClassName="high", priority=700)])
+    cli.run("snapshot", "convert", "c.json", *options.split(), "-o", "copy.json")
+    cluster = Cluster.load("copy.json")
+    assert [each.value for each in cluster.objects if type(each) is PriorityClass] == [700]
+    assert PriorityClass in cluster.gaps
+
+
+@pytest.mark.parametrize("has_pods", [False, True])
+def test_bound_volume_shows_a_missing_namespace(in_tmp_path, has_pods):
+    claim = {"namespace": m.NAMESPACE, "name": "data"}
+    volume = m.manifest("v1", "PersistentVolume", "pv", spec={"claimRef": claim}, status={"phase": "Bound"})
+    arguments = export([*NODES, SYSTEM_POD, volume, *workload() * has_pods])
+    assert answer("explain", *arguments)[1] == ("yes" if has_pods else "unknown")
 
 
 @pytest.mark.parametrize(("token", "verdict"), [("null", "yes"), ("eyJ2IjoibWV0YSJ9", "unknown")])

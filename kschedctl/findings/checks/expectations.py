@@ -8,8 +8,7 @@ from kschedctl.findings.checks.cluster_input import uncollected_claims
 from kschedctl.findings.checks.kinds import NOT_JUDGED
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import CheckedScenario
-from kschedctl.findings.unread_kinds import NO_NODES
+from kschedctl.findings.subjects import NO_NODES, CheckedScenario
 from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.stages import Stage
 

@@ -8,8 +8,8 @@ from typing import Final
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.required_kinds import Reading, readings_of
-from kschedctl.findings.subjects import AppliedObjects, CreatedPods
-from kschedctl.findings.unread_kinds import NO_NODES, Gaps, UnreadKind, unread_versions
+from kschedctl.findings.subjects import NO_NODES, AppliedObjects, CreatedPods
+from kschedctl.findings.unread_kinds import Gaps, UnreadKind, unread_versions
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.core import Namespace, PodDisruptionBudget, ResourceQuota
 from kschedctl.objects.dra import ResourceSlice

@@ -71,7 +71,7 @@ def document(report: Consolidation, context: DocumentContext) -> ReportDocument:
         blocks=list(_blocks(report)),
         fits_screen=True,
     )
-    return with_findings(report_document, report.cluster.caveats)
+    return with_findings(report_document, report.cluster.caveats, report.simulated_answer())
 
 
 def _build_charts(report: Consolidation) -> list[Chart]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from kschedctl.findings.unread_kinds import NO_NODES
+from kschedctl.findings.subjects import NO_NODES
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.explain.model import Explanation, FaultReport, Holder, NodeReport, PreemptionReport, Victim
