@@ -78,7 +78,8 @@ def test_every_command_reports_partial_input_caveat(run, command, code):
     result = run(*command.split(), "-c", code, "--strict-caveats", "-o", "json")
 
     assert result.code == 2
-    assert f'"code": "{code}"' in result.out, result.err
+    assert f"--allow-caveat {code}" in result.err
+    assert (f'"code": "{code}"' in result.out) == (command != "plan --shrink")  # which refuses to make a report
 
 
 @pytest.mark.parametrize("code", [*PARTIAL, "directories-left-out", "whole"])

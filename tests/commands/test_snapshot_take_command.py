@@ -170,7 +170,7 @@ class TestRbacAllowsOnlyNodesAndPods:
         assert result.err.splitlines()[1:3] == [
             "error: default/a, default/b cannot be evaluated: persistentvolumeclaims, persistentvolumes, "
             "storageclasses.storage.k8s.io and 5 more could not be read (Forbidden)",
-            "hint: `kschedctl snapshot rbac` prints the required permissions",
+            "hint: for a snapshot, `kschedctl snapshot rbac` prints the required permissions",
         ]
 
     def test_unschedulable_pod_exits_1_despite_unevaluated_pods(self, simulate):
