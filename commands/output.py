@@ -120,9 +120,8 @@ class ReportedAnswers:
             if options.quiet and reported_caveat.code == "other-version"
         ):
             print_stderr(text, "warning")
-        open_caveats = [caveat for caveat in self._caveats if caveat.is_open and options.strict_caveats]
-        open_caveats += [caveat for caveat in self._caveats if caveat.voids_pass and result == "yes"]
-        if not open_caveats or is_blocked:
+        open_caveats = [caveat for caveat in self._caveats if caveat.is_open]
+        if not options.strict_caveats or not open_caveats or is_blocked:
             return verdict_exit_code
         for text in dict.fromkeys(map(_strict_error, open_caveats)):
             print_stderr(text, "error")

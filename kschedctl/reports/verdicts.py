@@ -112,7 +112,7 @@ def qualified(headline: Headline, caveats: Iterable[Caveat]) -> Headline:
     if headline.tone is Tone.NO or not limiting_caveats:
         return headline
     if voiding := next((caveat for caveat in limiting_caveats if caveat.voids_pass), None):
-        return Headline(Tone.MIXED, f"No verdict: {voiding.summary}")
+        return Headline(Tone.MIXED, f"Result unknown: {voiding.summary}")
     caveat_clause = (
         f"{'uncertain:' if any(caveat.is_open for caveat in limiting_caveats) else 'but'} "
         f"{decisive_text(limiting_caveats)}"

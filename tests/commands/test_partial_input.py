@@ -117,10 +117,13 @@ DISRUPTIONS = [
 
 @pytest.mark.parametrize("text", DISRUPTIONS)
 @pytest.mark.parametrize(("items", "code"), PARTIAL.values(), ids=PARTIAL)
-def test_disruption_has_no_answer_if_pods_are_missing(in_tmp_path, text, items, code):
+def test_disruption_is_unknown_if_pods_are_missing(in_tmp_path, text, items, code):
     arguments = [*question(text), *export(items)]
-    assert answer(*arguments)[:3] == (2, "unknown", "!")
-    assert answer(*arguments, "--allow-caveat", code)[0] == 0
+    *result, table = answer(*arguments)
+    assert result == [0, "unknown", "!"]
+    assert table.startswith("! Result unknown")
+    assert answer(*arguments, "--strict-caveats")[0] == 2
+    assert "Result unknown" not in answer(*arguments, "--allow-caveat", code)[3]
 
 
 @pytest.mark.parametrize("text", DISRUPTIONS)
@@ -132,7 +135,7 @@ def test_disruption_of_a_complete_export_passes_in_strict_mode(in_tmp_path, text
 
 def test_handwritten_nodes_may_well_be_empty(in_tmp_path):
     Path("c.json").write_text(json.dumps(m.as_list(NODES)))
-    assert answer("drain", "n1", "-c", "c.json")[:2] == (0, "unknown")
+    assert "Result unknown" not in answer("drain", "n1", "-c", "c.json")[3]
 
 
 WITH_CLAIM = [*NODES, SYSTEM_POD | {"status": {"phase": "Succeeded"}}, *workload(volumes=[CLAIM])]

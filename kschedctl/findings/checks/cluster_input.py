@@ -105,7 +105,7 @@ def missing_pod_findings(cluster: ClusterInput, namespace: str | None = None) ->
 
 @runs_on(CreatedPods)
 def missing_displaced_pods(created: CreatedPods) -> Iterator[Finding]:
-    """Move the evidence of missing pods to the evict stage if nodes are emptied. A pass is then no answer at all."""
+    """Move the evidence of missing pods to the evict stage if nodes are emptied. The headline then claims no pass."""
     for finding in missing_pod_findings(created.cluster) if created.effects.empties_nodes else ():
         nodes = (obj.metadata for obj in created.cluster.objects if type(obj) is Node)
         is_handwritten = not any(node.uid or node.resource_version for node in nodes)
