@@ -39,8 +39,10 @@ def write_inputs(plane: ControlPlane, cluster: LiveCluster) -> list[str]:
 
 
 def verdict(arguments: list[str], path: str) -> str:
-    _, output = program.run(*arguments, "-c", path, "--no-fixes", "--kubernetes-version", "1.34", "-o", "json")
-    return json.loads(output)["verdict"] if output.startswith("{") else "unknown"
+    # These clusters have no pod in kube-system. An export would seem partial, and so could never say yes.
+    flags = ["--allow-caveat", "namespace-only", "--no-fixes", "--kubernetes-version", "1.34", "-o", "json"]
+    _, output = program.run(*arguments, "-c", path, *flags)
+    return json.loads(output)["verdict"] if output.startswith("{") else "error"
 
 
 def check(plane: ControlPlane, cluster: LiveCluster, seed: int, counts: Counter) -> None:
@@ -50,7 +52,7 @@ def check(plane: ControlPlane, cluster: LiveCluster, seed: int, counts: Counter)
         for arguments in questions:
             verdicts = {path: verdict(arguments, path) for path in paths}
             counts["questions"] += 1
-            counts.update(f"unknown in {path}" for path, each in verdicts.items() if each == "unknown")
+            counts.update(f"{each} in {path}" for path, each in verdicts.items())
             if {"yes", "no"} <= set(verdicts.values()):
                 counts["contradictions"] += 1
                 print(f"seed {seed}: {' '.join(arguments)}: {verdicts}", flush=True)
