@@ -10,7 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
-from kschedctl.objects.core import PriorityClass, RuntimeClass
+from kschedctl.objects.core import LimitRange, PriorityClass, ResourceQuota, RuntimeClass
 from kschedctl.objects.kinds import KIND_BY_TYPE, KINDS
 from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.phrases import format_names
@@ -36,11 +36,12 @@ BUILT_IN_NAMESPACES: Final = ("default", "kube-public", "kube-system")
 """Every cluster has these, so a dump that lacks one was not taken across all namespaces."""
 
 DUMP_ALL_COMMAND: Final = "kubectl cluster-info dump -A"
+_ADMISSION_TYPES: Final = (PriorityClass, RuntimeClass, ResourceQuota, LimitRange)
 NOT_IN_CLUSTER_INFO: Final = tuple(
     not_collected(KIND_BY_TYPE[type_])
-    for type_ in (PriorityClass, RuntimeClass, PersistentVolumeClaim, PersistentVolume, StorageClass)
+    for type_ in (*_ADMISSION_TYPES, PersistentVolumeClaim, PersistentVolume, StorageClass)
 )
-"""Kinds that pods refer to by name and that the dump omits, so "not found" would be a false verdict."""
+"""Kinds that the dump never has, so their absence proves nothing."""
 
 _MAX_NAMES: Final = 3
 _RELEVANT_LISTS: Final = frozenset({"List", *(f"{kind.kind}List" for kind in KINDS)})

@@ -244,3 +244,14 @@ def test_headline_does_not_call_a_workload_short_and_fully_ready(in_tmp_path, is
     code, *_, table = answer("explain", *export(items))
     assert code == 1
     assert re.findall(r"\d/1", table) == ([] if is_surge else ["0/1"])
+
+
+def test_cluster_info_dump_cannot_show_that_new_pods_are_admitted(in_tmp_path):
+    def page(kind, items=()):
+        return json.dumps({"apiVersion": "v1", "kind": f"{kind}List", "items": list(items)}, indent=1)
+
+    pages = [page(kind, pods) for each in ([SYSTEM_POD], [], [], []) for kind, pods in (("Event", ()), ("Pod", each))]
+    Path("dump.txt").write_text("\n".join([page("Node", NODES), *pages]))
+    arguments = ["-c", "dump.txt", "--kubernetes-version", "1.34"]
+    assert answer(*question("gate -f new.json"), *arguments)[:2] == (0, "unknown")
+    assert answer("explain", *arguments, "--strict-caveats")[:2] == (0, "yes")
