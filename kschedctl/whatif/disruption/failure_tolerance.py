@@ -190,12 +190,15 @@ class FailureTolerance(Struct, frozen=True):
             )
         if workers.forks and not simulator.session.is_self_contained:
             workers = Workers(workers.jobs or 1, folder=workers.folder)
-        failure_results = parallel_map(
-            _simulate_failure,
-            (simulator, SpareNodes(simulator), nodes_by_domain, self.mode, failure_unit, on_survived is not None),
+        failures, spare_nodes = (
             list(combinations(sorted(nodes_by_domain), simultaneous_failures)),
-            workers,
+            SpareNodes(simulator),
         )
+        # Proofs share what they learn about each workload, so each process would repeat that work.
+        for failed in () if workers.is_this_process else failures:
+            spare_nodes.covers_failure(tuple(node for domain in failed for node in nodes_by_domain[domain]))
+        shared_args = simulator, spare_nodes, nodes_by_domain, self.mode, failure_unit, on_survived is not None
+        failure_results = parallel_map(_simulate_failure, shared_args, failures, workers)
         worker_failures = []
         for done_count, failure in enumerate(failure_results):
             simulator.api_state.scale_up.add_assumptions(failure.autoscaler_assumptions)

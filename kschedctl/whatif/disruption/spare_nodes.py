@@ -90,10 +90,13 @@ class SpareNodes:
         self._simulator = simulator
         self._replacements: dict[Hashable, _Replacement] = {}
         self._profiles_that_score: set[str] = set()
+        self._is_failure_covered: dict[tuple[str, ...], bool] = {}
 
     def covers_failure(self, nodes: Sequence[str]) -> bool:
         """Return whether every replacement pod is certain to be scheduled after nodes fail, in either mode."""
-        return self._displaced_pods(nodes) is not None
+        if (key := tuple(nodes)) not in self._is_failure_covered:
+            self._is_failure_covered[key] = self._displaced_pods(nodes) is not None
+        return self._is_failure_covered[key]
 
     def covers_drain(self, nodes: Sequence[str]) -> bool:
         """Return whether a drain of nodes is certain to succeed.
