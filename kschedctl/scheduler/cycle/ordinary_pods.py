@@ -137,8 +137,8 @@ class OrdinaryPods:
         if nodes is None or table is None:
             return None
         class_rows, classes = ClassRows.for_cluster(cluster), cluster.pods.classes
-        mask, resource_scores = rules.formula.evaluate(table.columns, ARRAY_OPS)
-        mask &= nodes.mask
+        has_capacity, resource_scores = table.evaluate(rules.formula)
+        mask = has_capacity & nodes.mask
         fit, counted_pods, rows = Fit(nodes, mask, resource_scores, [], {}), None, list[int]()
         for index, rule in enumerate((*rules.hard, *rules.soft)):
             constraint = rule.constraint

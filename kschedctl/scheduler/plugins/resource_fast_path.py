@@ -14,9 +14,9 @@ from operator import itemgetter, sub
 from typing import Any, Final
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
+from kschedctl.scheduler.cache.arrays import Floats, Mask
 from kschedctl.scheduler.cache.resource_index import CPU, MEMORY
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.plugin import AnyPlugin
@@ -27,6 +27,7 @@ from kschedctl.scheduler.plugins.resource_scoring import ScoredResource
 _MAX_EXACT: Final = 2**46
 """Below this amount (64Ti), a percentage in float64 rounds down to the same integer as in int64."""
 _MAX_SINGLE_UPDATES: Final = 12
+_MAX_SINGLE_EVALUATIONS: Final = 4
 _FREE_PODS, _FREE_RESOURCES_START = 7, 8
 """Positions in the result of `_node_terms`."""
 _scored_terms: Final = itemgetter(*range(_FREE_PODS))
@@ -74,6 +75,9 @@ class ResourceTable:
         is_exact: Whether all amounts are in the range that the formulas cover.
     """
 
+    _last_result: tuple[ResourceFormula, Mask, Floats] | None
+    _changed_terms: dict[int, list[Any]]
+
     def __init__(self, cluster: ClusterState) -> None:
         self._rebuild(cluster)
 
@@ -95,8 +99,19 @@ class ResourceTable:
             resource_table._apply_pod_moves(cluster)
         return resource_table if resource_table.is_exact else None
 
+    def evaluate(self, formula: ResourceFormula) -> tuple[Mask, Floats]:
+        """Evaluate a formula for all nodes. The arrays are valid until the table changes, and must not be written."""
+        if self._last_result is None or self._last_result[0] is not formula:
+            self._last_result = formula, *formula.evaluate(self.columns, ARRAY_OPS)
+        else:  # replicas follow each other, and each changes one node
+            for row, terms in self._changed_terms.items():
+                self._last_result[1][row], self._last_result[2][row] = formula.evaluate(terms, SCALAR_OPS)
+        self._changed_terms.clear()
+        return self._last_result[1:]
+
     def _rebuild(self, cluster: ClusterState) -> None:
         nodes, usage = cluster.nodes, cluster.usage
+        self._last_result, self._changed_terms = None, {}
         requested, allocatable, non_zero = usage.requested, nodes.allocatable, usage.non_zero
         self._generation, self._resource_count = nodes.generation, len(cluster.resources.names)
         self._move_cursor = cluster.changes.cursor()
@@ -108,7 +123,7 @@ class ResourceTable:
             terms = _node_terms(
                 allocatable.T, requested.T, non_zero.T, nodes.allowed_pods - usage.pod_count, ARRAY_OPS
             )
-            self.terms: npt.NDArray[np.float64] = np.array(terms, np.float64)
+            self.terms: Floats = np.array(terms, np.float64)
             self.columns = list(self.terms)
 
     def _apply_pod_moves(self, cluster: ClusterState) -> None:
@@ -123,9 +138,10 @@ class ResourceTable:
                 self.is_exact = False
                 return
             free_pods = nodes.allowed_pods.item(row) - len(usage.pods[row])
-            self.terms[:, row] = _node_terms(
-                nodes.allocatable[row].tolist(), requested, non_zero, free_pods, SCALAR_OPS
-            )
+            terms = _node_terms(nodes.allocatable[row].tolist(), requested, non_zero, free_pods, SCALAR_OPS)
+            self.terms[:, row] = self._changed_terms[row] = terms
+        if len(self._changed_terms) > _MAX_SINGLE_EVALUATIONS:
+            self._last_result, self._changed_terms = None, {}
 
 
 class ResourceFormula(Struct, frozen=True, dict=True):
