@@ -130,7 +130,7 @@ CASES = [
 ]
 
 
-@pytest.mark.slow(keep=83)
+@pytest.mark.slow(keep=42)
 @pytest.mark.parametrize("arguments", CASES, ids=" ".join)
 def test_every_command_and_format_escapes_hostile_input(capsys, monkeypatch, inputs, arguments):
     monkeypatch.setenv("COLUMNS", "160")

@@ -1,6 +1,7 @@
 """Project structure: layers, docstrings, and the commands in the README."""
 
 import ast
+import gc
 import re
 import shlex
 import shutil
@@ -23,7 +24,9 @@ COMMANDS = re.findall(r"^ {4}(?:\$ )?((?:python3 -m venv|bash) .*)$", README, re
 
 @cache
 def syntax_tree(path):
-    return ast.parse(path.read_text())
+    tree = ast.parse(path.read_text())
+    gc.freeze()  # or each collection would scan the trees of all files
+    return tree
 
 
 def short(path):

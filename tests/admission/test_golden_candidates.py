@@ -71,6 +71,7 @@ def candidates(file: Path) -> Iterator[tuple[str, dict[str, Any], Any]]:
                 yield scenario["name"], result, admission.admit_candidate(candidate)
 
 
+@pytest.mark.slow(keep=2)
 def test_invalid_pods_are_rejected_with_the_api_server_messages(file: Path) -> None:
     same: list[bool] = []
     same_messages: list[bool] = []

@@ -56,6 +56,7 @@ SLIPS = {
 }
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("command", ["gate -f r.json", "simulate -f r.json", "explain", "preempt"])
 @pytest.mark.parametrize(("old", "new", "node", "path"), SLIPS.values(), ids=SLIPS)
 def test_slip_is_named_and_reverted_before_and_after_the_release(ask, command, old, new, node, path):

@@ -16,6 +16,7 @@ BOTH = ("fixtures/release-shop/manifests", *CLUSTER, "--proportions", "1:3")
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [

@@ -40,6 +40,7 @@ def explain_args(fixture, *more):
     return ("explain", f"{folder}/pod.yaml", "-c", f"{folder}/cluster.yaml", *more)
 
 
+@pytest.mark.slow(keep=9)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [

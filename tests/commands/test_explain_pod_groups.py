@@ -20,6 +20,7 @@ def explain_args(name: str, *more: str) -> tuple[str, ...]:
     return ("explain", f"fixtures/gang/{name}.yaml", "-c", "fixtures/gang/cluster.yaml", *more)
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [

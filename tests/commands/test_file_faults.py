@@ -46,6 +46,7 @@ def inputs(in_tmp_path):
     Path("out").mkdir()
 
 
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("command", COMMANDS)
 @pytest.mark.parametrize("call", ["fsync", "replace"])
 @pytest.mark.parametrize("has_files", [True, False])

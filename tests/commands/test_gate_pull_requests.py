@@ -73,6 +73,7 @@ STUCK = app("big", 1, 9000)
 URGENT = [m.priority_class("urgent", 1000), app("api", 1, 2000, priorityClassName="urgent")]
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("running", "head", "flags", "failed"),
     [
@@ -386,6 +387,7 @@ def test_kustomize_findings_point_at_the_file_that_sets_the_field(run, in_tmp_pa
     assert annotated_locations(done) == [("prod/size.yaml", line_with("prod/size.yaml", "cpu"))]
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("taken_at", "flags", "code", "warns"),
     [

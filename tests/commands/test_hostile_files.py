@@ -150,6 +150,7 @@ SCENARIO = {
 }
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("output", ["table", "markdown", "json", "yaml", "junit", "sarif", "github", "html"])
 def test_non_utf8_scenario_and_manifest_file_names_are_accepted(run, output):
     name, manifest = os.fsdecode(b"s-\xff.json"), os.fsdecode(b"m-\xff.json")

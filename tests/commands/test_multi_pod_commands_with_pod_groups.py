@@ -12,6 +12,7 @@ TOPOLOGY = ("--feature-gates", "TopologyAwareWorkloadScheduling=true")
 pytestmark = pytest.mark.usefixtures("in_the_root")
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [

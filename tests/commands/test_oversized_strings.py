@@ -72,6 +72,7 @@ ASK = ("explain", "new.json")
 EVENT = ("explain", "pod/waiting")
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("cluster", "new", "command", "code"),
     [

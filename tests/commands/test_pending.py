@@ -48,6 +48,7 @@ def items(done):
     return report["items"] if report["kind"] == "List" else [report]
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("output", ["table", "wide", "markdown", "name"])
 def test_output_matches_golden_file(asked, golden, verb, output):

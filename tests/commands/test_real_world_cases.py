@@ -162,7 +162,7 @@ def _arguments(folder, question):
     ]
 
 
-@pytest.mark.slow(keep=37)
+@pytest.mark.slow(keep=19)
 @pytest.mark.parametrize(
     ("folder", "question", "facts"),
     [

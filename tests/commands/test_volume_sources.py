@@ -96,7 +96,7 @@ def check(run, tmp_path, monkeypatch, objects, volume):
         assert result.code in (0, 1), (verb, result.err, result.out)
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("source", SOURCES)
 def test_commands_accept_every_inline_volume_source(run, tmp_path, monkeypatch, cluster, source):
     check(run, tmp_path, monkeypatch, cluster, {"name": "v", source: SOURCES[source]})

@@ -25,6 +25,7 @@ def gate(run, policies, release=(WEB,)):
     return outcome(run, "gate", [*BASE, *policies], release)
 
 
+@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize(
     ("resource", "expression", "expected"),
     [

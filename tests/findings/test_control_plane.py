@@ -56,6 +56,7 @@ STATES = {
 }
 
 
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("name", STATES)
 def test_release_depends_on_a_working_control_plane(run, name):
     objects, weight = STATES[name]

@@ -44,6 +44,7 @@ DISCOVERED_LABELS = (
 )
 
 
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize(
     ("first", "second", "fields", "is_unknown"),
     [

@@ -88,6 +88,7 @@ def service_lb():
     return [daemon_set, *(running(daemon_set, f"svclb-edge-{node}", spec, node) for node in ("a1", "a2"))]
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("cluster", "services", "is_taken"),
     [

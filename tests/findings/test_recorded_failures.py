@@ -165,7 +165,7 @@ def launching(reason):
     return claim | {"status": {"conditions": [{"type": "Launched", "status": "Unknown", "reason": reason}]}}
 
 
-@pytest.mark.slow(keep=5)
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("autoscaler", "records", "is_unknown"),
     [

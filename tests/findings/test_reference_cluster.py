@@ -31,7 +31,7 @@ def exit_code(*arguments):
     return int(exit_.value.code or 0)
 
 
-@pytest.mark.slow(keep=5)
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("question", "convert"),
     [

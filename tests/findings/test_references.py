@@ -90,7 +90,7 @@ def test_required_references(spec, expected):
     assert required_references({"spec": spec}) == expected
 
 
-@pytest.mark.slow(keep=6)
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_listed_kind_blocks_in_every_command(ask, command, kind):
     assert ask(LISTS, [api(kind)], command=command) == BLOCKED
@@ -159,6 +159,7 @@ def test_order_of_the_release(ask, kind, late):
     assert ask(LISTS, [annotated(job, {HOOK: "test"}), PROBE]) == PASSES
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("kind", NEEDS)
 @pytest.mark.parametrize(("annotations", "expected"), [({}, BLOCKED), ({"helm.sh/resource-policy": "keep"}, PASSES)])
 def test_pruned_object(ask, cli, kind, annotations, expected):
@@ -169,6 +170,7 @@ def test_pruned_object(ask, cli, kind, annotations, expected):
         assert outcome(*cli("gate", *arguments)) == result
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 @pytest.mark.parametrize("question", [{"drain": "a1"}, {"expectations": {"survives": {"nodes": 1}}}])
 def test_replacement_needs_what_was_deleted(ask, kind, question):
@@ -180,6 +182,7 @@ def test_replacement_needs_what_was_deleted(ask, kind, question):
     assert ask(cluster, [PROBE], **question)[1] == set()
 
 
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_release_repairs_a_live_workload(ask, command, kind):
     cluster = [*web(NEEDS[kind]), *LISTS]
@@ -187,6 +190,7 @@ def test_release_repairs_a_live_workload(ask, command, kind):
     assert ask(cluster, [m.deployment("web", 2, SPEC)], command=command)[1] == set()
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("redact", [(), ("--redact", "names")])
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_snapshot_keeps_names_and_references(ask, cli, kind, redact):

@@ -144,6 +144,7 @@ def shortfalls(path):
     return [report.shortfall for report in explain_stuck(Cluster.load(path)) if report.shortfall]
 
 
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("name", STUCK)
 def test_stuck_workload_is_reported_from_files_and_from_a_redacted_snapshot(cli, name):
     objects, expected = STUCK[name]

@@ -250,6 +250,7 @@ TROUBLE = {
 
 
 class TestServerFaults:
+    @pytest.mark.slow(keep=2)
     @pytest.mark.parametrize("reply", TROUBLE.values(), ids=TROUBLE)
     def test_transient_server_error_is_retried(self, admin, server, reply):
         server.plan(PODS, reply)

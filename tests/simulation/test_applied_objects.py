@@ -29,7 +29,7 @@ def pv(storage_class, **spec):
     return manifest("PersistentVolume", name="v", spec=spec)
 
 
-@pytest.mark.slow(keep=40)
+@pytest.mark.slow(keep=20)
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "preempt", "capacity --target 1"])
 @pytest.mark.parametrize(
     ("cluster", "applied", "code"),
@@ -137,6 +137,7 @@ def test_scale_up_reports_an_ordinal_that_is_still_terminating(ask):
     assert "to finish terminating" in str(report)
 
 
+@pytest.mark.slow(keep=8)
 @pytest.mark.parametrize("reverse", [False, True])
 @pytest.mark.parametrize(
     ("of_volume", "of_claim", "code"),

@@ -168,7 +168,7 @@ def prune(ask):
     )
 
 
-@pytest.mark.slow(keep=5)
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("annotations", "expected"),
     [

@@ -52,6 +52,7 @@ def diagnosis(report):
     return report["cause"]["code"], reason["code"], reason.get("requirement", "").removeprefix(AWS)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("terms", "key", "needs_types"),
     [

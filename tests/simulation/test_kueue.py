@@ -64,6 +64,7 @@ def pod_group(size, total):
     return [pod | {"metadata": pod["metadata"] | metadata} for pod in pods]
 
 
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize(
     ("release", "scheduled", "held"),
     [
@@ -92,6 +93,7 @@ def test_each_kind_is_admitted_in_its_own_units(ask, release, scheduled, held):
     assert not [code for code in caveats(report) if code.startswith(("queue", "custom-fields"))]
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("objects", "release", "code"),
     [

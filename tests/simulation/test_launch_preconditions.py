@@ -151,6 +151,7 @@ def test_ec2_types_cannot_be_matched_with_redacted_node_pools(ask):
         ask(WITH_TYPES.replace("c.json", "s.json.gz"), r=[web()], t=EC2_TYPES)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("node_pool", "surge"),
     [
@@ -204,7 +205,7 @@ DRIFT = {
 }
 
 
-@pytest.mark.slow(keep=8)
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(("objects", "step", "has_caveat"), DRIFT.values(), ids=DRIFT)
 def test_upgrade_fails_if_karpenter_never_replaces_a_node(ask, objects, step, has_caveat):
     code, report = ask(UPGRADE, c=objects)
@@ -220,6 +221,7 @@ def test_upgrade_with_disable_eviction_bypasses_do_not_disrupt(ask):
         assert "default/db-abc-0" in cli.run(*UPGRADE.split(), "-o", output).stdout
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("source", ["c.json", "s.json.gz"])
 @pytest.mark.parametrize("verb", ["explain", "simulate -f"])
 @pytest.mark.parametrize("group", ["karpenter.sh", "hypershift.openshift.io"])

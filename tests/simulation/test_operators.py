@@ -158,7 +158,7 @@ def test_custom_resources_expand_to_expected_pod_counts_and_requests(ask, name):
     }
 
 
-@pytest.mark.slow(keep=12)
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("name", WITH_CLAIMS)
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "gate gate.json -f"])
 def test_generated_pvcs_need_a_storage_class(ask, name, command):
@@ -227,6 +227,7 @@ def damaged(value):
         yield from ([other] for other in damaged(value[0]))
 
 
+@pytest.mark.slow(keep=10)
 @pytest.mark.parametrize("name", SIZES)
 def test_wrong_field_types_in_custom_resources_are_input_errors(name):
     rejected = 0

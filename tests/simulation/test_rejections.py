@@ -20,6 +20,7 @@ def namespace(name=m.NAMESPACE, level=None):
     return m.manifest("v1", "Namespace", name, metadata={"name": name, "labels": labels})
 
 
+@pytest.mark.slow(keep=8)
 @pytest.mark.parametrize("case", r.APPLIES)
 def test_manifest_that_the_api_server_would_reject_is_a_caveat(ask, case):
     live, applied, rejected = r.APPLIES[case]
@@ -34,6 +35,7 @@ def test_changed_template_of_a_hook_job_is_not_rejected(ask, hook):
     assert "apply-rejected" not in caveats(ask(SIMULATE, c=[*NODES, r.job()], m=job)[1])
 
 
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("command", ["simulate -f m.json", "explain m.json", "capacity m.json", "gate g.json"])
 @pytest.mark.parametrize(
     ("live", "code"),
@@ -72,6 +74,7 @@ def test_pvc_grows_only_if_its_storage_class_allows_it(ask, allowed):
     assert ("apply-rejected" in caveats(report)) == (not allowed)
 
 
+@pytest.mark.slow(keep=5)
 @pytest.mark.parametrize(
     ("node_systems", "fields", "weight"),
     [

@@ -43,6 +43,7 @@ def with_changes(ask, command, entries, **files):
     return ask(f"{command} --changes changes.yaml", **files)
 
 
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 @pytest.mark.parametrize(
     ("cluster", "release", "file"), [([QUOTA], [], None), ([], [QUOTA], "r.json"), ([QUOTA], [QUOTA, HOOK], "r.json")]
@@ -143,6 +144,7 @@ def test_verdict_is_reported_as_progress_before_the_search(ask, monkeypatch):
     assert events[events.index("search") - 1].startswith("The answer is no")
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate", "gate -f", "capacity", "drain a1 -f"])
 @pytest.mark.parametrize("cluster", [[], s.deployment("web", 0)], ids=["new", "updated"])
 def test_every_command_patches_the_manifest(ask, command, cluster):

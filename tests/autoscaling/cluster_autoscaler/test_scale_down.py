@@ -130,7 +130,7 @@ CASES = [
 ]
 
 
-@pytest.mark.slow(keep=43)
+@pytest.mark.slow(keep=22)
 @pytest.mark.parametrize(("cluster", "expected"), CASES)
 def test_blockers_are_the_same_in_a_redacted_snapshot(ask, cluster, expected):
     assert codes(ask("drain n1 -c cluster.json", cluster=cluster)[1]) == expected

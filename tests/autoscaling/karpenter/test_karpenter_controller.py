@@ -129,6 +129,7 @@ REASONS = {
 }
 
 
+@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("expected", REASONS)
 def test_reports_why_no_node_pool_can_launch_a_node(simulate, expected):
     node_pool, release = REASONS[expected]
@@ -227,6 +228,7 @@ CAVEATS = {
 }
 
 
+@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("subject", CAVEATS)
 def test_unmodeled_karpenter_feature_is_a_caveat_affecting_the_result(simulate, subject):
     report = simulate(CAVEATS[subject], web())

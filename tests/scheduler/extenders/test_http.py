@@ -125,6 +125,7 @@ def test_tls_works_with_certificate_files_or_inline_data(tls_server, tls, decisi
     assert feasible(decision) == ["n2"]
 
 
+@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("fields", "works"),
     [

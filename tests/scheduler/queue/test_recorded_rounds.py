@@ -79,7 +79,7 @@ def first_failures(run: SchedulerRun) -> dict[str, str]:
     return failures
 
 
-@pytest.mark.slow(keep=16)
+@pytest.mark.slow(keep=8)
 @pytest.mark.skipif(not LIVE.is_dir(), reason="the rounds are not at hand")
 @pytest.mark.parametrize(("version", "data"), list(rounds()))
 def test_replay_matches_placements_recorded_on_a_real_cluster(version, data, tmp_path):

@@ -94,7 +94,7 @@ CLUSTERS = {
 }
 
 
-@pytest.mark.slow(keep=4)
+@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(("objects", "fit"), CLUSTERS.values(), ids=CLUSTERS)
 def test_snapshots_keep_the_result_but_no_secrets(ask, objects, fit):
     expected = ["vpa-update-pending" for obj in objects if obj["kind"] == "VerticalPodAutoscaler"]
