@@ -474,9 +474,10 @@ def test_drain_groups_workloads_with_the_same_reason_unless_wide(shown):
     for index in range(8):
         cluster += [*deployed(f"web{index}", 100 + index, "a", "a"), m.pdb(f"web{index}", minAvailable=1)]
     output = shown("drain a", cluster)
-    assert "and 5 more (in total, 8 pods that request 828m cpu)" in output
-    assert [output.count(text) for text in ("Cannot evict", "Insufficient cpu", "Add 1 node")] == [0, 1, 1]
-    assert shown("drain a -o wide", cluster).count("Cannot evict") == 8
+    assert "in total, 8 pods of 8 workloads, which request 828m cpu" in output
+    assert "4 more rows, see -o wide" in output
+    assert [output.count(text) for text in ("allows no disruption", "Insufficient cpu", "Add 1 node")] == [0, 1, 1]
+    assert shown("drain a -o wide", cluster).count("allows no disruption") == 8
 
 
 def test_no_eviction_if_the_replacement_returns_to_the_node(fixes):
