@@ -35,7 +35,7 @@ def workload_repairs(trials: Trials, failures: Failures) -> Iterator[Steps]:
                 if has_trait(kind, Trait.CAPACITY) or (kind == "rollout" and len(failures.workloads) > 1):
                     break
                 if kind == "toleration" and trials.question.what_changed.has_new_taint(key):
-                    break  # somebody wants the pods off those nodes
+                    break  # a new taint is meant to keep pods off those nodes
                 if step := _confirmed_step(fix, confirmation):
                     yield from for_cause(step, key, keys, failures, alone=are_few)
                     break

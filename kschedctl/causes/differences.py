@@ -148,7 +148,7 @@ def _is_same_amount(old: Any, new: Any) -> bool:
 def _looks_meant(difference: _Difference, is_known: Callable[[str], bool]) -> bool:
     """Judge a change by its form. A slip loses a setting, mistakes a unit, or names something that does not exist."""
     path, old, new = difference
-    if "tolerations" in path and old is not None:  # they only permit, so nobody narrows one to keep its pods pending
+    if "tolerations" in path and old is not None:  # a toleration is not narrowed to keep its own pods pending
         return False
     if path[-1] == "image":
         return True

@@ -98,7 +98,7 @@ class Evidence:
                 source = {_CORE_FIELDS.get(name, name): value for name, value in fields.items()}
             self._add_event(_decode(source, _EVENT_DECODER))
         except (SchemaMismatchError, *_DECODE_ERRORS):
-            pass
+            pass  # for a file, `evidence_note` reports it; an API server has validated its own objects
 
     def _add_definition(self, definition: CustomResourceDefinition) -> None:
         if definition.name:

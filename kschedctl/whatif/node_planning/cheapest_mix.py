@@ -160,7 +160,7 @@ class _MixSearch:
         self._autoscales = base_session.autoscaling.enabled
         if self._autoscales:  # the relaxation does not know their nodes, so it rules nothing out
             self._required_coverage: Floats = np.zeros((0, len(zones)))
-        elif requirements.questions:  # nor does it know drains and failures
+        elif requirements.questions:  # it does not know drains and failures, so only some pods count
             counts = _pods_only_for_new_nodes(self._best_simulation, pods_by_class) * long_running_mask
             self._required_coverage = packing_problem.most[counts > 0] / counts[counts > 0, None]
         else:
