@@ -127,8 +127,15 @@ def gate(
         (writer_for(WRITERS, output_format), path)
         for output_format, path in map(_parse_output_file, output_file or [])
     ]
-    manifests = ManifestOptions(filename, kustomize, recursive).paths()
-    base_manifests = ManifestOptions(base, base_kustomize, recursive).paths()
+    manifests = ManifestOptions(filename, None, recursive).paths()
+    base_manifests = ManifestOptions(base, None, recursive).paths()
+    if kustomize or base_kustomize:
+        from .kustomize import render, render_base
+
+        # The gate decides whether a directory that is missing or empty is a new or deleted application.
+        has_base = base or base_kustomize
+        manifests += (path if has_base and _is_absent(path) else render(path) for path in kustomize or ())
+        base_manifests += (path if _is_absent(path) else render_base(path) for path in base_kustomize or ())
     files = scenario_files or []
     check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     check_stdin(cluster, scheduler, [*files, *manifests, *base_manifests])
@@ -166,6 +173,12 @@ def gate(
             file.write("".join(file_writer([gate_report], file_display)).encode())
     print_report(WRITERS, gate_report, report)
     return exit_code(gate_report, report)
+
+
+def _is_absent(directory: str) -> bool:
+    from kschedctl.sources.paths import is_empty_directory
+
+    return not os.path.exists(directory) or is_empty_directory(directory)
 
 
 def _check_age(cluster: Cluster, max_age: float | None, observer: Observer) -> None:

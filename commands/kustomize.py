@@ -39,17 +39,34 @@ def render(directory: str) -> RenderedManifests:
     except OSError as error:
         raise InputError(f"cannot run {renderer_path}: {error.strerror}") from None
     stderr_lines = completed_process.stderr.decode(errors="replace").strip().splitlines()
-    if completed_process.returncode:
-        reason = " ".join(stderr_lines) or f"exit code {completed_process.returncode}"
-        raise InputError(
-            f"`{command_text}` failed: {reason}",
-            hint="If the build needs flags such as --enable-helm, run it yourself and pipe it to -f -.",
-        )
+    # They can quote any value, so they stay out of the error, which a report may repeat.
     for stderr_line in stderr_lines:
         print_stderr(stderr_line, renderer_name)
+    if completed_process.returncode:
+        raise InputError(
+            f"`{command_text}` failed with exit code {completed_process.returncode}",
+            hint="If the build needs flags such as --enable-helm, run it yourself and pipe it to -f -.",
+        )
     manifests = RenderedManifests(KUSTOMIZE_PREFIX + directory)
     manifests.content = completed_process.stdout
     return manifests
+
+
+class _FailedBuild(RenderedManifests):
+    error: InputError
+
+    def __getattr__(self, name: str) -> bytes:
+        raise self.error if name == "content" else AttributeError(name)
+
+
+def render_base(directory: str) -> RenderedManifests:
+    """Like `render`, but raise a failed build's error only when it is read, since the change may be its repair."""
+    try:
+        return render(directory)
+    except InputError as error:
+        failed_build = _FailedBuild(KUSTOMIZE_PREFIX + directory)
+        failed_build.error = error
+        return failed_build
 
 
 def _find_renderer() -> tuple[str, str]:

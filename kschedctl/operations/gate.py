@@ -18,14 +18,14 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
-from kschedctl.errors import InputErrors, KschedError, UsageError, printable_path
+from kschedctl.errors import KschedError, UsageError, printable_path
 from kschedctl.findings.registry import check_caveat_id
 from kschedctl.findings.subjects import CheckedScenario
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster, announce_failure
 from kschedctl.operations.gate_baseline import Baseline, optional_check
+from kschedctl.operations.gate_revisions import read_revisions
 from kschedctl.operations.gate_sources import repository_sources
-from kschedctl.operations.manifests import read_manifests
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.scenario_orders import repeat_scenario
 from kschedctl.operations.scheduler import scheduler_of
@@ -36,22 +36,16 @@ from kschedctl.operations.simulate import (
 )
 from kschedctl.parallel import IN_PROCESS, Workers
 from kschedctl.reports.gate.build import change_impact, gate_report, scenario_error_result, scenario_result
+from kschedctl.reports.gate.errors import error_text, skipped_document
 from kschedctl.reports.gate.model import Gate, ScenarioResult
 from kschedctl.reports.suggest.fixes import FixChange, FixReport
 from kschedctl.reports.summaries import scheduler_summary
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.sources.content import STDIN
-from kschedctl.whatif.base_revision import (
-    check_base_exists,
-    is_empty_directory,
-    load_base,
-    pruned_objects,
-    without_unchanged_resources,
-)
+from kschedctl.whatif.base_revision import pruned_objects, with_unchanged_resources
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import parse_entry
-from kschedctl.whatif.manifests import ManifestSet, with_referenced_templates
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.impact import Impact
 from kschedctl.whatif.scenarios.margins import LostMargin, lost_margins
@@ -233,18 +227,13 @@ def _run_scenario(
     unused_paths: Sequence[str],
 ) -> tuple[ScenarioResult, list[FixReport]]:
     cluster = cluster.with_autoscaler_changes(question.changes)
-    release = read_manifests(
-        cluster,
-        # A change may delete the last manifest. An empty file stays an error, as a failed render leaves one.
-        [path for path in scenario.manifests if not (scenario.base and is_empty_directory(path))],
-        namespace=scenario.namespace,
-        stdin=stdin_stream.reopen() if STDIN in scenario.manifests else None,
-        observer=observer,
-        changes=question.changes,
-    )
-    base, base_error = _read_base(scenario, cluster, stdin_stream)
+    if scenario.base and not scenario.manifests:
+        raise UsageError("base requires manifests", place=scenario.locate_field("base"), hint="Pass them with -f.")
+    revisions = read_revisions(scenario, cluster, question.changes, stdin_stream.reopen, observer)
+    release, base = revisions.release, revisions.base
+    base_error = "" if revisions.base_error is None else error_text(revisions.base_error)
     if base is not None:
-        release = replace(without_unchanged_resources(base, release), base_objects=base.skipped_objects)
+        release = with_unchanged_resources(base, release)
         question = replace(question, pruned=pruned_objects(base, release))
     expectations = scenario.expectations
     question = replace(question, retries_refused=expectations.counts_own_pending)
@@ -270,7 +259,7 @@ def _run_scenario(
     gate_result = replace(
         scenario_result(scenario, check_results, replace(run.report, cluster=summary), release),
         has_base=base is not None,
-        excused_caveats=excused_caveats,
+        excused_caveats=[*excused_caveats, *map(skipped_document, revisions.shared_problems)],
         impact=impact and change_impact(impact, _margins(impact, expectations, check_results, observer), release),
     )
     sources = repository_sources(gate_result, scenario, release, stdin_stream.reopen)
@@ -296,21 +285,6 @@ def _run_scenario(
                 gate_result, passes_with_autoscaling=all(check_result.passed for check_result in check_results)
             )
     return gate_result, fixes
-
-
-def _read_base(scenario: Scenario, cluster: Cluster, stdin_stream: _BufferedStream) -> tuple[ManifestSet | None, str]:
-    """Return the base revision, if there is one, or else why it is invalid."""
-    if not scenario.base:
-        return None, ""
-    if not scenario.manifests:
-        raise UsageError("base requires manifests", place=scenario.locate_field("base"), hint="Pass them with -f.")
-    check_base_exists(scenario.base)
-    stdin = stdin_stream.reopen() if STDIN in scenario.base else None
-    try:
-        base = load_base(scenario.base, scenario.namespace, cluster.pod_templates, stdin)
-        return with_referenced_templates(base, cluster.objects), ""
-    except KschedError as error:
-        return None, str(error.problems[0] if isinstance(error, InputErrors) else error)
 
 
 def _margins(

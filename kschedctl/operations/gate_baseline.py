@@ -22,7 +22,7 @@ from kschedctl.operations.simulate import (
 )
 from kschedctl.parallel import Workers
 from kschedctl.reports.model import Caveat
-from kschedctl.whatif.base_revision import unchanged_keys
+from kschedctl.whatif.base_revision import change_alone, unchanged_keys
 from kschedctl.whatif.changes.object_changes import cluster_changes
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scenarios.baseline import compare
@@ -34,6 +34,7 @@ from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.workload import user_facing_key
 
 _DISRUPTION_RULES: Final = ("survives", "drainable", "upgradable")
 """The rules that mean the same for a cluster without manifests."""
@@ -93,22 +94,43 @@ class Baseline(Struct, frozen=True, dict=True):
         ]
 
     def excused(self, caveats: Sequence[Caveat]) -> list[Caveat]:
-        """Return the blockers that the base revision has too, and its unknowns about objects that do not change."""
+        """Return the blockers and unknowns that the base revision has too, unless an unknown is about the change."""
         caveats = [caveat for caveat in caveats if caveat.blocks or caveat.is_open]
         if self.base is None or self._context is None or not caveats:
             return []
         cluster_input, result = self.cluster.input, self._context.result
         outcomes = [outcome for outcomes in self._results_by_rule.values() for outcome in outcomes]
-        base_caveats = self.cluster.caveats(
-            SettledCluster(cluster_input, result, self.base),
-            CheckedScenario(cluster_input, result, self.expectations, outcomes, release=self.base),
-        )
-        identities, unchanged = set(map(_identity, base_caveats)), unchanged_keys(self.base, self.release)
-        return [
-            caveat
-            for caveat in caveats
-            if _identity(caveat) in identities and (caveat.blocks or (caveat.objects and _keys(caveat) <= unchanged))
-        ]
+        scenario = CheckedScenario(cluster_input, result, self.expectations, outcomes, release=self.base)
+        premises = [*self.cluster.summary.caveats, *self.cluster.caveats(scenario)]
+        base_caveats = [*premises, *self.cluster.caveats(SettledCluster(cluster_input, result, self.base))]
+        identities, base_claims = set(map(_identity, base_caveats)), _claims(*base_caveats)
+        unchanged = unchanged_keys(self.base, self.release)
+        changed = {*map(user_facing_key, (*self.release.objects, *self.question.pruned))} - unchanged
+
+        def is_in_base(caveat: Caveat) -> bool:
+            # A message may list lines or other objects, which the change moves or removes.
+            is_same = _claims(caveat) <= base_claims and changed.isdisjoint(_keys(caveat))
+            is_same &= bool(_keys(caveat)) or not caveat.blocks
+            return is_same or _identity(caveat) in identities or (caveat.code == "order-dependent" and not changed)
+
+        def is_about_change(caveat: Caveat) -> bool:
+            claims = {claim for claim in _claims(caveat) if claim[-1] not in unchanged}
+            if not claims or not changed.isdisjoint(_keys(caveat)):
+                return bool(claims)
+            own_caveats = self._caveats_of_change
+            return own_caveats is None or not claims.isdisjoint(_claims(*own_caveats, *(premises if changed else ())))
+
+        return [caveat for caveat in caveats if is_in_base(caveat) and (caveat.blocks or not is_about_change(caveat))]
+
+    @cached_property
+    def _caveats_of_change(self) -> list[Caveat] | None:
+        """What applying only the changed objects gives. That attributes a finding which names none of them."""
+        assert self.base is not None
+        manifests = change_alone(self.release, unchanged_keys(self.base, self.release))
+        with optional_check(self.observer, "the simulation of the change alone"):
+            result = simulate_without_report(self.cluster, self.question, manifests)
+            return self.cluster.caveats(SettledCluster(self.cluster.input, result, manifests))
+        return None
 
     @cached_property
     def _context(self) -> CheckContext | None:
@@ -140,7 +162,15 @@ class Baseline(Struct, frozen=True, dict=True):
 
 
 def _keys(caveat: Caveat) -> set[WorkloadKey]:
-    return {WorkloadKey(obj.kind, obj.namespace or "default", obj.name) for obj in caveat.objects}
+    """Return the objects that a finding names, and the workloads that it blocks."""
+    names = (("default", *name.split("/"))[-3:] for name in caveat.workloads if "/" in name)
+    blocked = {WorkloadKey(kind, namespace, name) for namespace, kind, name in names}
+    return blocked | {WorkloadKey(obj.kind, obj.namespace or "default", obj.name) for obj in caveat.objects}
+
+
+def _claims(*caveats: Caveat) -> set[tuple[str, str, WorkloadKey | None]]:
+    """Split findings into what they say about each object."""
+    return {(each.code, each.weight, key) for each in caveats for key in _keys(each) or [None]}
 
 
 def _identity(caveat: Caveat) -> object:

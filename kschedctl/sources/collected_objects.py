@@ -79,7 +79,8 @@ class CollectedObjects(Struct):
         if (raw_object.get("apiVersion"), raw_object.get("kind")) == ("v1", "Secret"):
             metadata = raw_object.get("metadata")
             names = {key: metadata.get(key) for key in ("name", "namespace")} if isinstance(metadata, dict) else {}
-            raw_object = {"apiVersion": "v1", "kind": "Secret", "metadata": names}
+            fingerprint = hash(repr(raw_object))  # shows a gate whether it changes
+            raw_object = {"apiVersion": "v1", "kind": "Secret", "metadata": names, "data": {"hash": str(fingerprint)}}
         object_indexes, position = range(first_object_index, len(self.objects)), self.provenance.origins[-1].position
         self.documents.append(ManifestDocument(raw_object, object_indexes, position, field_path))
 

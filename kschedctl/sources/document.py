@@ -13,6 +13,7 @@ from kschedctl.errors import InputError, InputErrors, KschedError, Place
 from kschedctl.sources.content import Buffer, Input, is_binary, paused_gc
 from kschedctl.sources.json import JsonProblem, JsonText, ListEnvelope, is_json, read_json, syntax_problem
 from kschedctl.sources.json_line_numbers import json_line_map
+from kschedctl.sources.misplaced_inputs import TEMPLATE_HINT
 from kschedctl.sources.position import DocumentPosition, LazyJsonLines, LazyListLines, LazyYamlLines
 
 EMPTY_INPUT_MESSAGE = "the input is empty or contains only comments"
@@ -21,7 +22,6 @@ EMPTY_INPUT_MESSAGE = "the input is empty or contains only comments"
 _HELM_TEMPLATE = re.compile(
     rb"\{\{-?\s*(?:\.(?:Values|Release|Chart|Capabilities)|(?:if|else|end|with|range|define|include|template|toYaml))\b"
 )
-_UNRENDERED_HINT = "This is a Helm template; render it first: helm template CHART > rendered.yaml"
 _MAX_FLOW_YAML_BYTES = 16 * 2**20
 """Invalid JSON up to this size is retried as flow-style YAML, as kubectl does."""
 _MIN_ITEMWISE_BYTES = 2**15
@@ -71,7 +71,7 @@ def parse(source: Input, decode_item: Callable[[Any], Any] | None = None) -> Par
         raise source.error("this is a binary file, neither YAML nor JSON", hint=hint)
     parsed_input = (_parse_json if is_json(content) else _parse_yaml)(source, content, decode_item)
     if parsed_input.problems and _HELM_TEMPLATE.search(content):
-        parsed_input.problems[-1].hint = _UNRENDERED_HINT
+        parsed_input.problems[-1].hint = TEMPLATE_HINT
     return parsed_input
 
 

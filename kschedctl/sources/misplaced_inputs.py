@@ -10,6 +10,9 @@ from kschedctl.sources.json import TypeMeta
 
 _KUSTOMIZE_HINT = "build it first: kubectl kustomize DIR > built.yaml, or pipe it to -f -"
 _HELM_HINT = "this is part of a Helm chart; render it first: helm template CHART > rendered.yaml, or pipe it to -f -"
+TEMPLATE_HINT = "This is a Helm template; render it first: helm template CHART > rendered.yaml"
+RENDER_HINTS = (_KUSTOMIZE_HINT, TEMPLATE_HINT)
+"""Hints which show that other files, too, are not what would be applied."""
 _TRUNCATED_HINT = "kubectl prints `kind: List` after the items, so the file may be truncated."
 
 MISPLACED_KINDS: dict[str, tuple[str, str, str]] = {

@@ -18,7 +18,7 @@ from kschedctl.sources.content import RECURSIVE_SUFFIX, STDIN, Input, os_error_t
 if TYPE_CHECKING:
     from kschedctl.sources.dumps import Dump
 
-_MANIFEST_NAME = re.compile(r"(?!\._).+\.(?:json|yaml|yml)(?:\.gz)?")  # macOS stores attributes in ._NAME
+_MANIFEST_NAME = re.compile(r"(?!\._).+\.(?:json|yaml|yml)(?:\.gz)?", re.I)  # macOS stores attributes in ._NAME
 _NO_MANIFESTS = "no *.yaml, *.yml or *.json file"
 
 
@@ -42,6 +42,19 @@ class ResolvedInputs(Struct):
     special_entries: list[str] = field(default_factory=list)
 
 
+class ResolvedPath(str):
+    """A path whose inputs are already open, so that they can be edited and read again."""
+
+    inputs: ResolvedInputs
+
+
+def is_empty_directory(path: str) -> bool:
+    """Return whether a path is a directory with nothing but Markdown and hidden files, such as `.gitkeep`."""
+    directory = path.removesuffix(RECURSIVE_SUFFIX)
+    names = (name for *_, names in os.walk(directory) for name in names)
+    return os.path.isdir(directory) and all(name[0] == "." or name.endswith((".md", "README")) for name in names)
+
+
 def resolve(path: str, stdin: BinaryIO | None, *, is_cluster: bool) -> ResolvedInputs:
     """Return the inputs that a path names.
 
@@ -52,6 +65,8 @@ def resolve(path: str, stdin: BinaryIO | None, *, is_cluster: bool) -> ResolvedI
         InputError: The path cannot be read, holds no manifests, or is a Helm chart.
         UsageError: The path is empty.
     """
+    if isinstance(path, ResolvedPath):
+        return path.inputs
     if not path:
         raise UsageError("a path is empty")
     directory = path.removesuffix(RECURSIVE_SUFFIX)

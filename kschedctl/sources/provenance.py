@@ -59,10 +59,11 @@ class ManifestDocument(Struct, frozen=True):
 class SkippedObject(Struct, frozen=True):
     """A manifest object that was skipped because of its kind or API version.
 
-    `data` has only its metadata, unless it stands for other manifests.
+    `data` has only its metadata, unless it stands for other manifests. `is_unchanged` refers to a base revision.
     """
 
     api_version: str
     kind: str
     place: Place
     data: Mapping[str, Any] = {}
+    is_unchanged: bool = False

@@ -236,9 +236,11 @@ class YamlBuilder:
     def _resolve_alias(self, yaml_event: Any) -> tuple[Any, int]:
         """Return an alias's value and its YAML node count with all nested aliases expanded."""
         if yaml_event.anchor in self._open_anchors:
-            raise ValueError(f"the anchor &{yaml_event.anchor} contains itself")
+            raise ValueError("an anchor contains itself")
         if yaml_event.anchor not in self._anchors:
-            raise ValueError(f"*{yaml_event.anchor} refers to an anchor that is not defined before it")
+            raise ValueError(
+                "this refers to an anchor that is not defined before it; quote a value that starts with *"
+            )
         parsed_value, aliased_node_count = self._anchors[yaml_event.anchor]
         self._aliased_nodes += aliased_node_count
         if self._aliased_nodes > MAX_ALIASED_NODES:

@@ -1,45 +1,26 @@
-"""Read the manifests of a change's base revision, and compare them with its own."""
+"""Compare the manifests of a change with those of its base revision."""
 
 from __future__ import annotations
 
-import os
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, BinaryIO
+from collections.abc import Iterator, Mapping
+from itertools import accumulate
+from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.errors import InputError, Place
-from kschedctl.objects.kinds import is_upstream_group
+from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.meta import TopLevel
-from kschedctl.sources.content import RECURSIVE_SUFFIX, STDIN, Input, RenderedManifests
+from kschedctl.objects.pod import Pod
 from kschedctl.sources.provenance import ManifestDocument
-from kschedctl.whatif.manifests import ManifestSet, load_manifests
-from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.sources.removed_api_versions import REMOVED_VERSIONS
+from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
 from kschedctl.workloads.workload import user_facing_key
 
-if TYPE_CHECKING:
-    from kschedctl.sources.custom_workloads import PodTemplates
-
-
-def check_base_exists(paths: Iterable[str]) -> None:
-    """Reject a mistyped path, which would hide what the change deletes.
-
-    Raises:
-        InputError: A path does not exist.
-    """
-    for path in paths:
-        if _is_on_disk(path) and not os.path.exists(path.removesuffix(RECURSIVE_SUFFIX)):
-            hint = "If the base revision has no manifests, pass an empty file or directory."
-            raise InputError("base revision not found", place=Place(file=path), hint=hint)
-
-
-def load_base(
-    paths: Sequence[str], namespace: str | None, pod_templates: PodTemplates | None, stdin: BinaryIO | None
-) -> ManifestSet:
-    """Like `load_manifests`, but accept empty input: the change may add the first manifest."""
-    paths = [path for path in paths if not _is_empty(path)]
-    return load_manifests(paths, namespace=namespace, pod_templates=pod_templates, stdin=stdin)
+_VERSION_LABELS: Final = ("helm.sh/chart", "chart", "app.kubernetes.io/version")
+"""Labels that a new version of a chart changes on all its objects."""
 
 
 def pruned_objects(base: ManifestSet, release: ManifestSet) -> tuple[TopLevel, ...]:
@@ -48,31 +29,33 @@ def pruned_objects(base: ManifestSet, release: ManifestSet) -> tuple[TopLevel, .
     return tuple(obj for obj in base.objects if user_facing_key(obj) not in kept_keys)
 
 
-def without_unchanged_resources(base: ManifestSet, release: ManifestSet) -> ManifestSet:
-    """Return the release without the skipped custom resources that the change leaves alone.
+def with_unchanged_resources(base: ManifestSet, release: ManifestSet) -> ManifestSet:
+    """Mark the skipped objects that the change leaves alone, and stop counting them.
 
     What such a resource does is unknown, but the cluster already shows it. One that names a changed object, as a
-    HelmRelease names its values and its source, counts as changed. So does each Secret, whose data is not kept.
+    HelmRelease names its values and its source, counts as changed.
     """
     before, after = _skipped_documents(base), _skipped_documents(release)
     changed_keys = {
-        key
-        for key in before.keys() | after.keys()
-        if key[0] == "Secret" or key not in before or key not in after or before[key].data != after[key].data
+        key for key in before.keys() | after.keys() if _content(before.get(key)) != _content(after.get(key))
     }
-    changed_names = {name for *_, name in changed_keys}
-    unchanged = Counter(
-        (document.data["apiVersion"], document.data["kind"], document.place)
+    changed_names = {(kind, name) for kind, *_, name in changed_keys}
+    # Documents that share a line, as in a List in JSON, cannot be told apart.
+    changed_places = {
+        document.place
         for key, document in after.items()
-        if key not in changed_keys
-        and not is_upstream_group(document.data["apiVersion"])
-        and changed_names.isdisjoint(_names_in(document.data.get("spec")))
+        if key in changed_keys or not changed_names.isdisjoint(_references(document.data.get("spec")))
+    }
+    skipped_objects = [replace(obj, is_unchanged=obj.place not in changed_places) for obj in release.skipped_objects]
+    # The expectations compare the counts of unserved versions with those of the base.
+    skipped_counts = Counter(
+        gvk
+        for obj in skipped_objects
+        if (gvk := (obj.api_version, obj.kind)) in REMOVED_VERSIONS or kind_of(*gvk) or not obj.is_unchanged
     )
-    skipped_objects = [
-        obj for obj in release.skipped_objects if (obj.api_version, obj.kind, obj.place) not in unchanged
-    ]
-    skipped_counts = Counter((obj.api_version, obj.kind) for obj in skipped_objects)
-    return replace(release, skipped_objects=skipped_objects, skipped_counts=skipped_counts)
+    return replace(
+        release, skipped_objects=skipped_objects, skipped_counts=skipped_counts, base_objects=base.skipped_objects
+    )
 
 
 def _skipped_documents(manifest_set: ManifestSet) -> dict[tuple[str, str, int, str], ManifestDocument]:
@@ -81,21 +64,30 @@ def _skipped_documents(manifest_set: ManifestSet) -> dict[tuple[str, str, int, s
     counts = Counter[tuple[str, str, str]]()
     for document in manifest_set.raw_input.documents if manifest_set.raw_input else ():
         if not document.object_indexes:
-            metadata = metadata if isinstance(metadata := document.data.get("metadata"), Mapping) else {}
+            metadata = mapping_at(document.data, "metadata")
             kind, namespace, name = document.data["kind"], str(metadata.get("namespace")), str(metadata.get("name"))
             counts[kind, namespace, name] += 1
             documents[kind, namespace, counts[kind, namespace, name], name] = document
     return documents
 
 
-def _names_in(data: object) -> Iterator[str]:
+def _content(document: ManifestDocument | None) -> Mapping[str, Any] | None:
+    if document is None:
+        return None
+    metadata = mapping_at(document.data, "metadata")
+    labels = {key: value for key, value in mapping_at(metadata, "labels").items() if key not in _VERSION_LABELS}
+    return {**document.data, "metadata": {**metadata, "labels": labels}}
+
+
+def _references(data: object) -> Iterator[tuple[object, str]]:
+    """Yield the kinds and names that a spec may refer to. A name without a kind may be a ConfigMap's or a Secret's."""
     values, seen_ids = [data], set[int]()
     while values:
         if isinstance(value := values.pop(), Mapping | list) and id(value) not in seen_ids:  # YAML aliases share parts
             seen_ids.add(id(value))
             values += value.values() if isinstance(value, Mapping) else value
             if isinstance(value, Mapping) and isinstance(name := value.get("name"), str):
-                yield name
+                yield from ((str(value.get("kind", default)), name) for default in ("ConfigMap", "Secret"))
 
 
 def unchanged_keys(base: ManifestSet, release: ManifestSet) -> set[WorkloadKey]:
@@ -111,20 +103,30 @@ def _by_key(manifest_set: ManifestSet) -> Mapping[WorkloadKey, TopLevel]:
     return {workload_key(obj): obj for obj in manifest_set.objects}
 
 
-def _is_on_disk(path: str) -> bool:
-    return path != STDIN and not isinstance(path, RenderedManifests)
-
-
-def is_empty_directory(path: str) -> bool:
-    """Return whether a path is a directory with nothing but hidden files, such as `.gitkeep`."""
-    directory = path.removesuffix(RECURSIVE_SUFFIX)
-    return os.path.isdir(directory) and all(name[0] == "." for *_, names in os.walk(directory) for name in names)
-
-
-def _is_empty(path: str) -> bool:
-    if is_empty_directory(path):
-        return True
-    if path == STDIN or (_is_on_disk(path) and not os.path.isfile(path)):  # a pipe can be read only once
-        return False
-    lines = bytes(Input.from_path(path, None).read()).decode(errors="replace").splitlines()
-    return all(line.strip() in ("", "---") or line.startswith("#") for line in lines)
+def change_alone(release: ManifestSet, unchanged: set[WorkloadKey]) -> ManifestSet:
+    """Return the changed objects. If workloads are among them, keep the other objects that their pods may need."""
+    if release.raw_input is None:
+        return release
+    is_changed = [user_facing_key(obj) not in unchanged for obj in release.objects]
+    has_pods = [isinstance(obj, (Pod, *WORKLOAD_TYPES)) for obj in release.objects]
+    changes_pods = any(map(all, zip(is_changed, has_pods, strict=True)))
+    is_kept = [changed or (changes_pods and not pods) for changed, pods in zip(is_changed, has_pods, strict=True)]
+    kept, new_index = [i for i, keep in enumerate(is_kept) if keep], [0, *accumulate(map(int, is_kept))]
+    skipped = [obj for obj in release.skipped_objects if not obj.is_unchanged or obj.api_version == "v1"]
+    documents = tuple(
+        replace(document, object_indexes=range(new_index[indexes.start], new_index[indexes.stop]))
+        for document in release.raw_input.documents
+        for indexes in [document.object_indexes]
+        if all(is_kept[i] for i in indexes)
+    )
+    return replace(
+        release,
+        objects=tuple(release.objects[i] for i in kept),
+        source_locations=tuple(release.source_locations[i] for i in kept),
+        unknown_fields=[replace(f, index=new_index[f.index]) for f in release.unknown_fields if is_changed[f.index]],
+        skipped_objects=skipped,
+        skipped_counts=Counter((obj.api_version, obj.kind) for obj in skipped if not obj.is_unchanged),
+        raw_input=replace(
+            release.raw_input, objects=[release.raw_input.objects[i] for i in kept], documents=documents
+        ),
+    )

@@ -191,7 +191,7 @@ def test_kubectl_renders_if_kustomize_is_missing(run, install):
         (
             f"echo '{UNSCHEDULABLE}'; echo no base >&2; exit 1",
             "prod",
-            "`kustomize build prod` failed: no base",
+            "kustomize: no base",
         ),
     ],
 )

@@ -10,6 +10,8 @@ from hypothesis import strategies as st
 from kschedctl.sources import yaml as reader
 from kschedctl.sources.yaml import read_yaml
 
+UNKNOWN_ALIAS = "this refers to an anchor that is not defined before it; quote a value that starts with *"
+
 
 def read_one(text: str) -> object:
     (document,) = read_yaml(text.encode())
@@ -92,8 +94,8 @@ def test_broken_document_does_not_hide_the_others():
             [(3, 'the key "a" is given twice in one mapping')],
             id="a merged key may be overridden once",
         ),
-        pytest.param("a: *b\n", [(1, "*b refers to an anchor that is not defined before it")], id="unknown alias"),
-        pytest.param("a: &a\n- *a\n", [(2, "the anchor &a contains itself")], id="endless alias"),
+        pytest.param("a: *b\n", [(1, UNKNOWN_ALIAS)], id="unknown alias"),
+        pytest.param("a: &a\n- *a\n", [(2, "an anchor contains itself")], id="endless alias"),
         pytest.param("a:\n  <<: 5\n", [(2, "a merge key << takes a mapping or a list of mappings")], id="bad merge"),
         pytest.param("? [1]\n: 2\n", [(1, "a mapping or a list cannot be a key")], id="complex key"),
         pytest.param("~: 2\n", [(1, "a key cannot be null")], id="null key"),

@@ -104,7 +104,7 @@ def applied_mutators(manifests: AppliedObjects) -> Iterator[Finding]:
         mutates = (
             row and row.mutation_key and any(rule[row.mutation_key].value for rule in (spec, *spec["rules"].items))
         )
-        if mutates and any(obj.place == document.place for obj in release.skipped_objects):
+        if mutates and any(obj.place == document.place and not obj.is_unchanged for obj in release.skipped_objects):
             title = f"{manifest['kind'].text} {manifest.at('metadata.name').text}"
             yield MUTATION_UNKNOWN.finding(f"{title} in the release may change new pods", place=document.place)
 

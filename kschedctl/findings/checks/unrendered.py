@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import PurePosixPath
 from string import Formatter
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
@@ -32,6 +32,8 @@ NOT_RENDERED = register(
     "Render them, and pass the result with -f",
     former_id="kinds-not-evaluated",
 )
+_RENDERED: Final = "kschedctl.dev/rendered"
+"""The annotation with which a renderer says whether it has added a resource's objects."""
 
 
 @runs_on(AppliedObjects)
@@ -40,12 +42,13 @@ def unrendered_bundles(manifests: AppliedObjects) -> Iterator[Finding]:
     bundles_by_kind: dict[str, list[_Bundle]] = defaultdict(list)
     rendered_objects = None
     for skipped in manifests.release.skipped_objects:
-        if (row := bundle_kind(skipped.api_version, skipped.kind)) and not mapping_at(skipped.data, "spec").get(
-            "suspend"
-        ):
-            rendered_objects = rendered_objects or _RenderedObjects(manifests.release)
-            if not rendered_objects.include(bundle := _Bundle(row, skipped)):
-                bundles_by_kind[row.kind].append(bundle)
+        row = bundle_kind(skipped.api_version, skipped.kind)
+        if row is None or skipped.is_unchanged or mapping_at(skipped.data, "spec").get("suspend"):
+            continue
+        rendered_objects = rendered_objects or _RenderedObjects(manifests.release)
+        bundle, stated = _Bundle(row, skipped), mapping_at(mapping_at(skipped.data, "metadata"), "annotations")
+        if not (stated[_RENDERED] == "true" if _RENDERED in stated else rendered_objects.include(bundle)):
+            bundles_by_kind[row.kind].append(bundle)
     for bundles in bundles_by_kind.values():
         first, keys = bundles[0], [bundle.key for bundle in bundles]
         command = first.text(first.row.commands, quote=shlex.quote)

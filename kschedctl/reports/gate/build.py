@@ -13,6 +13,7 @@ from kschedctl.errors import InputErrors, KschedError, Place
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
+from kschedctl.reports.gate.errors import error_text
 from kschedctl.reports.gate.model import (
     ChangedPool,
     ChangedWorkload,
@@ -125,7 +126,7 @@ def scenario_error_result(scenario: Scenario, error: KschedError) -> ScenarioRes
         description=scenario.description,
         source=SourcePlace.of(scenario.locate_field()),
         passed=False,
-        error="; ".join(". ".join(filter(None, (str(problem), problem.hint))) for problem in problems),
+        error="; ".join(". ".join(filter(None, (error_text(problem), problem.hint))) for problem in problems),
         expectations=[],
         simulation=None,
     )

@@ -199,7 +199,14 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
         is_rejected = replace(cluster, caveats=[*cluster.caveats, *self.excused_caveats]).rejects_manifests
         if not is_met and (self.simulation.undecided or (cluster.unevaluated and not cluster.nodes)):
             return "undecided"
-        if (self.simulation.failed and not is_rejected) or (self.simulation.not_judged and not is_met):
+        excused = {
+            part.workload for rule in self.expectations for each in rule.excused for part in each.parts or [each]
+        }
+        failed = [group for group in self.simulation.pending if group.outcome in ("Invalid", "Error")]
+        is_excused = bool(failed) and all(
+            excused.issuperset([each.workload, *each.other_workloads]) for each in failed
+        )
+        if (self.simulation.failed and not (is_rejected or is_excused)) or (self.simulation.not_judged and not is_met):
             return "error"
         unevaluated = {name for each in self.caveats if each.code == "not-judged" for name in each.workloads}
         workloads = {part.workload for each in self.findings for part in each.parts or [each]}
