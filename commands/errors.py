@@ -31,6 +31,7 @@ _OPTIONAL_LIBRARIES: Final = {
     "jsonschema": "reading a scenario, a catalogue or a sweep",
     "kubernetes": "reading a live cluster",
     "networkx": "writing a graph",
+    "prometheus_client": "writing metrics",
 }
 """Lazily imported libraries, and the feature that needs each."""
 

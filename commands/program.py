@@ -25,6 +25,7 @@ from .streams import configure_streams
 
 COMMAND_SUMMARIES: Final = {
     "explain": "Show where a pod would be scheduled, or why it is unschedulable.",
+    "check": "Find the workloads that would not come back.",
     "preempt": "Show which pods a pod would preempt.",
     "simulate": "Apply manifests and changes, then schedule all pending pods.",
     "drain": "Simulate draining nodes and report blockers.",

@@ -9,6 +9,7 @@ from typing import Final
 MAX_EXAMPLES: Final = 3
 COMMON_FLAGS: Final[Mapping[str, str]] = {
     "explain": "--cluster --namespace --selector --node --suggest --output",
+    "check": "--cluster --namespace --selector --fail-on --baseline --output",
     "preempt": "--cluster --namespace --selector --priority --output",
     "simulate": "--cluster --filename --namespace --scale --drain --add-node --output",
     "drain": "--cluster --selector --replace --max-surge --force --add-node --output",

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from kschedctl.objects.node import Taint
     from kschedctl.observer import Observer
     from kschedctl.operations.capacity import CapacityQuestion, capacity
+    from kschedctl.operations.check import CheckQuestion, check
     from kschedctl.operations.cluster import Cluster
     from kschedctl.operations.compare import ComparisonQuestion, compare
     from kschedctl.operations.consolidate import ConsolidationQuestion, consolidate
@@ -67,6 +68,7 @@ __all__ = [
     "AddObject",
     "CapacityQuestion",
     "Change",
+    "CheckQuestion",
     "Cluster",
     "ComparisonQuestion",
     "ConsolidationQuestion",
@@ -104,6 +106,7 @@ __all__ = [
     "UpgradeSettings",
     "Workers",
     "capacity",
+    "check",
     "clusters_at",
     "compare",
     "consolidate",
@@ -134,6 +137,7 @@ _EXPORTS: Final = {
     "parallel": ("Workers",),
     "scheduler.plugins.registry": ("IN_TREE",),
     "operations.capacity": ("CapacityQuestion", "capacity"),
+    "operations.check": ("CheckQuestion", "check"),
     "operations.cluster": ("Cluster",),
     "operations.compare": ("ComparisonQuestion", "compare"),
     "operations.consolidate": ("ConsolidationQuestion", "consolidate"),

@@ -78,6 +78,7 @@ FIX_KINDS: Final[Mapping[str, FixKind]] = {
     "label-node": FixKind(2.5, Risk.TRADE_OFF, "other pods will rely on the label, so it must be true"),
     "min-count": FixKind(3, Risk.TRADE_OFF, "the group can start with fewer pods"),
     "topology-key": FixKind(3, Risk.TRADE_OFF, "the pods may be farther apart", Trait.MANUAL),
+    "spread-add": FixKind(2, Risk.TRADE_OFF, "a replica stays pending if its domain is full"),
     "spread-drop": FixKind(3, Risk.TRADE_OFF, "spreading is no longer guaranteed"),
     "selector-drop": FixKind(3, Risk.DISRUPTIVE, "the pod can run on nodes that it excluded"),
     "affinity-relax": FixKind(2.5, Risk.DISRUPTIVE, "weakens the placement rule"),

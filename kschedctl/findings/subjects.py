@@ -357,7 +357,10 @@ class PlannedNodes(Subject, frozen=True):
 
 
 class Disruptions(Subject, frozen=True):
-    """The node failures and drains that are tried after a simulation. `is_survived` is set if all failures were."""
+    """The node failures and drains that are tried after a simulation. `is_survived` is set if all failures were.
+
+    If `restarted` is set, only those workloads matter, and all their pods are replaced, those of DaemonSets too.
+    """
 
     cluster: ClusterInput
     result: SimulationResult
@@ -365,10 +368,15 @@ class Disruptions(Subject, frozen=True):
     drains: Sequence[DrainableExpectation] = ()
     release: ManifestSet | None = None
     is_survived: bool = False
+    restarted: Collection[WorkloadKey] | None = None
 
     @cached_property
     def displaced(self) -> list[PodRecord]:
-        """The pods that one of the disruptions would have to replace."""
+        """The pods that one of the disruptions would have to move."""
+        return [each for each in self._affected_pods if not is_daemon_set_pod(each.pod)]
+
+    @cached_property
+    def _affected_pods(self) -> list[PodRecord]:
         api_state, cluster_state = self.result.api_state, self.result.session.cluster
         drain_targets = (drain.nodes for drain in self.drains)
         from kschedctl.whatif.changes.targets import find_nodes_to_drain
@@ -379,13 +387,10 @@ class Disruptions(Subject, frozen=True):
             for affected_node in nodes
             for pod in cluster_state.usage.pods[cluster_state.nodes.row_of[affected_node.name]]
         )
-        return [
-            pod_record
-            for pod_record in bound_pods
-            if not (
-                pod_record.pod.is_terminating or is_daemon_set_pod(pod_record.pod) or is_static_pod(pod_record.pod)
-            )
-        ]
+        pods = [each for each in bound_pods if not (each.pod.is_terminating or is_static_pod(each.pod))]
+        if self.restarted is None:
+            return pods
+        return [each for each in pods if each.pod.source and api_state.workload_of(each.pod.source) in self.restarted]
 
     def parts(self) -> Iterator[Subject]:
         """Yield one replacement for each kind of displaced pod."""
@@ -394,7 +399,7 @@ class Disruptions(Subject, frozen=True):
         session = self.result.session
         sample_pod_by_class = {
             pod_record.pod_class.index: pod_record.pod
-            for pod_record in self.displaced
+            for pod_record in (self.displaced if self.restarted is None else self._affected_pods)
             if pod_record.pod_class.controller
         }
         with session.cluster.fork():

@@ -26,3 +26,6 @@ TRANSIENT_TAINTS: Final = (
     "karpenter.sh/unregistered",
 )
 """Key prefixes of taints that describe the state of one node, so that a new node of its pool lacks them."""
+
+ACCEPT_RISKS: Final = "kschedctl.dev/accept-risks"
+"""An annotation that lists the events whose risks `check` accepts for a workload."""

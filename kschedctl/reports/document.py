@@ -216,11 +216,12 @@ class Checklist(Struct, frozen=True):
 
 
 class HeatCell(Struct, frozen=True):
-    """A heat map cell. `heat` ranges from 0 to 1."""
+    """A heat map cell. `heat` ranges from 0 to 1. An HTML page shows the `details` when the cell is opened."""
 
     heat: float
     text: str
     tone: Tone
+    details: Sequence[str] = ()
 
 
 class HeatMap(Struct, frozen=True):

@@ -13,6 +13,7 @@ from kschedctl.reports.verdicts import caveat_blocks, caveat_facts
 
 if TYPE_CHECKING:
     from kschedctl.reports.capacity.model import Capacity
+    from kschedctl.reports.check.model import Check
     from kschedctl.reports.consolidation.model import Consolidation
     from kschedctl.reports.drain.model import Drain
     from kschedctl.reports.explain.model import Explanation
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
     from kschedctl.reports.simulate.model import Simulation
     from kschedctl.reports.sweep.model import SweepReport
 
-    _Report = Explanation | Preemption | Simulation | Drain | Capacity | NodePlan | Consolidation | SweepReport
+    _Report = Check | Explanation | Preemption | Simulation | Drain | Capacity | NodePlan | Consolidation | SweepReport
 
 
 def header_line(report: _Report, now: datetime | None = None) -> str:

@@ -41,6 +41,10 @@ class PodHooks:
     def __init__(self, world: ApiState, hooks: Iterable[PodHook] = ()) -> None:
         self._api_state, self._hooks = world, list(hooks)
 
+    def add(self, hook: PodHook) -> None:
+        """Add a hook that applies to this simulation only."""
+        self._hooks.append(hook)
+
     def selects(self, pod: AdmittedPod) -> bool:
         """Return whether any hook applies to a pod."""
         return any(hook.selects_in(pod.metadata, self._api_state) for hook in self._hooks)

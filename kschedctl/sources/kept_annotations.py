@@ -9,6 +9,7 @@ from typing import Final
 from kschedctl.objects.cluster_autoscaler import DAEMON_SET_POD, SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT, SCALE_DOWN_DISABLED
 from kschedctl.objects.kueue import MIN_PARALLELISM, POD_GROUP_SIZE, TOPOLOGY_ANNOTATIONS
 from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS, NODE_GROUP_ANNOTATION
+from kschedctl.objects.well_known import ACCEPT_RISKS
 from kschedctl.objects.workload_autoscalers import KEDA_PAUSED_REPLICAS
 from kschedctl.products.deploy_tools import KEEP_ANNOTATIONS
 from kschedctl.products.platforms import AUTOPILOT_ANNOTATION
@@ -29,6 +30,7 @@ KEPT_ANNOTATIONS = frozenset(
         "deprecated.daemonset.template.generation",
         "karpenter.sh/disruption-cost",
         "karpenter.sh/do-not-disrupt",
+        ACCEPT_RISKS,
         "kubernetes.io/config.mirror",
         "meta.helm.sh/release-name",
         "pv.kubernetes.io/bind-completed",

@@ -25,6 +25,7 @@ class Format(StrEnum):
     JUNIT = "junit"
     SARIF = "sarif"
     GITHUB = "github"
+    PROMETHEUS = "prometheus"
 
 
 class DisplayOptions(Struct, frozen=True):

@@ -52,6 +52,13 @@ REPORT_KINDS: Final[Mapping[str, ReportKind]] = MappingProxyType(
         "Simulation": _standard_kind("simulate", "Simulation"),
         "SimulationVersions": _standard_kind("versions", "SimulationVersions"),
         "Drain": _standard_kind("drain", "Drain"),
+        "Check": ReportKind(
+            "kschedctl.reports.check.model:Check",
+            writer_loaders(
+                "kschedctl.reports.check.document",
+                extra_formats={Format.PROMETHEUS: "kschedctl.writers.prometheus:prometheus_pieces"},
+            ),
+        ),
         "Capacity": _standard_kind("capacity", "Capacity"),
         "NodePlan": _standard_kind("plan", "NodePlan"),
         "Consolidation": _standard_kind("consolidation", "Consolidation"),

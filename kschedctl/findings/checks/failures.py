@@ -95,7 +95,7 @@ def replicas_lost_together(disruptions: Disruptions) -> Iterator[Finding]:
             f"{format_names(list(texts.values()), _MAX_WORKLOADS)} until they are replaced. To fail a gate on this, "
             f"expect spread: [{{workload: {first}, over: {key}, minDomains: {count + 1}}}]",
             texts,
-            next_step=_spread_step(f"{count + 1} {unit}s", key, pods),
+            next_step=spread_step(f"{count + 1} {unit}s", key, pods),
         )
         replica_nodes = {workload: nodes for workload, nodes in replica_nodes.items() if workload not in texts}
 
@@ -125,11 +125,11 @@ def replicas_on_failed_nodes(settled: SettledCluster) -> Iterator[Finding]:
     yield ALL_REPLICAS_LOST.finding(
         f"this failure stops all replicas of {format_names(texts, _MAX_WORKLOADS)} until they are replaced",
         lost,
-        next_step=_spread_step(extent, key, (pod for pods in lost.values() for pod in pods)),
+        next_step=spread_step(extent, key, (pod for pods in lost.values() for pod in pods)),
     )
 
 
-def _spread_step(extent: str, topology_key: str, pods: Iterable[Pod]) -> str:
+def spread_step(extent: str, topology_key: str, pods: Iterable[Pod]) -> str:
     """Advise a constraint for one revision. If its rollout counts the old pods, all new ones can land together."""
     keys = sorted({key for pod in pods for key in pod.metadata.labels if key.endswith(HASH_LABEL)})
     match_label_keys = f", matchLabelKeys: [{', '.join(keys)}]" if keys else ""

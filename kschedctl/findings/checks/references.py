@@ -164,5 +164,5 @@ def _missing_classes(
         yield check.finding(
             f'{kind} "{name}" not found, so the API server rejects the new pods that name it{closest}',
             [WorkloadKey(kind, "", name)],
-            blocks=owners if created.simulator else (),
+            blocks=owners if created.simulator or created.is_trial else (),
         )

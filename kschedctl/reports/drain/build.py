@@ -50,11 +50,7 @@ def drain_report(
     """Build the report. Failures must have been inspected with an `Inspector`."""
     before, after = drain_result.utilization_before, drain_result.utilization_after
     node_capacities = node_capacities_before_after(before, after, drain_result.session.cluster)
-    blocked_pods = {drained_pod.pod.full_name: drained_pod for drained_pod in drain_result.pdb_blocked_pods}
-    deadlocks = [
-        _blocking_pdb_report(drain_result, pdb, [blocked_pods[name] for name in pdb.pods])
-        for pdb in drain_result.blocking_pdbs
-    ]
+    deadlocks = blocking_pdb_reports(drain_result)
     awaited_pods = drain_result.awaited_pods
     return Drain(
         scheduler=header.scheduler,
@@ -172,6 +168,15 @@ def _unhealthy_pods_text(store: Store, pdb_state: PdbState) -> str:
         if pod.spec.node_name and not (pod.is_terminal or is_healthy(pod))
     )
     return format_names(names, 2) if names else ""
+
+
+def blocking_pdb_reports(drain_result: DrainSimulation) -> list[HeldByBudget]:
+    """Describe the PDBs that block a drain."""
+    blocked_pods = {drained_pod.pod.full_name: drained_pod for drained_pod in drain_result.pdb_blocked_pods}
+    return [
+        _blocking_pdb_report(drain_result, pdb, [blocked_pods[name] for name in pdb.pods])
+        for pdb in drain_result.blocking_pdbs
+    ]
 
 
 def _blocking_pdb_report(

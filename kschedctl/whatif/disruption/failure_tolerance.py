@@ -134,7 +134,7 @@ class FailureTolerance(Struct, frozen=True):
         cluster = simulator.session.cluster
         label_counts = Counter(label for node in simulator.api_state.nodes for label in node.metadata.labels.items())
         for failure_unit, count in ((FailureUnit.ZONES, self.zones), (FailureUnit.NODES, self.nodes)):
-            nodes_by_domain, tried = _nodes_by_domain(simulator, failure_unit), set[object]()
+            nodes_by_domain, tried = failure_domains(simulator, failure_unit), set[object]()
             for failed in combinations(sorted(nodes_by_domain), count) if count else ():
                 nodes = tuple(node for domain in failed for node in nodes_by_domain[domain])
                 rows = [cluster.nodes.row_of[node] for node in nodes]
@@ -150,7 +150,7 @@ class FailureTolerance(Struct, frozen=True):
                 failure = FatalFailure(failed, (), nodes=nodes)
                 with simulator.fork() as fork:
                     fork.reporting = ReportingOptions(simulator.reporting.inspect)
-                    pending = _lose_nodes(fork, nodes, FailMode.UNREACHABLE, failure.zones)
+                    pending = lose_nodes(fork, nodes, FailMode.UNREACHABLE, failure.zones)
                     fork.explain(pending[:1])
                 if pending:
                     # If it is fatal in both modes, the answer is no in any case.
@@ -168,7 +168,7 @@ class FailureTolerance(Struct, frozen=True):
         workers: Workers,
         on_survived: Callable[[FatalFailure], None] | None,
     ) -> Iterator[FatalFailure]:
-        nodes_by_domain = _nodes_by_domain(simulator, failure_unit)
+        nodes_by_domain = failure_domains(simulator, failure_unit)
         if not (combination_count := comb(len(nodes_by_domain), simultaneous_failures)):
             lacks_zone_labels = failure_unit is FailureUnit.ZONES and not nodes_by_domain
             skip_reason = (
@@ -227,7 +227,7 @@ def unscheduled_after_node_loss(
     """
     with simulator.fork() as forked_simulator:
         forked_simulator.reporting = ReportingOptions(simulator.reporting.inspect if explain else None)
-        return _lose_nodes(forked_simulator, nodes, fail_mode, zones, explain=explain)
+        return lose_nodes(forked_simulator, nodes, fail_mode, zones, explain=explain)
 
 
 def simulate_node_loss(
@@ -236,19 +236,20 @@ def simulate_node_loss(
     """Settle a copy of a cluster, then let nodes fail. The result covers only the failure."""
     simulator = start_simulator(session, options, replace(spec, measures_slack=False))
     simulator.settle()
-    nodes_by_zone = _nodes_by_domain(simulator, FailureUnit.ZONES)
+    nodes_by_zone = failure_domains(simulator, FailureUnit.ZONES)
     nodes = [node for zone in failure.zones for node in nodes_by_zone.get(zone, ())] or failure.nodes
     with simulator.fork() as forked_simulator:
         forked_simulator.keep()
         if spec.measures_slack:
             forked_simulator.measure_slack()
-        _lose_nodes(forked_simulator, nodes, fail_mode, failure.zones, explain=True)
+        lose_nodes(forked_simulator, nodes, fail_mode, failure.zones, explain=True)
     return SimulationResult(simulator, replace(spec, ignore_pending=True), session)
 
 
-def _lose_nodes(
+def lose_nodes(
     simulator: Simulator, nodes: Iterable[str], fail_mode: FailMode, zones: Iterable[str], *, explain: bool = False
 ) -> tuple[TrackedPod, ...]:
+    """Let nodes fail in a fork, settle it, and return the pods that have no node."""
     api_state = simulator.api_state
     api_state.fail_domains((zone_label_key, zone) for zone in zones for zone_label_key in ZONE_KEYS)
     remove_nodes(api_state, [node for node_name in nodes if (node := api_state.find(Node, node_name))], fail_mode)
@@ -258,7 +259,8 @@ def _lose_nodes(
     return tuple(sorted(simulator.newly_unscheduled, key=lambda tracked_pod: not tracked_pod.pending))
 
 
-def _nodes_by_domain(simulator: Simulator, failure_unit: FailureUnit) -> dict[str, list[str]]:
+def failure_domains(simulator: Simulator, failure_unit: FailureUnit) -> dict[str, list[str]]:
+    """Return the nodes of each zone, or each node by itself."""
     nodes_by_domain: dict[str, list[str]] = {}
     for node in simulator.api_state.nodes:
         domain_name = node.name if failure_unit is FailureUnit.NODES else node.metadata.first_label(ZONE_KEYS)
@@ -304,7 +306,7 @@ def _simulate_failure(
         with simulator.fork() as forked_simulator:
             if measures_slack:
                 forked_simulator.measure_slack()
-            unscheduled_pods = _lose_nodes(forked_simulator, nodes, fail_mode, zones)
+            unscheduled_pods = lose_nodes(forked_simulator, nodes, fail_mode, zones)
             if measures_slack and not unscheduled_pods:
                 result = SimulationResult(forked_simulator, SimulationSpec(ignore_pending=True), simulator.session)
                 course = Course.of(result, passes=True) if result.succeeds else None

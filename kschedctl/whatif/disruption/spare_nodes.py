@@ -15,6 +15,7 @@ import numpy as np
 from msgspec import Struct
 
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.node import Taint
 from kschedctl.objects.pod import Pod
@@ -39,8 +40,10 @@ from kschedctl.simulation.scheduler.in_flight import InFlightLoop
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.store import pod_key
 from kschedctl.whatif.orders import ENOUGH_SLACK
+from kschedctl.workloads import replica_count
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
+from kschedctl.workloads.replica_sets import expand_deployment, with_changed_template
 
 _INDEPENDENT_REPLICAS: Final = ("ReplicaSet", "ReplicationController", "Job")
 _KNOWN_CONTROLLERS: Final = frozenset(
@@ -76,7 +79,7 @@ class _Replacement(Struct, frozen=True):
 
 
 class SpareNodes:
-    """Settles the easy trials of `survives` and `drainable`. False means only that the trial must be simulated.
+    """Settles the easy trials of `survives`, `drainable` and `check`. False means only that one must be simulated.
 
     The proof covers replicas that are created at once and that only resources, host ports, node constraints,
     anti-affinity between nodes and one hard spread constraint can keep pending. It does not cover StatefulSets,
@@ -112,6 +115,28 @@ class SpareNodes:
             for pod, replacement in displaced_pods
         )
 
+    def covers_deletion(self, pods: Sequence[Pod]) -> bool:
+        """Return whether running pods are certain to come back after they are deleted."""
+        return self._replaced_pods(pods, 0) is not None
+
+    def covers_rollout(self, deployment: Deployment) -> bool:
+        """Return whether a Deployment is certain to get all pods of a new revision, even beside its old ones."""
+        api_state, session = self._simulator.api_state, self._simulator.session
+        needed_nodes = self._needed_nodes(replica_count(deployment) or 0)
+        if needed_nodes is None or not all(
+            self._is_independent(pod) and shutdown_mode(api_state, pod) is ShutdownMode.GRACEFUL
+            for pod in api_state.pods_of(deployment)
+        ):
+            return False
+        (template_pod,) = expand_deployment(with_changed_template(deployment), desired_count=1).pods
+        pod = session.admit(template_pod)
+        return (
+            isinstance(pod, AdmittedPod)
+            and self._is_independent(template_pod)
+            and not (pod.spec.node_name or self._simulator.informer.pod_creation.hooks.selects(pod))
+            and self._feasible_nodes(pod) >= needed_nodes
+        )
+
     @cached_property
     def _pdbs(self) -> DisruptionBudgets:
         return DisruptionBudgets(self._simulator.api_state)
@@ -128,13 +153,23 @@ class SpareNodes:
 
     def _displaced_pods(self, nodes: Sequence[str]) -> list[tuple[Pod, _Replacement]] | None:
         """Return the pods that need another node, or None unless all are certain to get one."""
-        api_state, cluster = self._simulator.api_state, self._simulator.session.cluster
-        pods = [pod for pod in api_state.pods_on(nodes) if not (is_daemon_set_pod(pod) or is_static_pod(pod))]
+        pods = self._simulator.api_state.pods_on(nodes)
+        return self._replaced_pods([p for p in pods if not (is_daemon_set_pod(p) or is_static_pod(p))], len(nodes))
+
+    def _needed_nodes(self, lost_nodes: int) -> int | None:
+        """Return how many feasible nodes a pod needs if it can lose that many. None if no number is enough."""
+        cluster = self._simulator.session.cluster
         # The margin keeps a trial that is tight after a release among those that are repeated in other orders.
-        lost_nodes = len(nodes) + len(pods) + ENOUGH_SLACK
+        lost_nodes += ENOUGH_SLACK
         if lost_nodes >= cluster.present.count or (pending_priorities := self._pending_priorities) is None:
             return None
-        lost_nodes += len(pending_priorities)
+        may_preempt = pending_priorities and cluster.pods.classes.has_priority_below(max(pending_priorities))
+        return None if may_preempt else lost_nodes + len(pending_priorities)
+
+    def _replaced_pods(self, pods: Sequence[Pod], failed_nodes: int) -> list[tuple[Pod, _Replacement]] | None:
+        if (lost_nodes := self._needed_nodes(failed_nodes + len(pods))) is None:
+            return None
+        cluster, nodes = self._simulator.session.cluster, {pod.spec.node_name for pod in pods}
         pod_ids = (pod_id for node in nodes for pod_id in cluster.usage.pods[cluster.nodes.row_of[node]])
         records = map(cluster.pods.records.__getitem__, pod_ids)
         class_by_pod = {(record.namespace, record.name): record.pod_class.index for record in records}
@@ -145,8 +180,6 @@ class SpareNodes:
             return None
         self._learn({kind: pod for kind, pod in zip(kinds, pods, strict=True) if kind not in self._replacements})
         replacements = [self._replacements[kind] for kind in kinds]
-        if pending_priorities and cluster.pods.classes.has_priority_below(max(pending_priorities)):
-            return None
         if any(replacement.feasible_nodes < lost_nodes for replacement in replacements):
             return None
         return list(zip(pods, replacements, strict=True))
@@ -210,13 +243,8 @@ class SpareNodes:
         api_state, session = self._simulator.api_state, self._simulator.session
         for kind, pod in created_pods.items():
             framework = session.scheduler.framework(pod.spec.scheduler_name)
-            if framework is None or pod.source is None:
+            if framework is None or pod.source is None or not (feasible_nodes := self._feasible_nodes(pod)):
                 continue
-            with session.cluster.fork():
-                record = session.cluster.add_pod(pod)
-                feasible_nodes = _count_feasible_nodes(framework, record, session.cluster)
-                if not (feasible_nodes and self._can_be_scored(framework, record)):
-                    continue
             self._replacements[kind] = _Replacement(
                 feasible_nodes,
                 framework.runs_plugin_at("NodeUnschedulable", ExtensionPoint.FILTER)
@@ -224,6 +252,15 @@ class SpareNodes:
                 and pod.labels == pod_by_kind[kind].metadata.labels
                 and api_state.becomes_ready(pod.source),
             )
+
+    def _feasible_nodes(self, pod: AdmittedPod) -> int:
+        session = self._simulator.session
+        if (framework := session.scheduler.framework(pod.spec.scheduler_name)) is None:
+            return 0
+        with session.cluster.fork():
+            record = session.cluster.add_pod(pod)
+            count = _count_feasible_nodes(framework, record, session.cluster)
+            return count if count and self._can_be_scored(framework, record) else 0
 
     def _can_be_scored(self, framework: Framework, pod: PodRecord) -> bool:
         """Rule out a scoring error, which comes from the profile or from the pod's preferences for nodes."""

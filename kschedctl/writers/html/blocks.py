@@ -201,7 +201,9 @@ def _heat_cell(cell: HeatCell | None) -> Markup:
     if cell is None:
         return element("td")
     shade_level = 0 if cell.heat <= 0 else 1 + min(int(cell.heat * _SHADES), _SHADES - 1)
-    return element("td", cell.text, class_=f"number heat-{shade_level} {cell.tone.value}")
+    details = [element("p", line) for line in cell.details]
+    content = element("details", element("summary", cell.text), *details) if details else cell.text
+    return element("td", content, class_=f"number heat-{shade_level} {cell.tone.value}")
 
 
 def _node_names(node_names: Sequence[str], nodes: Sequence[LocatedNode] = ()) -> Markup:

@@ -1,0 +1,75 @@
+"""Serve the metrics of `check --listen`, and check again at an interval."""
+
+from __future__ import annotations
+
+import gc
+import sys
+from collections.abc import Callable
+from datetime import UTC, datetime
+from threading import Event
+from typing import TYPE_CHECKING
+
+from kschedctl.errors import UsageError
+from kschedctl.writers.prometheus import Gauge, Gauges, client, report_gauges
+
+from .errors import ExitCode, run_guarded
+from .messages import print_stderr
+
+if TYPE_CHECKING:
+    from kschedctl.reports.check.model import Check
+
+
+def parse_address(text: str) -> tuple[str, int]:
+    """Split `[HOST:]PORT`. The host is the loopback address unless it is given."""
+    host, _, port = text.rpartition(":")
+    if not (port.isascii() and port.isdecimal() and len(port) <= 5 and int(port) < 2**16):
+        raise UsageError(f"invalid --listen address {text!r}", hint="Use PORT or HOST:PORT, such as 0.0.0.0:9464.")
+    return host.strip("[]") or "127.0.0.1", int(port)
+
+
+class Exporter:
+    """The metrics of the last successful run, and whether a later one has failed."""
+
+    def __init__(self, run_check: Callable[[], Check]) -> None:
+        self._run_check, self._results, self._succeeded_at = run_check, list[Gauge](), 0.0
+        self.collector = Gauges([])
+        self._publish(is_stale=True)
+
+    def refresh(self) -> None:
+        """Run the check. An error is printed, and leaves the earlier results in place."""
+
+        def run() -> int:
+            self._results, self._succeeded_at = report_gauges(self._run_check()), datetime.now(UTC).timestamp()
+            return 0
+
+        if (exit_code := run_guarded(run, [])) == ExitCode.INTERRUPTED:
+            sys.exit(exit_code)
+        self._publish(is_stale=exit_code != 0)
+        gc.collect()  # a cluster is full of reference cycles, and the CLI defers automatic collection
+
+    def _publish(self, *, is_stale: bool) -> None:
+        self.collector.gauges = [
+            Gauge("check_stale", "1 if the last check failed, or none has finished yet.", {(): is_stale}),
+            Gauge("check_last_success_timestamp_seconds", "When a check last finished.", {(): self._succeeded_at}),
+            *self._results,
+        ]
+
+
+def serve(address: tuple[str, int], interval: float, run_check: Callable[[], Check]) -> None:
+    """Serve metrics until the process is stopped.
+
+    Raises:
+        UsageError: The address cannot be bound.
+    """
+    exporter, registry = Exporter(run_check), client().CollectorRegistry()
+    registry.register(exporter.collector)
+    host, port = address
+    try:
+        server, _ = client().start_http_server(port, host, registry)
+    except (OSError, UnicodeError) as error:
+        raise UsageError(f"cannot listen on {host}:{port}: {error}", hint="Choose another --listen address.") from None
+    print_stderr(f"serving metrics at http://{f'[{host}]' if ':' in host else host}:{server.server_port}/metrics")
+    with server:
+        while True:
+            exporter.refresh()
+            Event().wait(interval)

@@ -1,0 +1,263 @@
+"""The Python API of `check`: which workloads would not come back.
+
+    from kschedctl import CheckQuestion, Cluster, check
+
+    answer = check(Cluster.load("prod.json.gz"), CheckQuestion(namespace="shop"))
+    for risk in answer.failing:
+        print(risk.title, risk.event, risk.effect, risk.cause.text)
+
+The result is a `kschedctl.reports.check.model.Check`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.causes.base import named
+from kschedctl.errors import UsageError
+from kschedctl.findings.checks.orders import ORDER_DEPENDENT
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.selectors import Selector
+from kschedctl.objects.well_known import ACCEPT_RISKS
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.operations.risk_causes import Obstacle
+from kschedctl.operations.risks import ClusterRisks, FoundRisk
+from kschedctl.operations.shortfalls import StuckWorkloads
+from kschedctl.reports.check.model import Check, CheckedWorkload, PoolReserve, RiskGroup, WorkloadRisk
+from kschedctl.reports.explain.model import Explanation
+from kschedctl.reports.explain.shortfalls import CONSEQUENCES, shortfall_facts, shortfall_steps
+from kschedctl.reports.grouping import grouped
+from kschedctl.reports.model import Caveat
+from kschedctl.reports.simulate.model import Load
+from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.summaries import caveat_of, with_caveats
+from kschedctl.simulation.modes import FailMode
+from kschedctl.whatif.changes.targets import parse_selector
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
+from kschedctl.whatif.risks.pool_headroom import pool_usages
+from kschedctl.whatif.risks.search import Impact
+from kschedctl.whatif.simulate import simulate
+from kschedctl.workloads import WorkloadKey
+
+if TYPE_CHECKING:
+    from kschedctl.operations.fix_reports import ReportedFix
+
+_MAX_SMALL_CLUSTER_PODS: Final = 3000
+_FIXED_GROUPS: Final = 8
+_FIXED_GROUPS_IF_LARGE: Final = 3
+_QUEUED_CODES: Final = ("kueue-quota-in-use", "kueue-behind-head")
+"""A queue exists to make workloads wait for these reasons."""
+
+
+class CheckQuestion(Struct, frozen=True, kw_only=True):
+    """Options for `check`.
+
+    Attributes:
+        namespace: Check only the workloads in this namespace.
+        selector: Check only the workloads whose own labels, or whose pods' labels, match this selector.
+        fail_on: The mildest effect that makes the verdict no.
+        baseline: The report of an earlier run. Its risks do not count unless their effect is worse now.
+        fail_mode: Whether the Node objects of failed nodes are deleted, or stay unreachable.
+    """
+
+    namespace: str | None = None
+    selector: str = ""
+    fail_on: RiskEffect = RiskEffect.DOWN
+    baseline: Check | None = None
+    fail_mode: FailMode = FailMode.GONE
+
+
+_DEFAULT_QUESTION: Final = CheckQuestion()
+
+
+def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, observer: Observer = SILENT) -> Check:
+    """Simulate pod deletions, rollouts, drains and the loss of each node and zone, and rank what they do.
+
+    The nodes that the cluster's autoscalers would add count.
+
+    Raises:
+        UsageError: The selector is invalid, or no workload matches.
+    """
+    cluster = cluster.with_autoscaling() if cluster.session.has_autoscaler else cluster
+    selector = Selector(parse_selector(question.selector) if question.selector else ())
+
+    def selects(key: WorkloadKey, objects: Sequence[TopLevel]) -> bool:
+        is_match = not question.selector or any(selector.matches(each.metadata.labels) for each in objects)
+        return is_match and question.namespace in (None, key.namespace)
+
+    prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
+    settled = simulate(cluster.session, prepared.scheduling, prepared.plan())
+    risks = ClusterRisks(cluster, settled, selects, FailMode(question.fail_mode))
+    shortfalls = [
+        report
+        for report in StuckWorkloads(cluster, question.namespace).reports
+        if report.shortfall and selects(key := _workload(report), risks.objects_of(key))
+    ]
+    if not (risks.pods or shortfalls):
+        hint = "Check -n and -l." if question.namespace or question.selector else "The input needs the cluster's pods."
+        raise UsageError("no workloads found", hint=hint)
+    found = list(risks.find(RiskEvent, observer))
+    found += _shortfall_risks(shortfalls, found)
+    rows = sorted(((_risk_report(each, risks, question, observer), each) for each in found), key=_rank)
+    groups = grouped(rows, lambda row: row[1].group)
+    header = prepared.checked(prepared.settled(settled))
+    caveats = [*risks.caveats, *(each for report in shortfalls for each in report.cluster.caveats if each.is_open)]
+    summary = with_caveats(header.cluster, *caveats, *_order_caveats((row[0] for row in rows), question, cluster))
+    group_indexes = {group[0][1].group: index for index, group in enumerate(groups)}
+    report = Check(
+        scheduler=header.scheduler,
+        cluster=replace(summary, caveats=[each for each in summary.caveats if _concerns(each, question.namespace)]),
+        fail_on=RiskEffect(question.fail_on),
+        events=[event for event in RiskEvent if risks.search.has_trials(event)],
+        workloads=[
+            CheckedWorkload(
+                workload=named(key), running=len(risks.search.running.get(key, ())), desired=risks.desired(key)
+            )
+            for key in sorted({*risks.pods, *map(_workload, shortfalls)})
+        ],
+        risks=[replace(risk, group=group_indexes[each.group]) for risk, each in rows],
+        groups=[_group_report(group[0][1].obstacle) for group in groups],
+        pools=list(_pool_reports(risks)),
+    )
+    open_groups = [own for group in groups if (own := [each for risk, each in group if risk.is_open])]
+    if not (open_groups and cluster.options.fixes):
+        return report
+    observer.progress("Searching for fixes", 0, None)
+    return _with_fixes(report, open_groups, risks, question)
+
+
+def _workload(report: Explanation) -> WorkloadKey:
+    assert report.shortfall is not None
+    workload = report.shortfall.workload
+    return WorkloadKey(workload.kind, workload.namespace or "", workload.name)
+
+
+def _shortfall_risks(reports: Iterable[Explanation], found: Iterable[FoundRisk]) -> Iterator[FoundRisk]:
+    """Yield a risk for each workload that lacks pods for a reason other than the scheduler."""
+    stuck = {risk.workload for risk in found if risk.event is RiskEvent.NOW}
+    for report in sorted(
+        reports, key=lambda each: bool(each.shortfall and each.shortfall.blocked_by.code in CONSEQUENCES)
+    ):
+        if (shortfall := report.shortfall) and report.verdict == "no" and (key := _workload(report)) not in stuck:
+            stuck.add(key)
+            reason, steps = shortfall.blocked_by, shortfall_steps(report, replace(shortfall, remedies=[]), max_fixes=1)
+            hint = steps[0][1].removesuffix(" (not verified)") if steps else ""
+            cause, is_refused = report.blocked_workloads[0].cause, reason.stage == "create"
+            obstacle = Obstacle(cause, shortfall_facts(shortfall), hint=hint, is_fixable=is_refused)
+            impact = Impact(key, Disruption(RiskEvent.NOW), RiskEffect.STUCK, shortfall.ready, obstacle)
+            yield FoundRisk([impact], obstacle, reason.code in _QUEUED_CODES, reason.message)
+
+
+def _risk_report(risk: FoundRisk, risks: ClusterRisks, question: CheckQuestion, observer: Observer) -> WorkloadRisk:
+    workload, worst = named(risk.workload), risk.impacts[0]
+    earlier_rank = question.baseline.worst_ranks.get((workload, risk.event)) if question.baseline else None
+    return WorkloadRisk(
+        workload=workload,
+        event=risk.event,
+        effect=risk.effect,
+        targets=risk.targets,
+        running=worst.running,
+        desired=risks.desired(risk.workload),
+        likelihood=worst.likelihood,
+        expected=risk.is_expected,
+        accepted=risk.event in _accepted_events(risk.workload, risks.objects_of(risk.workload), observer),
+        known=earlier_rank is not None and earlier_rank <= risk.effect.rank,
+        cause=risk.obstacle.cause,
+        group=0,
+    )
+
+
+def _accepted_events(key: WorkloadKey, objects: Iterable[TopLevel], observer: Observer) -> set[str]:
+    values = (each.metadata.annotations.get(ACCEPT_RISKS, "") for each in objects)
+    names = {name.strip() for value in values for name in value.split(",")} - {""}
+    if unknown := sorted(names - {"all", *RiskEvent}):
+        observer.warning(
+            f"{key}: {ACCEPT_RISKS} has the unknown event {unknown[0]!r}; use {', '.join(RiskEvent)} or all"
+        )
+    return set(RiskEvent) if "all" in names else names
+
+
+def _rank(row: tuple[WorkloadRisk, FoundRisk]) -> tuple[object, ...]:
+    risk = row[0]
+    order = list(RiskEvent).index(risk.event)
+    return not risk.is_open, risk.expected, risk.effect.rank, risk.likelihood == "possible", order, -risk.desired
+
+
+def _order_caveats(risks: Iterable[WorkloadRisk], question: CheckQuestion, cluster: Cluster) -> Iterator[Caveat]:
+    severe = (risk for risk in risks if risk.is_open and risk.effect.rank <= RiskEffect(question.fail_on).rank)
+    if names := list(dict.fromkeys(risk.title for risk in severe if risk.likelihood == "possible")):
+        finding = ORDER_DEPENDENT.finding(f"in some orders of events, {format_names(names)} would not come back")
+        yield caveat_of(finding, cluster.allowed_caveats)
+
+
+def _concerns(caveat: Caveat, namespace: str | None) -> bool:
+    return not (namespace and caveat.objects) or any(each.namespace in (None, namespace) for each in caveat.objects)
+
+
+def _group_report(obstacle: Obstacle) -> RiskGroup:
+    return RiskGroup(facts=list(obstacle.facts), diagnosis=obstacle.diagnosis, next_step=obstacle.hint)
+
+
+def _pool_reports(risks: ClusterRisks) -> Iterator[PoolReserve]:
+    for each in pool_usages(risks.settled.session.cluster):
+        now, after = (Load(requested=side.requested, allocatable=side.allocatable) for side in (each.now, each.after))
+        yield PoolReserve(
+            pool=each.pool, nodes=each.nodes, resource=each.resource, now=now, worst_node=each.worst_node, after=after
+        )
+
+
+def _with_fixes(
+    report: Check, open_groups: Sequence[Sequence[FoundRisk]], risks: ClusterRisks, question: CheckQuestion
+) -> Check:
+    """Add the fixes of the first groups. The open groups lead the report, in the same order."""
+    from kschedctl.operations.risk_fixes import fixes_for_group  # a healthy cluster needs none
+
+    is_small = len(risks.cluster.session.loaded_pods) <= _MAX_SMALL_CLUSTER_PODS
+    count = (_FIXED_GROUPS if is_small else _FIXED_GROUPS_IF_LARGE) if risks.cluster.transport is None else 0
+    found = [fixes_for_group(risks, group) for group in open_groups[:count]]
+    groups = [
+        replace(group, remedies=[each.remedy for each in own])
+        for group, own in zip(report.groups, found, strict=False)
+    ]
+    fixes = [replace(each.fix, proof="partial") if report.failing else each.fix for own in found for each in own]
+    needed = [
+        found[index][0] for index in sorted({risk.group for risk in report.failing}) if found[index:] and found[index]
+    ]
+    if needed and is_small:
+        together = _verified_together(needed, risks.cluster, question)
+        fixes = [together, *(fix for fix in fixes if fix.changes != together.changes)]
+    return replace(report, groups=[*groups, *report.groups[len(groups) :]], fixes=fixes)
+
+
+def _verified_together(found: Sequence[ReportedFix], cluster: Cluster, question: CheckQuestion) -> FixReport:
+    """Ask the whole question again with the first fix of each group that fails it."""
+    from kschedctl.advice.best_effort import candidate_errors
+    from kschedctl.operations.apply_changes import with_changes_applied
+
+    found = list({repr(each.fix.changes): each for each in found}.values())
+    fix = FixReport(
+        text=". ".join(each.fix.text for each in found),
+        proof="partial",
+        risk="safe" if all(each.fix.risk == "safe" for each in found) else "trade-off",
+        helps=list(dict.fromkeys(workload for each in found for workload in each.fix.helps)),
+        changes=[change for each in found for change in each.fix.changes],
+        corrects=[correction for each in found for correction in each.fix.corrects],
+    )
+    with candidate_errors():
+        changed = with_changes_applied(cluster, [change for each in found for change in each.changes])
+        after = check(changed.with_options(replace(changed.options, fixes=False)), question)
+        is_uncertain = any(each.code == ORDER_DEPENDENT.id for each in after.cluster.caveats)
+        if after.verdict != "no":
+            is_assumed = any(each.fix.proof == "assumed" for each in found)
+            return replace(fix, proof="assumed" if is_assumed else "some-orders" if is_uncertain else "passes")
+    return fix

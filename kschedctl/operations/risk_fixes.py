@@ -1,0 +1,121 @@
+"""Search for the changes that remove a group of risks."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
+from functools import cache
+from typing import Final
+
+from msgspec import to_builtins
+from msgspec.structs import replace
+
+from kschedctl.advice.best_effort import best_effort
+from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.change_step import ChangeStep, Fix
+from kschedctl.advice.fix_step import Reference
+from kschedctl.advice.question import FailedPart, Review, TrialInputs
+from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS
+from kschedctl.objects.apps import Deployment
+from kschedctl.operations.apply_changes import with_changes_applied
+from kschedctl.operations.fix_reports import ReportedFix, reported_fix
+from kschedctl.operations.fixes import Advice
+from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.operations.risk_causes import Diagnoser
+from kschedctl.operations.risks import ClusterRisks, FoundRisk, Selects
+from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.orders import Question
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.search import affected_workloads
+from kschedctl.whatif.scenarios.baseline import by_workload
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads.replica_sets import HASH_LABEL
+
+_MAX_PARTS: Final = 3
+_MAX_SPREAD_WORKLOADS: Final = 10
+_NEW_PODS: Final = FailedPart(Question(), lambda pod: not pod.was_pending)
+
+
+@best_effort
+def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[ReportedFix]:
+    """Return the fixes with which the workloads of a group come through its most frequent event."""
+    event = min((risk.event for risk in group), key=list(RiskEvent).index)
+    group = [risk for risk in group if risk.event is event]
+    if group[0].obstacle.cause.code == "all-replicas-lost":
+        return _spread_fixes(risks, group)
+    if not group[0].obstacle.is_fixable or group[0].obstacle.cycles * MIN_RUNS > MAX_CYCLES:
+        return []
+    cluster, keys = risks.cluster, {risk.workload for risk in group}
+    prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
+
+    @cache
+    def part(disruption: Disruption) -> FailedPart:
+        return FailedPart(
+            Question(disruption.after_changes),
+            lambda pod: pod.workload in keys,
+            own_problem=lambda result: "" if keys.isdisjoint(affected_workloads(result)) else "affected",
+        )
+
+    worst = group[0].impacts[0].disruption
+    main = part(replace(worst, target="") if event is RiskEvent.POD_DELETION else worst)
+
+    def review(result: SimulationResult, inputs: TrialInputs) -> Review:
+        if main.problem(result):
+            return Review([main])
+        settled = simulate(inputs.session, prepared.scheduling, inputs.spec)
+        if _NEW_PODS.problem(settled):
+            return Review([_NEW_PODS])
+        changed = ClusterRisks(cluster, settled, _among(keys), risks.fail_mode, is_review=True)
+        # A node that a step has added may have another name next time.
+        failing = changed.failing_disruptions(event)
+        old = [each for each in failing if event not in (RiskEvent.NODE_LOSS, RiskEvent.DRAIN) or each.target in nodes]
+        return Review(list(map(part, old[:_MAX_PARTS])), is_blocked=bool(failing and not old))
+
+    nodes = set(cluster.session.cluster.nodes.names)
+    first = main.question.run(cluster.session, prepared.scheduling, SimulationSpec())
+    pods = by_workload(pod for pod in first.unscheduled if pod.workload in keys)
+    Diagnoser(cluster, {}).inspect(first, [own[0] for own in pods.values()])
+    review_cycles = len({each.disruption for risk in group for each in risk.impacts}) * len(first.tasks)
+    return Advice(prepared, prepared.scheduling, first, main.question, review, review_cycles).found
+
+
+def _among(keys: Container[WorkloadKey]) -> Selects:
+    return lambda key, _: key in keys
+
+
+def _spread_fixes(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[ReportedFix]:
+    """Add a spread constraint to the Deployments whose pods it spreads without giving them another risk."""
+    cluster, store, topology_key = risks.cluster, risks.settled.api_state, str(group[0].obstacle.key)
+    workloads = (store.ownership.workload(risk.workload) for risk in group)
+    deployments = [each for each in workloads if isinstance(each, Deployment)][:_MAX_SPREAD_WORKLOADS]
+    steps = {workload_key(each): _spread_step(each, topology_key) for each in deployments}
+    events = [RiskEvent.NOW, RiskEvent.ROLLOUT, RiskEvent.NODE_LOSS, RiskEvent.DRAIN, group[0].event]
+    while steps:
+        changed = with_changes_applied(cluster, [step.changes[0] for step in steps.values()])
+        settled = simulate(changed.session, risks.settled.session.scheduler.options, SimulationSpec())
+        after = ClusterRisks(changed, settled, _among(steps), risks.fail_mode, is_review=True)
+        if not (at_risk := {risk.workload for risk in after.find(dict.fromkeys(events)) if not risk.is_expected}):
+            left = frozenset(risk.workload for risk in group) - steps.keys()
+            fix = Fix(tuple(steps.values()), not left, left, helps=frozenset(steps))
+            return [reported_fix(fix, Definitions(ManifestSet(), store.loaded))]
+        steps = {key: step for key, step in steps.items() if key not in at_risk}
+    return []
+
+
+def _spread_step(deployment: Deployment, topology_key: str) -> ChangeStep:
+    constraint = {
+        "maxSkew": 1,
+        "topologyKey": topology_key,
+        "whenUnsatisfiable": "DoNotSchedule",
+        "nodeTaintsPolicy": "Honor",
+        "labelSelector": to_builtins(deployment.spec.selector),
+        "matchLabelKeys": [HASH_LABEL],
+    }
+    key, path = workload_key(deployment), "/spec/template/spec/topologySpreadConstraints"
+    has_others = bool(deployment.spec.template.spec.topology_spread_constraints)
+    operation = {"op": "add", "path": path + "/-" * has_others, "value": constraint if has_others else [constraint]}
+    text, patch = f"Add a topology spread constraint on {topology_key}", JsonPatch(Reference(*key).path, (operation,))
+    return ChangeStep("spread-add", text, (patch,), str(key), workloads=frozenset([key]), places=(str(key),))

@@ -1,0 +1,199 @@
+"""Run the trials of `check` on one cluster, and merge their impacts into risks."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
+from functools import cached_property
+from typing import get_args
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.findings.subjects import Disruptions
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.risk_causes import Diagnoser, Obstacle, is_expected, placement_obstacle
+from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.grouping import grouped
+from kschedctl.reports.model import Caveat
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.stages import BlockReason, Stage
+from kschedctl.whatif.changes.targets import ALL_NODES
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.risks.disruption import Disruption, has_rollouts
+from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
+from kschedctl.whatif.risks.search import Impact, RiskSearch, pods_by_workload
+from kschedctl.whatif.scenarios.values import DrainableExpectation
+from kschedctl.whatif.shortfalls import desired_count
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import Workload, WorkloadKey, workload_key
+
+Selects = Callable[[WorkloadKey, Sequence[TopLevel]], bool]
+"""Is given a workload, and its object and first pod, as far as the input has them."""
+
+
+class FoundRisk(Struct, frozen=True):
+    """The disruptions of one kind that have the same effect on a workload, the worst first.
+
+    Attributes:
+        impacts: What each of them does.
+        obstacle: The cause of the worst.
+        is_expected: Whether it is true by design.
+        group: Equal for the risks that one fix can remove.
+    """
+
+    impacts: Sequence[Impact[Obstacle]]
+    obstacle: Obstacle
+    is_expected: bool
+    group: Hashable = None
+
+    @property
+    def workload(self) -> WorkloadKey:
+        """The workload."""
+        return self.impacts[0].workload
+
+    @property
+    def event(self) -> RiskEvent:
+        """The kind of disruption."""
+        return self.impacts[0].disruption.event
+
+    @property
+    def effect(self) -> RiskEffect:
+        """The effect."""
+        return self.impacts[0].effect
+
+    @property
+    def targets(self) -> list[str]:
+        """The pods, nodes, zones or other workloads."""
+        disruptions = (each.disruption for each in self.impacts)
+        others = {None: "", self.workload: ""}
+        return list(
+            filter(None, (each.target or others.get(each.workload, str(each.workload)) for each in disruptions))
+        )
+
+
+class ClusterRisks:
+    """The risks of some workloads.
+
+    Args:
+        cluster: The cluster.
+        settled: It, after its pending pods were tried.
+        selects: Chooses the workloads.
+        fail_mode: How nodes fail.
+        is_review: Whether only the effects matter, and not their causes or the findings of checks.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        settled: SimulationResult,
+        selects: Selects,
+        fail_mode: FailMode,
+        *,
+        is_review: bool = False,
+    ) -> None:
+        self.cluster, self.settled, self.fail_mode, self._is_review = cluster, settled, fail_mode, is_review
+        self._store = store = settled.api_state
+        pods = pods_by_workload(store)
+        workloads: list[Workload] = [
+            *store.all(Deployment),
+            *store.all(StatefulSet),
+            *store.all(DaemonSet),
+            *store.all(CronJob),
+        ]
+        for workload in workloads:
+            is_wanted = desired_count(workload) or isinstance(workload, CronJob)
+            if has_rollouts(workload) and is_wanted and workload.metadata.controller is None:
+                pods.setdefault(workload_key(workload), [])
+        self.pods = {key: pods[key] for key in sorted(pods) if selects(key, self._objects(key, pods[key]))}
+
+    def objects_of(self, key: WorkloadKey) -> list[TopLevel]:
+        """Return a workload's object and its first pod, as far as the input has them."""
+        return self._objects(key, self.pods.get(key, ()))
+
+    def _objects(self, key: WorkloadKey, pods: Sequence[Pod]) -> list[TopLevel]:
+        return list(filter(None, (self._store.ownership.workload(key), *pods[:1])))
+
+    def desired(self, key: WorkloadKey) -> int:
+        """Return how many pods a workload should have."""
+        workload = self._store.ownership.workload(key)
+        count = desired_count(workload) if workload and key.kind != "CronJob" else 0
+        return count or sum(not pod.is_terminating for pod in self.pods.get(key, ()))
+
+    @cached_property
+    def _findings(self) -> list[Caveat]:
+        survival, drains = FailureTolerance(nodes=1, mode=self.fail_mode), [DrainableExpectation(ALL_NODES)]
+        subject = Disruptions(self.cluster.input, self.settled, survival, drains, ManifestSet(), restarted=self.pods)
+        return self.cluster.caveats(subject) if self._store.nodes and not self._is_review else []
+
+    @property
+    def caveats(self) -> list[Caveat]:
+        """The findings about the trials so far. A blocker that names its workloads has become their risk."""
+        # Autoscalers note what they had to assume only during the trials.
+        assumptions = Disruptions(self.cluster.input, self.settled, FailureTolerance())
+        found = [*self._findings, *self._diagnoser.caveats, *self.cluster.caveats(assumptions)]
+        is_covered = ("all-replicas-lost", "pods-not-replaced")
+        return [each for each in found if not (each.blocks and each.workloads) and each.code not in is_covered]
+
+    @cached_property
+    def _diagnoser(self) -> Diagnoser:
+        named = ((named_workload(name), each) for each in self._findings if each.blocks for name in each.workloads)
+        refusals = {WorkloadKey(key.kind, key.namespace or "", key.name): each for key, each in named}
+        return Diagnoser(self.cluster, refusals, diagnoses=not self._is_review)
+
+    @cached_property
+    def search(self) -> RiskSearch[Obstacle]:
+        """The trials."""
+        refusals = self._diagnoser.refusals.items()
+        reasons = {key: BlockReason(Stage.CREATE, each.code, key, each.message) for key, each in refusals}
+        orders = self.cluster.options.orders if self.cluster.transport is None else 1
+        return RiskSearch(self.settled.simulator, self.pods, self._diagnoser, reasons, self.fail_mode, orders)
+
+    def find(self, events: Iterable[RiskEvent], observer: Observer = SILENT) -> Iterator[FoundRisk]:
+        """Yield the risks of some events, in their order."""
+        earlier: dict[WorkloadKey, list[FoundRisk]] = {}
+        for event in events:
+            impacts = sorted(self.search.impacts(event, observer), key=_severity)
+            for same in grouped(
+                impacts, lambda each: (each.workload, each.effect, each.likelihood, self._is_expected(each))
+            ):
+                key = same[0].workload
+                obstacle = same[0].obstacle or placement_obstacle(self.search.running[key])
+                risk = _with_group(FoundRisk(same, obstacle, self._is_expected(same[0])), earlier.get(key, ()))
+                earlier.setdefault(risk.workload, []).append(risk)
+                yield risk
+
+    def _is_expected(self, impact: Impact[Obstacle]) -> bool:
+        return is_expected(impact, self.search.running[impact.workload], self._store)
+
+    def failing_disruptions(self, event: RiskEvent) -> list[Disruption]:
+        """Return the disruptions of one kind after which a workload lacks pods, other than by design."""
+        risks = (risk for risk in self.find([event]) if not risk.is_expected and risk.impacts[0].obstacle)
+        return list(dict.fromkeys(impact.disruption for risk in risks for impact in risk.impacts))
+
+
+def _severity(impact: Impact[Obstacle]) -> tuple[int, int, int]:
+    return impact.effect.rank, get_args(Likelihood).index(impact.likelihood), impact.running
+
+
+def _with_group(risk: FoundRisk, earlier: Collection[FoundRisk]) -> FoundRisk:
+    """Group a risk with an earlier one of its workload that it follows from, or else with others of its cause.
+
+    A workload that gets no new pod even now fails in every event for that reason. A lack of capacity is a cause of
+    its own in each event, because each needs another number of nodes.
+    """
+    code, is_replacement = risk.obstacle.cause.code, risk.obstacle.is_fixable and risk.obstacle.cycles
+    for other in earlier:
+        is_basic = other.event in (RiskEvent.NOW, RiskEvent.POD_DELETION)
+        is_alike = is_basic or risk.event is RiskEvent.DRAIN or not risk.obstacle.diagnosis
+        has_no_pod = is_basic and other.effect is RiskEffect.DOWN and is_replacement
+        if has_no_pod or (is_alike and (other.obstacle.cause.code, other.is_expected) == (code, risk.is_expected)):
+            return replace(risk, obstacle=other.obstacle, group=other.group, is_expected=other.is_expected)
+    diagnosis = risk.obstacle.diagnosis
+    is_shortage = diagnosis is not None and not risk.obstacle.confined_by
+    key = (risk.event, diagnosis.summary) if diagnosis and is_shortage else risk.obstacle.key
+    return replace(risk, group=(risk.is_expected, key))

@@ -1,0 +1,143 @@
+"""The `check` report's data model."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from functools import cached_property
+from typing import Annotated, Literal
+
+from msgspec import field
+
+from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.reports.blocked import DiagnosedReport
+from kschedctl.reports.cause.model import RootCause
+from kschedctl.reports.model import (
+    API_VERSION,
+    BlockedCause,
+    BlockedList,
+    Caveat,
+    ClusterSummary,
+    Findings,
+    SchedulerSummary,
+    SimulatedAnswer,
+    Verdict,
+    failure,
+)
+from kschedctl.reports.simulate.model import Load
+from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
+from kschedctl.reports.suggest.remedies import RemedyReport
+from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
+
+
+def workload_title(workload: NamedObject) -> str:
+    """Return `NAMESPACE/KIND/NAME`, without the default namespace."""
+    return f"{workload.namespace}/{workload.kind}/{workload.name}".removeprefix("default/")
+
+
+class CheckedWorkload(ReportObject, frozen=True, kw_only=True):
+    """A workload that was checked."""
+
+    workload: Annotated[NamedObject, doc("The top of a chain of owners, or a pod without a controller.")]
+    running: Annotated[int, doc("Its running pods.")]
+    desired: Annotated[int, doc("The pods that it should have.")]
+
+
+class WorkloadRisk(ReportObject, frozen=True, kw_only=True):
+    """What one kind of event does to one workload."""
+
+    workload: NamedObject
+    event: Annotated[RiskEvent, doc("What happens. For a CronJob, a rollout is its next run.")]
+    effect: Annotated[RiskEffect, doc("What that does to the workload.")]
+    targets: Annotated[
+        list[str], doc("Each pod, node or zone that has this effect, the worst first. For a rollout, other workloads.")
+    ]
+    running: Annotated[int, doc("The pods that run afterward, in the worst case.")]
+    desired: Annotated[int, doc("The pods that it should have.")]
+    likelihood: Annotated[
+        Likelihood,
+        doc(
+            "`certain` if it happens in every order of events that was tried, `one-of-several` if each order hits "
+            "this or another workload as hard, and `possible` if some order hits none."
+        ),
+    ] = "certain"
+    expected: Annotated[bool, doc("Whether it is true by design, as for a single replica.")] = False
+    accepted: Annotated[bool, doc("Whether an annotation of the workload accepts it.")] = False
+    known: Annotated[bool, doc("Whether the baseline has it too, with an effect that is at least as bad.")] = False
+    cause: BlockedCause
+    group: Annotated[int, doc("Its index in `groups`.")]
+
+    @property
+    def title(self) -> str:
+        """The workload's name in reports."""
+        return workload_title(self.workload)
+
+    @property
+    def is_open(self) -> bool:
+        """Whether it is neither expected, accepted nor known."""
+        return not (self.expected or self.accepted or self.known)
+
+
+class RiskGroup(ReportObject, frozen=True, kw_only=True):
+    """The cause that some risks share. Its figures are those of the first of them."""
+
+    facts: Annotated[list[str], doc("The cause, the main fact first.")]
+    diagnosis: Annotated[RootCause | None, doc("The cause as data, if the scheduler rejects the pods.")] = None
+    next_step: Annotated[str, doc("The advice if no fix is verified. May be empty.")] = ""
+    remedies: Annotated[list[RemedyReport], doc("Fixes that remove these risks, best first.")] = []
+
+
+class PoolReserve(ReportObject, frozen=True, kw_only=True):
+    """The headroom of one resource in one node pool."""
+
+    pool: Annotated[str, doc("The pool, or else the instance type. Empty for the nodes that have neither.")]
+    nodes: Annotated[int, doc("The number of its schedulable nodes.")]
+    resource: Annotated[str, doc("The resource.")]
+    now: Load
+    worst_node: Annotated[str, doc("The node whose loss leaves the least of it.")]
+    after: Annotated[Load, doc("The requests and the allocatable amount if that node's pods stay in the pool.")]
+
+
+class Check(DiagnosedReport, frozen=True, kw_only=True, dict=True):
+    """What in a cluster would not come back."""
+
+    api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
+    kind: Annotated[Literal["Check"], doc("The report kind.")] = "Check"
+    verdict: Verdict = "unknown"
+    findings: Findings = []
+    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
+    scheduler: SchedulerSummary
+    cluster: ClusterSummary
+    fail_on: Annotated[RiskEffect, doc("The mildest effect that makes the verdict no.")]
+    events: Annotated[list[RiskEvent], doc("The events that were tried. The only node or zone is not failed.")]
+    workloads: Annotated[list[CheckedWorkload], doc("The workloads that were checked, by name.")]
+    risks: Annotated[list[WorkloadRisk], doc("The risks: the open ones first, then by effect and event.")]
+    groups: Annotated[list[RiskGroup], doc("Their causes, in the same order.")]
+    pools: Annotated[list[PoolReserve], doc("The headroom of each pool.")]
+    fixes: Annotated[list[FixReport], FIXES_DOC] = []
+
+    @property
+    def failing(self) -> list[WorkloadRisk]:
+        """The risks that make the verdict no."""
+        severe = (risk for risk in self.risks if risk.effect.rank <= self.fail_on.rank)
+        return [risk for risk in severe if risk.is_open and risk.likelihood != "possible"]
+
+    @cached_property
+    def worst_ranks(self) -> dict[tuple[NamedObject, RiskEvent], int]:
+        """The rank of each workload's worst effect in each event, other than by design."""
+        risks = sorted((risk for risk in self.risks if not risk.expected), key=lambda risk: -risk.effect.rank)
+        return {(risk.workload, risk.event): risk.effect.rank for risk in risks}
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """See `Report.simulated_answer`."""
+        return "no" if self.failing else "undecided" if self.cluster.unevaluated else "yes"
+
+    def failures(self) -> Iterable[Caveat]:
+        """See `Report.failures`."""
+        return [failure(cause.code, cause.text, workloads=[name]) for name, cause in self.causes().items()]
+
+    def causes(self) -> Mapping[str, BlockedCause]:
+        """See `DiagnosedReport.causes`."""
+        causes: dict[str, BlockedCause] = {}
+        for risk in self.failing:
+            causes.setdefault(risk.title, risk.cause)
+        return causes

@@ -1,0 +1,1 @@
+"""What each workload would lose through the everyday disruptions of a cluster."""

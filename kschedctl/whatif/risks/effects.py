@@ -1,0 +1,39 @@
+"""The events that `check` tries, and the effects that they can have on a workload."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Literal
+
+Likelihood = Literal["certain", "one-of-several", "possible"]
+
+
+class RiskEvent(StrEnum):
+    """What happens to a cluster, the most frequent first."""
+
+    NOW = "now"
+    POD_DELETION = "pod-deletion"
+    ROLLOUT = "rollout"
+    NODE_LOSS = "node-loss"
+    DRAIN = "drain"
+    ZONE_LOSS = "zone-loss"
+
+
+class RiskEffect(StrEnum):
+    """What an event does to a workload, the worst first."""
+
+    STUCK = "stuck"
+    """It lacks pods now."""
+    DOWN = "down"
+    """None of its pods runs until someone acts."""
+    INTERRUPTED = "interrupted"
+    """None of its pods runs until they are rescheduled."""
+    DEGRADED = "degraded"
+    """It stays short of replicas, or its rollout does not finish."""
+    BLOCKS_MAINTENANCE = "blocks-maintenance"
+    """A drain cannot move its pods."""
+
+    @property
+    def rank(self) -> int:
+        """0 for the worst."""
+        return list(RiskEffect).index(self)

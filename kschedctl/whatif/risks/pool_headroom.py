@@ -1,0 +1,61 @@
+"""What each node pool has free now, and after the loss of its most valuable node."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+import numpy as np
+from msgspec import Struct
+
+from kschedctl.objects.node_pools import pool_or_instance_type
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.whatif.changes.utilization import ResourceUsage, Utilization, is_tainted_control_plane
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+
+
+class PoolUsage(Struct, frozen=True):
+    """One resource of one pool.
+
+    Attributes:
+        pool: The pool, or else the instance type. Empty for the nodes that have neither.
+        nodes: The number of its schedulable nodes.
+        resource: The resource.
+        now: Its usage.
+        worst_node: The node whose loss leaves the least.
+        after: The usage if all pods of that node stay in the pool, other than those that every node has.
+    """
+
+    pool: str
+    nodes: int
+    resource: str
+    now: ResourceUsage
+    worst_node: str
+    after: ResourceUsage
+
+
+def pool_usages(cluster: ClusterState) -> Iterator[PoolUsage]:
+    """Yield cpu, memory and the extended resources of each pool that takes ordinary pods."""
+    usage, rows_by_pool = Utilization.from_cluster(cluster), defaultdict[str, list[int]](list)
+    for row, node in enumerate(usage.nodes):
+        if usage.is_schedulable[row] and not is_tainted_control_plane(node):
+            rows_by_pool[pool_or_instance_type(node) or ""].append(row)
+    own_requests = _requests_of_node_pods(cluster)
+    for pool, rows in sorted(rows_by_pool.items()):
+        rows.sort(key=lambda row: usage.nodes[row].name)
+        for resource, now in usage.total({usage.nodes[row].name for row in rows}).items():
+            if now.allocatable and (resource in ("cpu", "memory") or ("/" in resource and now.requested)):
+                sizes = usage.allocatable[rows, usage.resources.index(resource)]
+                own = own_requests[rows, cluster.resources.names.index(resource)]
+                worst = int(np.argmax(sizes - own))
+                after = ResourceUsage(now.requested - int(own[worst]), now.allocatable - int(sizes[worst]))
+                yield PoolUsage(pool, len(rows), resource, now, usage.nodes[rows[worst]].name, after)
+
+
+def _requests_of_node_pods(cluster: ClusterState) -> np.typing.NDArray[np.int64]:
+    """Sum the requests of the DaemonSet pods and static pods on each node, int64 (N, R)."""
+    pods, sums = cluster.pods, np.zeros_like(cluster.nodes.allocatable)
+    bound = (pods.records[index] for index in np.flatnonzero(pods.node >= 0).tolist())
+    ids = [record.id for record in bound if is_daemon_set_pod(record.pod) or is_static_pod(record.pod)]
+    np.add.at(sums, pods.node[ids], pods.classes.requests[pods.pod_class[ids]])
+    return sums
