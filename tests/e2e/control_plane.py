@@ -45,6 +45,8 @@ _QUEUE_METRICS = {
 class ControlPlane:
     """A context manager. Keys, data and logs are written to `directory`. `flags` overrides flags by component."""
 
+    environment = (("GOGC", "400"),)
+
     def __init__(self, binaries: Path, directory: Path, flags: dict[str, tuple[str, ...]] | None = None) -> None:
         self.binaries, self.directory, self._flags = binaries, directory, flags or {}
         self.kubeconfig = directory / "kubeconfig"
@@ -204,7 +206,7 @@ class ControlPlane:
         # Nothing is inherited, which keeps proxies and the settings of other clusters out.
         with (self.directory / f"{name}.log").open("wb") as log:
             self._processes[name] = subprocess.Popen(
-                [self.binaries / name, *flags], cwd=self.directory, env={"GOGC": "400"}, stdout=log, stderr=log
+                [self.binaries / name, *flags], cwd=self.directory, env=dict(self.environment), stdout=log, stderr=log
             )
 
     def _wait_until_healthy(self, component, path):

@@ -27,7 +27,7 @@ def find_binaries() -> Path:
     return cache / "kschedctl" / "e2e" / f"kubernetes-{version}" / "bin"
 
 
-def _seed_range(text: str) -> range:
+def seed_range(text: str) -> range:
     match = re.fullmatch(r"(\d+)(?:-(\d+))?", text)
     if not match or not (seeds := range(int(match[1]), int(match[2] or match[1]) + 1)):
         raise argparse.ArgumentTypeError(f"expected SEED or FIRST-LAST, got {text!r}")
@@ -51,7 +51,7 @@ def _record_seed(cluster, module_name, seed, path):
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.faults.record", description=__doc__)
     parser.add_argument("out", type=Path, metavar="OUT", help="the directory for the records")
-    parser.add_argument("seeds", type=_seed_range, nargs="+", metavar="SEEDS", help="SEED or FIRST-LAST")
+    parser.add_argument("seeds", type=seed_range, nargs="+", metavar="SEEDS", help="SEED or FIRST-LAST")
     parser.add_argument("--kinds", choices=kinds.MODULES, default=kinds.MODULES[0], help="default: %(default)s")
     options = parser.parse_args()
     binaries = find_binaries()
