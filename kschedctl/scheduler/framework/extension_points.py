@@ -35,3 +35,9 @@ class ExtensionPoint(StrEnum):
 ExtensionPoints = frozenset[ExtensionPoint]
 PointsByPlugin = Mapping[str, ExtensionPoints]
 """The extension points that each registered plugin implements, by plugin name."""
+
+
+FILTER_AND_SCORE = frozenset(
+    {ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER, ExtensionPoint.PRE_SCORE, ExtensionPoint.SCORE}
+)
+"""The extension points of a plugin that both filters and scores nodes."""

@@ -47,17 +47,11 @@ class TermCounter(Struct, frozen=True):
     ) -> TermCounter:
         """Sum a per-node count over a key's domains.
 
-        With `with_match_mask`, also compute the `with_match_mask` mask.
+        With `with_match_mask`, also compute `in_matching_domain`.
         """
         column = cluster.nodes.column(topology_key)
-        counts_by_domain = pod_count.by_domain(column)
-        return cls(
-            topology_key,
-            column,
-            pod_count.weights,
-            counts_by_domain,
-            pod_count.met(column) if with_match_mask else None,
-        )
+        in_matching_domain = pod_count.met(column) if with_match_mask else None
+        return cls(topology_key, column, pod_count.weights, pod_count.by_domain(column), in_matching_domain)
 
     def counts_by_row(self, rows: Rows, count_delta: Ints | None) -> Ints:
         """Return each row's domain count (0 without the label) plus its hypothetical `count_delta`, int64 (R,)."""
@@ -78,9 +72,8 @@ class TermCounter(Struct, frozen=True):
         """Return the first matching pod in a domain, for reports. The first call indexes all domains."""
         if not self._example_pod_by_domain:
             pod_table = cluster.pods
-            matching_pods = np.flatnonzero(
-                (pod_table.node >= 0) & (self.weights.to_dense() != 0)[pod_table.pod_class]
-            )[::-1]
+            is_matching = (pod_table.node >= 0) & (self.weights.to_dense() != 0)[pod_table.pod_class]
+            matching_pods = np.flatnonzero(is_matching)[::-1]
             domain_codes = self.column.codes[pod_table.node[matching_pods]]
             self._example_pod_by_domain.update(zip(domain_codes.tolist(), matching_pods.tolist(), strict=True))
         return self._example_pod_by_domain.get(domain)

@@ -59,9 +59,6 @@ class TermNamespaces:
         return EffectiveNamespaces(self.selected_namespaces(term), includes_all)
 
     def _resolve_namespaces(self, listed_namespaces: frozenset[str], selector: Selector) -> frozenset[str]:
-        all_namespaces = self._cluster.objects.all(Namespace).items()
-        return listed_namespaces | {
-            name
-            for (_, name), namespace_object in all_namespaces
-            if selector.matches(namespace_object.metadata.labels)
-        }
+        namespaces = self._cluster.objects.all(Namespace)
+        selected = {name for (_, name), namespace in namespaces.items() if selector.matches(namespace.metadata.labels)}
+        return listed_namespaces | selected

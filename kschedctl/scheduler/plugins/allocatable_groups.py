@@ -14,11 +14,7 @@ from kschedctl.scheduler.cache.arrays import Ints
 def allocatable_amounts(node: Node, resource_names: Sequence[str]) -> Mapping[str, int]:
     """Return the node's allocatable amounts, in whole units, for the `resource_names` that it lists."""
     allocatable = node.status.allocatable
-    return {
-        resource_name: parse_quantity(allocatable[resource_name]).value()
-        for resource_name in resource_names
-        if resource_name in allocatable
-    }
+    return {name: parse_quantity(allocatable[name]).value() for name in resource_names if name in allocatable}
 
 
 class AllocatableGroups:
@@ -44,9 +40,7 @@ class AllocatableGroups:
         for row in range(len(nodes)) if rows is None else rows:
             resource_amounts = tuple(allocatable_amounts(nodes[row], resource_names).items())
             self.group_by_row[row] = self._group_ids.setdefault(resource_amounts, len(self._group_ids))
-        self.allocatable_by_group: tuple[Mapping[str, int], ...] = tuple(
-            dict(resource_amounts) for resource_amounts in self._group_ids
-        )
+        self.allocatable_by_group: tuple[Mapping[str, int], ...] = tuple(map(dict, self._group_ids))
 
 
 class AllocatableGroupCache:
@@ -57,10 +51,8 @@ class AllocatableGroupCache:
 
     def groups_for(self, nodes: Sequence[Node], resource_names: Sequence[str]) -> AllocatableGroups:
         """Return all nodes' offers for these resources."""
-        sorted_resource_names = tuple(sorted(resource_names))
-        allocatable_groups = self._groups_by_resources.get(sorted_resource_names)
-        if allocatable_groups is None or allocatable_groups.nodes is not nodes:
-            allocatable_groups = self._groups_by_resources[sorted_resource_names] = AllocatableGroups(
-                nodes, sorted_resource_names, allocatable_groups
-            )
-        return allocatable_groups
+        names = tuple(sorted(resource_names))
+        groups = self._groups_by_resources.get(names)
+        if groups is None or groups.nodes is not nodes:
+            groups = self._groups_by_resources[names] = AllocatableGroups(nodes, names, groups)
+        return groups

@@ -52,12 +52,8 @@ def _build_selector(pod: ObjectMeta, objects: ObjectStore, service_selectors: _S
             case "apps/v1", "StatefulSet":
                 stateful_set = objects.find(StatefulSet, owner.name, namespace)
                 owner_requirements = _requirements(stateful_set.spec.selector if stateful_set else None)
-    return Selector(
-        (
-            *(Requirement(label_key, "In", (label_value,)) for label_key, label_value in sorted(match_labels.items())),
-            *owner_requirements,
-        )
-    )
+    label_requirements = [Requirement(key, "In", (value,)) for key, value in sorted(match_labels.items())]
+    return Selector((*label_requirements, *owner_requirements))
 
 
 def _requirements(selector: LabelSelector | None) -> tuple[Requirement, ...]:

@@ -38,15 +38,13 @@ class DeferredPodScheduling(Plugin[str, None]):
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue when the pod's node starts to allow resize preemption."""
-        return (
-            Interest(Resource.NODE, Action.ADD | Action.UPDATE_NODE_PREEMPTION_POLICY, _node_now_allows_preemption),
-        )
+        actions = Action.ADD | Action.UPDATE_NODE_PREEMPTION_POLICY
+        return (Interest(Resource.NODE, actions, _node_now_allows_preemption),)
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[str]:
         """Compute the pod's node. Skips for all other pods."""
-        if not pod.pod.is_resize_deferred or not self.context.gates.enabled(
-            "InPlacePodVerticalScalingSchedulerPreemption"
-        ):
+        gate = "InPlacePodVerticalScalingSchedulerPreemption"
+        if not pod.pod.is_resize_deferred or not self.context.gates.enabled(gate):
             return PreFilterResult("", skip=True)
         node = pod.pod.node_name
         return PreFilterResult(node, nodes=frozenset({node}) if self.context.facts.resizes_are_queued else None)

@@ -60,9 +60,8 @@ class _TermIndex:
 
     def catch_up(self, classes: Sequence[PodClass]) -> None:
         for pod_class in classes[self.indexed_class_count :]:
-            for owner_classes, terms in zip(
-                self.classes_by_term.values(), _get_term_lists(pod_class.terms), strict=True
-            ):
+            term_lists = _get_term_lists(pod_class.terms)
+            for owner_classes, terms in zip(self.classes_by_term.values(), term_lists, strict=True):
                 for term in terms:
                     owner_classes.setdefault(self._intern_term(term), []).append(pod_class.index)
         self.indexed_class_count = len(classes)
@@ -170,11 +169,8 @@ class MatchingExistingTerms:
     def anti_affinity_terms(self, topology_key: str) -> list[AffinityTerm]:
         """Return the distinct matching required anti-affinity terms."""
         owner_classes = self._existing_terms.classes_by_term[TermType.REQUIRED_ANTI]
-        return [
-            self._existing_terms.terms[term]
-            for term in sorted(self._terms_by_key.get(topology_key, ()))
-            if term in owner_classes
-        ]
+        matching_terms = sorted(self._terms_by_key.get(topology_key, ()))
+        return [self._existing_terms.terms[term] for term in matching_terms if term in owner_classes]
 
     def preferred_keys(self, hard_weight: int) -> list[str]:
         """Return the topology keys of terms that count in the score."""
@@ -194,11 +190,9 @@ class MatchingExistingTerms:
             (TermType.PREFERRED_ANTI, True, -1),
             (TermType.REQUIRED, False, hard_weight),
         )
-        return (
-            pod_counts
-            if scans_all_nodes
-            else self._without_overlooked(pod_counts, self._cluster.unlisted.with_affinity)
-        )
+        if scans_all_nodes:
+            return pod_counts
+        return self._without_overlooked(pod_counts, self._cluster.unlisted.with_affinity)
 
     def scoring_term_counts(self, topology_key: str, hard_weight: int, *, scans_all_nodes: bool) -> PodCount:
         """Count the scoring terms regardless of weight, since weights that cancel out do not cause a Skip."""
@@ -209,11 +203,9 @@ class MatchingExistingTerms:
             (TermType.PREFERRED_ANTI, False, 1),
             (TermType.REQUIRED, False, int(bool(hard_weight))),
         )
-        return (
-            pod_counts
-            if scans_all_nodes
-            else self._without_overlooked(pod_counts, self._cluster.unlisted.with_affinity)
-        )
+        if scans_all_nodes:
+            return pod_counts
+        return self._without_overlooked(pod_counts, self._cluster.unlisted.with_affinity)
 
     def _without_overlooked(self, pod_counts: PodCount, overlooked_pods: set[int]) -> PodCount:
         """Subtract the `overlooked_pods` pods from a count."""
@@ -250,8 +242,6 @@ class MatchingExistingTerms:
                     for owner_class in owner_classes[bisect_left(owner_classes, first_class) :]:
                         weight = self._existing_terms.terms[term].weight if uses_term_weight else 1
                         weight_by_class[owner_class] = weight_by_class.get(owner_class, 0) + factor * weight
-            return weight_by_class and {
-                owner_class: weight for owner_class, weight in weight_by_class.items() if weight
-            }
+            return weight_by_class and {owner: weight for owner, weight in weight_by_class.items() if weight}
 
         return self._cluster.counts.count(("existing", cache_name, self._label_group, topology_key), class_weights)

@@ -38,25 +38,15 @@ class ImageLocality(Plugin[None, npt.NDArray[np.int64]]):
         """Compute scores of all nodes, int64 (N,)."""
         spec = pod.pod.spec
         nodes, present_nodes, volume_mode = cluster.nodes, cluster.present, self.context.facts.image_volumes
-        image_spreads = [
-            image_spread
-            for image_name in pod_image_names(spec, volume_mode)
-            if (image_spread := nodes.images.get(image_name))
-        ]
-        size_sums, has_any_image = np.zeros(nodes.count, np.int64), bool(image_spreads)
-        is_exact = all(image_spread.snapshot_node_counts is None for image_spread in image_spreads)
-        if (
-            is_exact
-            and sum(abs(image_spread.size) * len(image_spread.rows) for image_spread in image_spreads)
-            < _MIN_THRESHOLD * present_nodes.count
-        ):
-            return PreScoreResult(
-                size_sums, counts_nodes=has_any_image
-            )  # the usual case: too few nodes have the images
-        for image_spread in image_spreads:
-            if present_spread := (
-                image_spread if present_nodes.has_all_rows else image_spread.restricted_to(present_nodes.mask)
-            ):
+        spreads = [spread for name in pod_image_names(spec, volume_mode) if (spread := nodes.images.get(name))]
+        size_sums, has_any_image = np.zeros(nodes.count, np.int64), bool(spreads)
+        is_exact = all(spread.snapshot_node_counts is None for spread in spreads)
+        total_size = sum(abs(spread.size) * len(spread.rows) for spread in spreads)
+        if is_exact and total_size < _MIN_THRESHOLD * present_nodes.count:
+            # The usual case: too few nodes have the images.
+            return PreScoreResult(size_sums, counts_nodes=has_any_image)
+        for spread in spreads:
+            if present_spread := (spread if present_nodes.has_all_rows else spread.restricted_to(present_nodes.mask)):
                 size_sums[present_spread.rows] += present_spread.scaled_size(present_nodes.count)
         container_count = len(spec.init_containers) + len(spec.containers)
         if volume_mode is ImageVolumes.COUNTED:
@@ -65,10 +55,8 @@ class ImageLocality(Plugin[None, npt.NDArray[np.int64]]):
         if max_threshold <= _MIN_THRESHOLD:
             return PreScoreResult(np.zeros(nodes.count, np.int64), counts_nodes=has_any_image)
         clamped_sizes = np.minimum(np.maximum(size_sums, _MIN_THRESHOLD), max_threshold)
-        return PreScoreResult(
-            MAX_NODE_SCORE * (clamped_sizes - _MIN_THRESHOLD) // (max_threshold - _MIN_THRESHOLD),
-            counts_nodes=has_any_image,
-        )
+        scores = MAX_NODE_SCORE * (clamped_sizes - _MIN_THRESHOLD) // (max_threshold - _MIN_THRESHOLD)
+        return PreScoreResult(scores, counts_nodes=has_any_image)
 
     def score(self, state: npt.NDArray[np.int64], rows: Rows) -> Scores:
         """Return the score of each row."""
@@ -80,14 +68,10 @@ class ImageLocality(Plugin[None, npt.NDArray[np.int64]]):
         """Return the images that only one of the nodes holds."""
         gap_phrases = []
         for image_name in dict.fromkeys(pod_image_names(pod.pod.spec, self.context.facts.image_volumes)):
-            image_spread = cluster.nodes.images.get(image_name)
-            nodes_with_image = [
-                cluster.nodes.names[node_row]
-                for node_row in (row, other)
-                if image_spread is not None and node_row in image_spread.rows
-            ]
-            if len(nodes_with_image) == 1:
-                gap_phrases.append(f"{nodes_with_image[0]} already has {image_name}")
+            spread = cluster.nodes.images.get(image_name)
+            if spread is not None and (row in spread.rows) != (other in spread.rows):
+                node_name = cluster.nodes.names[row if row in spread.rows else other]
+                gap_phrases.append(f"{node_name} already has {image_name}")
         return "; ".join(gap_phrases)
 
 

@@ -12,14 +12,13 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.cluster_event import Interest
 from kschedctl.scheduler.framework.configuration.plugin_args import InterPodAffinityArgs
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.extension_points import FILTER_AND_SCORE
 from kschedctl.scheduler.framework.int64_arithmetic import min_and_max
 from kschedctl.scheduler.framework.plugin import Plugin, PreFilterResult, PreScoreResult, RowState, Scores
 from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
 from kschedctl.scheduler.framework.scoring import MAX_NODE_SCORE
 from kschedctl.scheduler.framework.status import Background, Code, Detail, Status
 from kschedctl.scheduler.framework.verdicts import Verdicts, first_failures
-from kschedctl.scheduler.framework.versions import VersionBehavior
 from kschedctl.scheduler.plugins.affinity_counts import (
     PLUGIN_NAME,
     REASON_AFFINITY,
@@ -39,9 +38,7 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
 
     spec = PluginSpec(
         name=PLUGIN_NAME,
-        points=frozenset(
-            {ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER, ExtensionPoint.PRE_SCORE, ExtensionPoint.SCORE}
-        ),
+        points=FILTER_AND_SCORE,
         args=InterPodAffinityArgs,
         reads=Reads.PODS,
         keeps_scores=False,
@@ -75,25 +72,15 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
             return PreFilterResult(skip=True, for_good=True)
         state = AffinityFilterState(
             affinity=tuple(
-                TermCounter.from_pod_count(
-                    term.topology_key, _count_matching_pods(terms.required, cluster, keeps_ns_selector), cluster
-                )
-                for term in terms.required
+                _term_counter(term.topology_key, terms.required, cluster, keeps_ns_selector) for term in terms.required
             ),
             anti_affinity=tuple(
-                TermCounter.from_pod_count(
-                    term.topology_key,
-                    _count_matching_pods((term,), cluster, keeps_ns_selector),
-                    cluster,
-                    with_match_mask=True,
-                )
+                _term_counter(term.topology_key, (term,), cluster, keeps_ns_selector, with_match_mask=True)
                 for term in terms.required_anti
             ),
             existing_anti_affinity=tuple(
-                TermCounter.from_pod_count(
-                    topology_key, existing_terms.anti(topology_key), cluster, with_match_mask=True
-                )
-                for topology_key in existing_terms.anti_affinity_keys()
+                TermCounter.from_pod_count(key, existing_terms.anti(key), cluster, with_match_mask=True)
+                for key in existing_terms.anti_affinity_keys()
             ),
             self_match=all(_term_matches_pod(term, pod, cluster, keeps_ns_selector) for term in terms.required),
             terms=terms,
@@ -115,9 +102,8 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
             has_conflict = _any_counter_matches(state.anti_affinity, len(state.affinity), rows, count_deltas)
             check_verdicts.append(Verdicts.reject(has_conflict, Code.UNSCHEDULABLE, REASON_ANTI_AFFINITY))
         if state.existing_anti_affinity:
-            has_conflict = _any_counter_matches(
-                state.existing_anti_affinity, len(state.affinity) + len(state.anti_affinity), rows, count_deltas
-            )
+            first_index = len(state.affinity) + len(state.anti_affinity)
+            has_conflict = _any_counter_matches(state.existing_anti_affinity, first_index, rows, count_deltas)
             check_verdicts.append(Verdicts.reject(has_conflict, Code.UNSCHEDULABLE, REASON_EXISTING_ANTI_AFFINITY))
         return first_failures(*check_verdicts)
 
@@ -165,28 +151,21 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
         if not (has_preferred or topology_keys):
             return PreScoreResult(skip=True, for_good=True)
         any_match = False
-        raw_scores, label_column_for = np.zeros(cluster.nodes.count, np.int64), cluster.nodes.column
+        raw_scores = np.zeros(cluster.nodes.count, np.int64)
         keeps_ns_selector = self.context.facts.terms_keep_their_namespace_selector
-        for sign, term_list in ((1, terms.preferred), (-1, terms.preferred_anti)):
-            for term in term_list:
-                counts_by_node = _count_matching_pods((term,), cluster, keeps_ns_selector).domain_sum_by_node(
-                    label_column_for(term.topology_key)
-                )
-                any_match = any_match or bool(np.count_nonzero(counts_by_node))
-                raw_scores += sign * term.weight * counts_by_node
-        for topology_key in topology_keys:
-            raw_scores += (
-                counts_by_node := existing_terms.score(
-                    topology_key, hard_weight, scans_all_nodes=has_preferred
-                ).domain_sum_by_node(label_column_for(topology_key))
-            )
+        for sign, term in _signed_preferred_terms(terms):
+            pod_count = _count_matching_pods((term,), cluster, keeps_ns_selector)
+            counts_by_node = pod_count.domain_sum_by_node(cluster.nodes.column(term.topology_key))
+            any_match = any_match or bool(np.count_nonzero(counts_by_node))
+            raw_scores += sign * term.weight * counts_by_node
+        for key in topology_keys:
+            column = cluster.nodes.column(key)
+            weights = existing_terms.score(key, hard_weight, scans_all_nodes=has_preferred).domain_sum_by_node(column)
+            raw_scores += weights
+            any_match = any_match or bool(weights.any())
             if not any_match:
-                any_match = bool(
-                    counts_by_node.any()
-                    or existing_terms.scoring_term_counts(topology_key, hard_weight, scans_all_nodes=has_preferred)
-                    .domain_sum_by_node(label_column_for(topology_key))
-                    .any()
-                )
+                term_counts = existing_terms.scoring_term_counts(key, hard_weight, scans_all_nodes=has_preferred)
+                any_match = bool(term_counts.domain_sum_by_node(column).any())
         return PreScoreResult(raw_scores, skip=not any_match)
 
     def score(self, state: Ints, rows: Rows) -> Scores:
@@ -227,36 +206,28 @@ class InterPodAffinity(Plugin[AffinityFilterState, Ints]):
             hard_weight = self.context.args.hard_pod_affinity_weight
             existing_terms = cluster.extension(ExistingTerms, ExistingTerms).matching(pod)
             score_counters = [
-                TermCounter.from_pod_count(
-                    topology_key, existing_terms.score(topology_key, hard_weight, scans_all_nodes=True), cluster
-                )
-                for topology_key in existing_terms.preferred_keys(hard_weight)
+                TermCounter.from_pod_count(key, existing_terms.score(key, hard_weight, scans_all_nodes=True), cluster)
+                for key in existing_terms.preferred_keys(hard_weight)
             ]
-            version_behavior = self.context.facts
-            preferred_counters = _preferred_term_counters(pod.pod_class.terms, cluster, version_behavior)
-            keeps_ns_selector = version_behavior.terms_keep_their_namespace_selector
-            background_tables += score_backgrounds(
-                preferred_counters, score_counters, existing_terms, cluster, keeps_ns_selector
-            )
+            keeps_selector = self.context.facts.terms_keep_their_namespace_selector
+            preferred = [
+                (sign, term, _term_counter(term.topology_key, (term,), cluster, keeps_selector))
+                for sign, term in _signed_preferred_terms(pod.pod_class.terms)
+            ]
+            background_tables += score_backgrounds(preferred, score_counters, existing_terms, cluster, keeps_selector)
         return tuple(background_tables)
 
 
-def _preferred_term_counters(
-    terms: AffinityTerms, cluster: ClusterState, version_behavior: VersionBehavior
-) -> list[tuple[int, AffinityTerm, TermCounter]]:
-    """Return the pod's preferred terms, each with the sign of its weight and its match counts."""
-    signed_terms = [(1, term) for term in terms.preferred] + [(-1, term) for term in terms.preferred_anti]
-    keeps_ns_selector = version_behavior.terms_keep_their_namespace_selector
-    return [
-        (
-            sign,
-            term,
-            TermCounter.from_pod_count(
-                term.topology_key, _count_matching_pods((term,), cluster, keeps_ns_selector), cluster
-            ),
-        )
-        for sign, term in signed_terms
-    ]
+def _signed_preferred_terms(terms: AffinityTerms) -> list[tuple[int, AffinityTerm]]:
+    """Return the pod's preferred terms, each with the sign of its weight."""
+    return [(1, term) for term in terms.preferred] + [(-1, term) for term in terms.preferred_anti]
+
+
+def _term_counter(
+    key: str, terms: tuple[AffinityTerm, ...], cluster: ClusterState, keeps_selector: bool, with_match_mask: bool = False
+) -> TermCounter:
+    pod_count = _count_matching_pods(terms, cluster, keeps_selector)
+    return TermCounter.from_pod_count(key, pod_count, cluster, with_match_mask=with_match_mask)
 
 
 def _count_matching_pods(terms: tuple[AffinityTerm, ...], cluster: ClusterState, keeps_ns_selector: bool) -> PodCount:
@@ -266,9 +237,9 @@ def _count_matching_pods(terms: tuple[AffinityTerm, ...], cluster: ClusterState,
         namespaces_for, classes = (TermNamespaces.for_cluster(cluster).effective_namespaces, cluster.pods.classes)
         first_term_classes, *other_term_classes = [
             classes.matching_indexes(
-                affinity_term.selector, namespaces_for(affinity_term, keeps_selector=keeps_ns_selector), first_class
+                term.selector, namespaces_for(term, keeps_selector=keeps_ns_selector), first_class
             )
-            for affinity_term in terms
+            for term in terms
         ]
         return dict.fromkeys(set(first_term_classes).intersection(*other_term_classes), 1)
 

@@ -24,7 +24,7 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.cluster_event import Interest
 from kschedctl.scheduler.framework.configuration.plugin_args import NodeAffinityArgs
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.extension_points import FILTER_AND_SCORE
 from kschedctl.scheduler.framework.normalize_score import default_normalize_score
 from kschedctl.scheduler.framework.plugin import Plugin, PluginContext, PreFilterResult, PreScoreResult, Scores
 from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
@@ -55,9 +55,7 @@ class NodeAffinity(Plugin[_PreFilterState, npt.NDArray[np.int64]]):
 
     spec = PluginSpec(
         name="NodeAffinity",
-        points=frozenset(
-            {ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER, ExtensionPoint.PRE_SCORE, ExtensionPoint.SCORE}
-        ),
+        points=FILTER_AND_SCORE,
         args=NodeAffinityArgs,
         reads=Reads.NODES,
         keeps_scores=False,
@@ -153,16 +151,8 @@ class NodeAffinity(Plugin[_PreFilterState, npt.NDArray[np.int64]]):
         labels, node_name = rows.node(row).metadata.labels, rows.node(row).name
         if not state.enforced[rows.index[row]]:
             assert self._added_required is not None
-            detail_subject, detail_text = added_affinity_mismatch(self._added_required, labels, node_name)
-            return (
-                Detail(
-                    self.name,
-                    REASON_ENFORCED,
-                    detail_subject,
-                    detail_text,
-                    cause=Cause(CauseCode.PROFILE_NODE_AFFINITY),
-                ),
-            )
+            subject, text = added_affinity_mismatch(self._added_required, labels, node_name)
+            return (Detail(self.name, REASON_ENFORCED, subject, text, cause=Cause(CauseCode.PROFILE_NODE_AFFINITY)),)
         return tuple(
             Detail(self.name, REASON_POD_AFFINITY_MISMATCH, mismatch.subject, mismatch.text, cause=mismatch.cause)
             for mismatch in label_mismatches(state.spec, labels, node_name)
@@ -188,9 +178,7 @@ def _named_nodes(terms: tuple[NodeSelectorTerm, ...]) -> frozenset[str] | None:
     node_names: set[str] = set()
     for term in terms:
         name_sets = [
-            set(field_requirement.values)
-            for field_requirement in term.match_fields
-            if field_requirement.key == "metadata.name" and field_requirement.operator == "In"
+            set(field.values) for field in term.match_fields if field.key == "metadata.name" and field.operator == "In"
         ]
         if not name_sets:
             return None

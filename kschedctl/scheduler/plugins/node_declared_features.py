@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import numpy as np
 
-from kschedctl.objects.node import Node
 from kschedctl.objects.pod import PodSpec
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -64,19 +63,15 @@ class NodeDeclaredFeatures(Plugin[tuple[str, ...], None]):
             features: self._first_missing_feature(state, features) is not None
             for features in {node.status.declared_features for node in nodes}
         }
-        lacks_feature = np.fromiter(
-            (lacks_by_features[row_node.status.declared_features] for row_node in nodes), bool, len(nodes)
-        )
+        lacks_feature = np.array([lacks_by_features[node.status.declared_features] for node in nodes], bool)
         return Verdicts.reject(rows.column(lacks_feature), Code.UNRESOLVABLE, self._rejection_reason(state))
 
     def _first_missing_feature(self, required_names: tuple[str, ...], declared_names: tuple[str, ...]) -> str | None:
         """Return the first required feature that a node lacks, or None if it has all."""
         known_features = self.context.facts.known_features
         if known_features is None:
-            return next((feature_name for feature_name in required_names if feature_name not in declared_names), None)
-        return _first_missing_in_sorted(
-            required_names, [feature_name for feature_name in declared_names if feature_name in known_features]
-        )
+            return next((name for name in required_names if name not in declared_names), None)
+        return _first_missing_in_sorted(required_names, [name for name in declared_names if name in known_features])
 
     def _rejection_reason(self, required_names: tuple[str, ...]) -> str:
         """Return the upstream text; a version that lists features can only infer one."""
@@ -86,27 +81,18 @@ class NodeDeclaredFeatures(Plugin[tuple[str, ...], None]):
 
     def details(self, state: tuple[str, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Return the feature that is missing."""
-        node: Node = rows.node(row)
-        missing_feature = self._first_missing_feature(state, node.status.declared_features)
-        detail_text = f"The kubelet does not declare feature {missing_feature}"
-        return (
-            Detail(
-                self.name,
-                self._rejection_reason(state),
-                detail_text,
-                detail_text,
-                cause=Cause(CauseCode.NODE_FEATURE, missing_feature or ""),
-            ),
-        )
+        missing_feature = self._first_missing_feature(state, rows.node(row).status.declared_features)
+        text = f"The kubelet does not declare feature {missing_feature}"
+        cause = Cause(CauseCode.NODE_FEATURE, missing_feature or "")
+        return (Detail(self.name, self._rejection_reason(state), text, text, cause=cause),)
 
 
 def required_features(spec: PodSpec) -> frozenset[str]:
     """Return the features that a pod needs on its node."""
     needed_features = set()
     containers = (*spec.containers, *spec.init_containers)
-    if any(
-        rule.action == "RestartAllContainers" for container in containers for rule in container.restart_policy_rules
-    ):
+    restart_rules = (rule for container in containers for rule in container.restart_policy_rules)
+    if any(rule.action == "RestartAllContainers" for rule in restart_rules):
         needed_features.add(_RESTART_ALL)
     if spec.host_network and spec.host_users is False:
         needed_features.add(_USER_NAMESPACE_HOST_NETWORK)

@@ -55,9 +55,5 @@ class NodeName(Plugin[str, None]):
 
     def details(self, state: str, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Return which node the pod asks for."""
-        detail_text = f"spec.nodeName requires {state}"
-        return (
-            Detail(
-                self.name, REASON, detail_text, detail_text, cause=Cause(CauseCode.NODE_NAME, kind="Node", name=state)
-            ),
-        )
+        text = f"spec.nodeName requires {state}"
+        return (Detail(self.name, REASON, text, text, cause=Cause(CauseCode.NODE_NAME, kind="Node", name=state)),)

@@ -57,22 +57,12 @@ class NodePorts(Plugin[tuple[HostPort, ...], None]):
         """Name each conflicting port and the pod that holds it."""
         details = []
         for port in state:
-            pod_using_port = _pod_using_port(rows, row, port)
-            if pod_using_port is not None:
+            holder = _pod_using_port(rows, row, port)
+            if holder is not None:
                 port_and_protocol = f"{port[2]}/{port[1]}"
-                cause = Cause(
-                    CauseCode.HOST_PORT, port_and_protocol, "Pod", pod_using_port.namespace, pod_using_port.name
-                )
-                detail_subject = f"Host port {port_and_protocol} is in use"
-                details.append(
-                    Detail(
-                        self.name,
-                        REASON,
-                        detail_subject,
-                        f"{detail_subject} by {pod_using_port.full_name}",
-                        cause=cause,
-                    )
-                )
+                cause = Cause(CauseCode.HOST_PORT, port_and_protocol, "Pod", holder.namespace, holder.name)
+                subject = f"Host port {port_and_protocol} is in use"
+                details.append(Detail(self.name, REASON, subject, f"{subject} by {holder.full_name}", cause=cause))
         return tuple(details)
 
 

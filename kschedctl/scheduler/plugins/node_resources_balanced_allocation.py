@@ -47,37 +47,28 @@ class NodeResourcesBalancedAllocation(Plugin[None, tuple[ScoredResource, ...]]):
         self, pod: PodRecord, cluster: ClusterState, feasible: Ints
     ) -> PreScoreResult[tuple[ScoredResource, ...]]:
         """Compute the pod's request for each configured resource. Skip if all are zero."""
-        resources = tuple(
-            ScoredResource(
-                column,
-                1,
-                pod_request,
-                self._device_resources.device_counts(resource.name, cluster) if pod_request else None,
-            )
-            for resource in self.context.args.resources
-            if (column := cluster.resources.column(resource.name)) is not None
-            for pod_request in [wrap_int64(pod.pod_class.requests.get(resource.name, 0))]
-        )
+        scored = []
+        for configured in self.context.args.resources:
+            if (column := cluster.resources.column(configured.name)) is not None:
+                pod_request = wrap_int64(pod.pod_class.requests.get(configured.name, 0))
+                devices = self._device_resources.device_counts(configured.name, cluster) if pod_request else None
+                scored.append(ScoredResource(column, 1, pod_request, devices))
+        resources = tuple(scored)
         with_device_costs = self._device_resources.with_node_costs(
             resources, pod, cluster, feasible, lambda demand: demand.requests
         )
         if with_device_costs is not resources:
             return PreScoreResult(with_device_costs, reads_devices=True)
-        requests_nothing = not any(scored_resource.pod_request for scored_resource in resources)
-        return PreScoreResult(
-            resources,
-            requests_nothing,
-            reads_devices=any(scored_resource.devices is not None for scored_resource in resources),
-        )
+        requests_nothing = not any(resource.pod_request for resource in resources)
+        reads_devices = any(resource.devices is not None for resource in resources)
+        return PreScoreResult(resources, requests_nothing, reads_devices=reads_devices)
 
     def score(self, state: tuple[ScoredResource, ...], rows: Rows) -> Scores:
         """Score from 0 to 100. Versions that score the change use 50 to 100, with 75 for no change.
 
         A pod with no requests scores 0. It reaches this point only if the profile disables PreScore.
         """
-        if not any(
-            scored_resource.pod_request or scored_resource.pod_request_by_node is not None for scored_resource in state
-        ):
+        if not any(resource.pod_request or resource.pod_request_by_node is not None for resource in state):
             return np.zeros(len(rows), np.int64)
         if not self.context.facts.balance_is_relative:
             return np.asarray(_balanced_resource_scores(state, rows, (True,))[0])
@@ -92,22 +83,16 @@ def _balanced_resource_scores(state: Sequence[ScoredResource], rows: Rows, with_
     Each entry of `with_pod_variants` says whether to include the incoming pod.
     """
     scored_resources = [resource for resource in state if resource.is_scored]
-    used_fractions, has_resource_masks = (np.empty((len(scored_resources), len(with_pod_variants), len(rows))), [])
+    used_fractions = np.empty((len(scored_resources), len(with_pod_variants), len(rows)))
+    has_resource_masks = []
     for position, resource in enumerate(scored_resources):
-        allocatable_amounts, used_amounts = resource.allocatable_and_used(rows, rows.requested)
-        has_resource_masks.append(
-            has_resource := None
-            if np.count_nonzero(allocatable_amounts) == len(allocatable_amounts)
-            else allocatable_amounts != 0
-        )
-        resource_fractions = used_fractions[position]
+        allocatable, used = resource.allocatable_and_used(rows, rows.requested)
+        has_resource = None if np.count_nonzero(allocatable) == len(allocatable) else allocatable != 0
+        has_resource_masks.append(has_resource)
+        fractions = used_fractions[position]
         for variant, with_pod in enumerate(with_pod_variants):
-            resource_fractions[variant] = resource.with_pod(used_amounts, rows) if with_pod else used_amounts
-        resource_fractions /= (
-            allocatable_amounts.astype(np.float64)
-            if has_resource is None
-            else np.where(has_resource, allocatable_amounts, np.inf)
-        )
+            fractions[variant] = resource.with_pod(used, rows) if with_pod else used
+        fractions /= allocatable.astype(float) if has_resource is None else np.where(has_resource, allocatable, np.inf)
     used_fractions[used_fractions > 1.0] = 1.0
     balance_scores = (1.0 - _standard_deviation(used_fractions, has_resource_masks)) * 100.0
     balance_scores[balance_scores < _MIN_INT64] = _MIN_INT64  # out-of-range values convert to this on amd64
@@ -124,9 +109,8 @@ def _standard_deviation(used_fractions: Floats, has_resource_masks: Sequence[Mas
         used_fractions: float64 (resources, worlds, R), with 0.0 on rows that lack it.
         has_resource_masks: bool (R,) for each resource, the rows that have it, or None if all do.
     """
-    if (
-        len(has_resource_masks) == 2 and has_resource_masks[0] is None and has_resource_masks[1] is None
-    ):  # the common case, at 10% of the cost
+    if len(has_resource_masks) == 2 and has_resource_masks[0] is None and has_resource_masks[1] is None:
+        # The common case, at 10% of the cost.
         return np.asarray(np.abs((used_fractions[0] - used_fractions[1]) * 0.5))
     shape = used_fractions.shape[1:]
     has_resource = [np.ones(shape, bool) if mask is None else mask for mask in has_resource_masks]

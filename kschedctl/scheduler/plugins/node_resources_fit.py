@@ -11,14 +11,14 @@ from msgspec import Struct
 
 from kschedctl.objects.pod_requests import is_extended_resource
 from kschedctl.objects.units import format_distinct_amounts
-from kschedctl.scheduler.cache.arrays import Mask
+from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.resource_index import CPU, EPHEMERAL_STORAGE, MEMORY, ResourceIndex
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.cluster_event import Interest
 from kschedctl.scheduler.framework.configuration.plugin_args import NodeResourcesFitArgs
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.extension_points import FILTER_AND_SCORE, ExtensionPoint
 from kschedctl.scheduler.framework.placement import PlacementTrial
 from kschedctl.scheduler.framework.plugin import Plugin, PluginContext, PreFilterResult, PreScoreResult, Scores
 from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
@@ -108,15 +108,7 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
 
     spec = PluginSpec(
         name="NodeResourcesFit",
-        points=frozenset(
-            {
-                ExtensionPoint.PRE_FILTER,
-                ExtensionPoint.FILTER,
-                ExtensionPoint.PRE_SCORE,
-                ExtensionPoint.SCORE,
-                ExtensionPoint.PLACEMENT_SCORE,
-            }
-        ),
+        points=FILTER_AND_SCORE | {ExtensionPoint.PLACEMENT_SCORE},
         args=NodeResourcesFitArgs,
         reads=Reads.USAGE,
         judges_deferred_pods=True,
@@ -153,23 +145,15 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[tuple[_ResourceRequest, ...]]:
         """Compute the pod's requests from its spec alone. This never rejects the pod."""
-        resource_amounts = {
-            resource_name: max(0, amount) for resource_name, amount in pod.pod_class.demand.spec_requests.items()
-        }
-        dra_resources = self._device_resources.delegated_to_dra(resource_amounts, cluster)
-        node_row, already_counted, resizing_uid = self._resize_context(pod, cluster)
+        amounts = {name: max(0, amount) for name, amount in pod.pod_class.demand.spec_requests.items()}
+        dra_resources = self._device_resources.delegated_to_dra(amounts, cluster)
+        row, counted, resizing_uid = self._resize_context(pod, cluster)
         requests = [
             _ResourceRequest(
-                resource_name,
-                column,
-                resource_amounts[resource_name],
-                resource_name in dra_resources,
-                node_row,
-                already_counted.get(resource_name, 0),
-                resizing_uid,
+                name, column, amounts[name], name in dra_resources, row, counted.get(name, 0), resizing_uid
             )
-            for resource_name in _ordered_resource_names(cluster.resources, resource_amounts)
-            if resource_amounts[resource_name] and (column := cluster.resources.column(resource_name)) is not None
+            for name in _ordered_resource_names(cluster.resources, amounts)
+            if amounts[name] and (column := cluster.resources.column(name)) is not None
         ]
         return PreFilterResult(tuple(request for request in requests if not self._is_ignored(request.name)))
 
@@ -199,9 +183,8 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         allocatable = rows.allocatable
         for request in state:
             allocatable_amount = allocatable[:, request.column]
-            is_insufficient = self._is_insufficient(
-                request, allocatable_amount, request.used_by_others(rows), rows.cluster, rows.index
-            )
+            requested = request.used_by_others(rows)
+            is_insufficient = self._is_insufficient(request, allocatable_amount, requested, rows.cluster, rows.index)
             if np.count_nonzero(is_insufficient):
                 reasons.append((is_insufficient, f"Insufficient {request.name}"))
                 failed_rows = failed_rows | is_insufficient
@@ -215,20 +198,13 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         return Verdicts(codes, tuple(reasons))
 
     def _is_insufficient(
-        self,
-        request: _ResourceRequest,
-        allocatable_amount: npt.NDArray[np.int64],
-        requested: npt.NDArray[np.int64],
-        cluster: ClusterState,
-        nodes: npt.NDArray[np.int64],
+        self, request: _ResourceRequest, allocatable: Ints, requested: Ints, cluster: ClusterState, nodes: Ints
     ) -> Mask:
         """Return the rows that are short of a resource that devices cannot provide instead, bool (R,)."""
-        is_insufficient = request.additional_amount(nodes) > allocatable_amount - requested
+        is_insufficient = request.additional_amount(nodes) > allocatable - requested
         if not request.delegated_to_dra:
             return is_insufficient
-        return is_insufficient & self._device_resources.nodes_providing(
-            request.name, allocatable_amount, cluster, nodes
-        )
+        return is_insufficient & self._device_resources.nodes_providing(request.name, allocatable, cluster, nodes)
 
     def pre_score(
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
@@ -247,10 +223,7 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         state = self._device_resources.with_node_costs(
             tuple(resources), pod, cluster, feasible, lambda demand: scored_requests(demand, version_behavior)
         )
-        reads_devices = any(
-            scored_resource.devices is not None or scored_resource.pod_request_by_node is not None
-            for scored_resource in state
-        )
+        reads_devices = any(scored.devices is not None or scored.pod_request_by_node is not None for scored in state)
         return PreScoreResult(state, reads_devices=reads_devices)
 
     def score(self, state: tuple[ScoredResource, ...], rows: Rows) -> Scores:
@@ -267,11 +240,9 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         """Compare the two nodes' utilization of the scored resources."""
         state = self.pre_score(pod, cluster, feasible).state
         assert state is not None
-        strategy, utilization_gap = (self._scoring_strategy.type, utilization_score_gap(state, row, other, cluster))
-        return (
-            utilization_gap
-            and f"{strategy} {_STRATEGY_DESCRIPTIONS.get(strategy, 'scores by its shape')}; {utilization_gap}"
-        )
+        strategy = self._scoring_strategy.type
+        gap = utilization_score_gap(state, row, other, cluster)
+        return gap and f"{strategy} {_STRATEGY_DESCRIPTIONS.get(strategy, 'scores by its shape')}; {gap}"
 
     def details(self, state: tuple[_ResourceRequest, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
         """Report the requested, free and allocatable amount of each insufficient resource."""
@@ -289,11 +260,9 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         columns = [_is_at_pod_limit(state, rows)[index], allowed_pods - pod_counts, allowed_pods]
         allocatable = rows.allocatable
         for request in state:
-            allocatable_amount, requested = (allocatable[index, request.column], request.used_by_others(rows)[index])
-            is_insufficient = self._is_insufficient(
-                request, allocatable_amount, requested, rows.cluster, rows.index[index]
-            )
-            columns += [is_insufficient, allocatable_amount - requested, allocatable_amount]
+            total, requested = allocatable[index, request.column], request.used_by_others(rows)[index]
+            is_insufficient = self._is_insufficient(request, total, requested, rows.cluster, rows.index[index])
+            columns += [is_insufficient, total - requested, total]
         is_reported = np.repeat(np.array(columns[::3], bool), 3, axis=0)
         return np.where(is_reported, np.array(columns, np.int64), 0)
 
@@ -316,40 +285,22 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         """Yield details from `(is short, free, allocatable)` triples: pods first, then each resource."""
         at_pod_limit, free_slots, allowed_pods, *resource_amounts = row_amounts
         if at_pod_limit:
-            detail_text = f"Too many pods: node has {allowed_pods - free_slots}, limit is {allowed_pods}"
-            yield Detail(
-                self.name,
-                TOO_MANY_PODS,
-                "pods",
-                detail_text,
-                1,
-                free_slots,
-                allowed_pods,
-                Cause(CauseCode.TOO_MANY_PODS, "pods"),
-            )
+            text = f"Too many pods: node has {allowed_pods - free_slots}, limit is {allowed_pods}"
+            cause = Cause(CauseCode.TOO_MANY_PODS, "pods")
+            yield Detail(self.name, TOO_MANY_PODS, "pods", text, 1, free_slots, allowed_pods, cause)
         for position, request in enumerate(state):
-            is_insufficient, free_amount, allocatable_amount = resource_amounts[3 * position : 3 * position + 3]
-            if is_insufficient:
-                request_text, free_text, total_text = format_distinct_amounts(
-                    request.name, (request.amount, abs(free_amount), allocatable_amount)
-                )
-                detail_text = f"Insufficient {request.name}: requests {request_text}, {free_text} of {total_text} free"
-                if free_amount < 0:
-                    detail_text = (
-                        f"Insufficient {request.name}: requests {request_text}, 0 of "
-                        f"{total_text} free (overcommitted by {free_text})"
-                    )
-                cause = Cause(CauseCode.INSUFFICIENT_RESOURCE, request.name)
-                yield Detail(
-                    self.name,
-                    f"Insufficient {request.name}",
-                    request.name,
-                    detail_text,
-                    request.amount,
-                    free_amount,
-                    allocatable_amount,
-                    cause,
-                )
+            is_insufficient, free, total = resource_amounts[3 * position : 3 * position + 3]
+            if not is_insufficient:
+                continue
+            request_text, free_text, total_text = format_distinct_amounts(
+                request.name, (request.amount, abs(free), total)
+            )
+            reason = f"Insufficient {request.name}"
+            text = f"{reason}: requests {request_text}, {free_text} of {total_text} free"
+            if free < 0:
+                text = f"{reason}: requests {request_text}, 0 of {total_text} free (overcommitted by {free_text})"
+            cause = Cause(CauseCode.INSUFFICIENT_RESOURCE, request.name)
+            yield Detail(self.name, reason, request.name, text, request.amount, free, total, cause)
 
 
 def _is_at_pod_limit(state: tuple[_ResourceRequest, ...], rows: Rows) -> Mask:
@@ -361,6 +312,5 @@ def _is_at_pod_limit(state: tuple[_ResourceRequest, ...], rows: Rows) -> Mask:
 def _ordered_resource_names(resources: ResourceIndex, resource_amounts: dict[str, int]) -> list[str]:
     """Order cpu, memory and ephemeral-storage first, then the rest by name (random upstream)."""
     standard_names = [resources.names[c] for c in (CPU, MEMORY, EPHEMERAL_STORAGE)]
-    return [resource_name for resource_name in standard_names if resource_name in resource_amounts] + sorted(
-        resource_name for resource_name in resource_amounts if resource_name not in standard_names
-    )
+    other_names = sorted(name for name in resource_amounts if name not in standard_names)
+    return [name for name in standard_names if name in resource_amounts] + other_names

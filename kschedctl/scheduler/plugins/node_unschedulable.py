@@ -42,16 +42,14 @@ class NodeUnschedulable(Plugin[bool, None]):
         """Requeue on uncordoned nodes and new tolerations."""
         from kschedctl.scheduler.plugins.queueing_hints.nodes import cordon_interests
 
-        return cordon_interests(
-            _UNSCHEDULABLE_TAINT, comparison_operators=self.context.gates.enabled("TaintTolerationComparisonOperators")
-        )
+        allow_comparison = self.context.gates.enabled("TaintTolerationComparisonOperators")
+        return cordon_interests(_UNSCHEDULABLE_TAINT, comparison_operators=allow_comparison)
 
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[bool]:
         """Determine whether the pod may go to cordoned nodes."""
         allow_comparison = self.context.gates.enabled("TaintTolerationComparisonOperators")
-        return PreFilterResult(
-            is_tolerated(pod.pod.spec.tolerations, _UNSCHEDULABLE_TAINT, allow_comparison=allow_comparison)
-        )
+        tolerations = pod.pod.spec.tolerations
+        return PreFilterResult(is_tolerated(tolerations, _UNSCHEDULABLE_TAINT, allow_comparison=allow_comparison))
 
     def filter(self, state: bool, rows: Rows) -> Verdicts:
         """Reject cordoned rows."""

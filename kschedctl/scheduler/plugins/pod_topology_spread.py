@@ -16,7 +16,7 @@ from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cache.topology_domains import domain_values_by_node
 from kschedctl.scheduler.framework.cluster_event import Interest
 from kschedctl.scheduler.framework.configuration.plugin_args import PodTopologySpreadArgs
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.extension_points import FILTER_AND_SCORE
 from kschedctl.scheduler.framework.int64_arithmetic import min_and_max
 from kschedctl.scheduler.framework.plugin import (
     Plugin,
@@ -31,7 +31,12 @@ from kschedctl.scheduler.framework.scoring import MAX_NODE_SCORE
 from kschedctl.scheduler.framework.status import Background, Code, Detail, Status
 from kschedctl.scheduler.framework.verdicts import Verdicts, first_failures
 from kschedctl.scheduler.plugins.signatures import SignatureFragments
-from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE, ConstraintBuilder, SpreadConstraint
+from kschedctl.scheduler.plugins.spread_constraints import (
+    DO_NOT_SCHEDULE,
+    ConstraintBuilder,
+    FilterTopology,
+    SpreadConstraint,
+)
 from kschedctl.scheduler.plugins.spread_counts import (
     PLUGIN_NAME,
     REASON_MISSING_LABEL,
@@ -48,9 +53,7 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
 
     spec = PluginSpec(
         name=PLUGIN_NAME,
-        points=frozenset(
-            {ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER, ExtensionPoint.PRE_SCORE, ExtensionPoint.SCORE}
-        ),
+        points=FILTER_AND_SCORE,
         args=PodTopologySpreadArgs,
         reads=Reads.PODS,
         keeps_scores=False,
@@ -86,13 +89,8 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
             return PreFilterResult(status=Status(Code.ERROR, (error_message,)))
         if topology is None:
             return PreFilterResult(skip=True, for_good=True)
-        per_constraint = zip(topology.constraints, topology.eligible, topology.domains, strict=True)
-        return PreFilterResult(
-            tuple(
-                _count_hard_constraint(constraint, eligible_nodes, domains, topology.has_all_keys, pod, cluster)
-                for constraint, eligible_nodes, domains in per_constraint
-            )
-        )
+        hard_counts = [_count_hard_constraint(topology, i, pod, cluster) for i in range(len(topology.constraints))]
+        return PreFilterResult(tuple(hard_counts))
 
     def filter(self, state: tuple[HardConstraintCounts, ...], rows: Rows) -> Verdicts:
         """Check each constraint in order: the node must have the label and stay within maxSkew."""
@@ -153,18 +151,12 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
             constraint_scores += float(soft_counts.constraint.max_skew - 1)
             may_be_negative |= soft_counts.constraint.max_skew < 1
             column = soft_counts.constraint.column
-            raw_scores += (
-                constraint_scores
-                if column.is_on_every_node
-                else np.where(rows.column(column.codes) >= 0, constraint_scores, 0.0)
-            )
+            if not column.is_on_every_node:
+                constraint_scores = np.where(rows.column(column.codes) >= 0, constraint_scores, 0.0)
+            raw_scores += constraint_scores
         raw_scores += np.copysign(0.5, raw_scores) if may_be_negative else 0.5
-        rounded_scores: Scores = raw_scores.astype(np.int64)
-        return (
-            np.where(rows.column(state.ignored_nodes), 0, rounded_scores)
-            if state.has_ignored_nodes
-            else rounded_scores
-        )
+        scores: Scores = raw_scores.astype(np.int64)
+        return np.where(rows.column(state.ignored_nodes), 0, scores) if state.has_ignored_nodes else scores
 
     def normalize(self, state: SpreadScoreState, scores: Scores, feasible: Ints) -> Scores:
         """Invert and scale scores so that the best is 100. Ignored nodes get 0."""
@@ -219,34 +211,24 @@ class PodTopologySpread(Plugin[tuple[HardConstraintCounts, ...], SpreadScoreStat
         from kschedctl.scheduler.plugins.explanations.spread import hard_constraint_table, soft_constraint_tables
 
         tolerated_nodes = self._constraint_builder.tolerated_nodes(pod, cluster)
-        background_tables = [
-            hard_constraint_table(hard_counts, pod, cluster, tolerated_nodes) for hard_counts in state or ()
-        ]
-        if feasible is not None:
-            pre_score_result = self.pre_score(pod, cluster, feasible)
-            if pre_score_result.state is not None:
-                background_tables += soft_constraint_tables(pre_score_result.state, pod, cluster)
-        return tuple(background_tables)
+        tables = [hard_constraint_table(hard_counts, pod, cluster, tolerated_nodes) for hard_counts in state or ()]
+        if feasible is not None and (score_state := self.pre_score(pod, cluster, feasible).state) is not None:
+            tables += soft_constraint_tables(score_state, pod, cluster)
+        return tuple(tables)
 
 
 def _count_hard_constraint(
-    constraint: SpreadConstraint,
-    eligible_nodes: Mask,
-    domains: Mask,
-    has_all_keys: Mask,
-    pod: PodRecord,
-    cluster: ClusterState,
+    topology: FilterTopology, index: int, pod: PodRecord, cluster: ClusterState
 ) -> HardConstraintCounts:
+    constraint, eligible, domains = topology.constraints[index], topology.eligible[index], topology.domains[index]
     pods = constraint.pods(pod, cluster)
     counts_nothing = constraint.counts_nothing
     return HardConstraintCounts(
         constraint=constraint,
-        counts=np.zeros(len(domains), np.int64)
-        if counts_nothing
-        else pods.by_domain(constraint.column, eligible_nodes),
+        counts=np.zeros(len(domains), np.int64) if counts_nothing else pods.by_domain(constraint.column, eligible),
         eligible_domains=domains,
-        has_all_keys=has_all_keys,
-        eligible=eligible_nodes,
+        has_all_keys=topology.has_all_keys,
+        eligible=eligible,
         weights=pods.weights,
         self_match=int(constraint.selector.matches(pod.pod.labels)),
     )

@@ -18,10 +18,6 @@ class PrioritySort(Plugin[None, None]):
 
     def queue_order(self, pod: PodRecord, cluster: ClusterState) -> tuple[int]:
         """Return the negated priority."""
-        if pod.pod.spec.scheduling_group is not None and self._queues_groups_as_one:
+        if pod.pod.spec.scheduling_group is not None and self.context.gates.group_cycle is GroupCycle.OF_GROUPS:
             return (-effective_priority(cluster, pod),)
         return (-pod.priority,)
-
-    @property
-    def _queues_groups_as_one(self) -> bool:
-        return self.context.gates.group_cycle is GroupCycle.OF_GROUPS

@@ -54,9 +54,8 @@ ARRAY_OPS: Final = Arithmetic(np.minimum, np.floor, np.array(0.5), np.array(1.0)
 def _balance_score(cpu: Any, memory: Any, arithmetic: Arithmetic) -> Any:
     """Score two utilization fractions. The order of the operations is upstream's, and decides the last bit."""
     minimum, unity = arithmetic.minimum, arithmetic.unity
-    return arithmetic.floor(
-        (unity - abs(minimum(cpu, unity) - minimum(memory, unity)) * arithmetic.half) * arithmetic.hundred
-    )
+    difference = abs(minimum(cpu, unity) - minimum(memory, unity))
+    return arithmetic.floor((unity - difference * arithmetic.half) * arithmetic.hundred)
 
 
 def _node_terms(allocatable: Any, requested: Any, non_zero: Any, free_pods: Any, arithmetic: Arithmetic) -> list[Any]:
@@ -116,13 +115,11 @@ class ResourceTable:
         self._generation, self._resource_count = nodes.generation, len(cluster.resources.names)
         self._move_cursor = cluster.changes.cursor()
         self.is_exact = bool(nodes.count and allocatable[:, : MEMORY + 1].all()) and all(
-            resource_amounts.view(np.uint64).max() < _MAX_EXACT
-            for resource_amounts in (allocatable, requested, non_zero)
+            amounts.view(np.uint64).max() < _MAX_EXACT for amounts in (allocatable, requested, non_zero)
         )
         if self.is_exact:
-            terms = _node_terms(
-                allocatable.T, requested.T, non_zero.T, nodes.allowed_pods - usage.pod_count, ARRAY_OPS
-            )
+            free_pods = nodes.allowed_pods - usage.pod_count
+            terms = _node_terms(allocatable.T, requested.T, non_zero.T, free_pods, ARRAY_OPS)
             self.terms: Floats = np.array(terms, np.float64)
             self.columns = list(self.terms)
 
@@ -166,27 +163,21 @@ class ResourceFormula(Struct, frozen=True, dict=True):
         cls, filters: Sequence[tuple[AnyPlugin, Any]], scorers: Sequence[tuple[AnyPlugin, int, Any]]
     ) -> ResourceFormula | None:
         """Return the formula for these plugins and states, or None if it does not cover them."""
-        scoring_by_plugin = {
+        scoring = {
             type(plugin): _scored_cpu_and_memory(weight, state)
             for plugin, weight, state in scorers
-            if _is_supported_plugin(plugin)
+            if type(plugin) in (NodeResourcesFit, NodeResourcesBalancedAllocation)  # a subclass may differ
         }
-        fit_scoring = scoring_by_plugin.get(NodeResourcesFit)
-        if (
-            len(filters) != 1
-            or fit_scoring is None
-            or len(scoring_by_plugin) < len(scorers)
-            or None in scoring_by_plugin.values()
-        ):
+        fit_scoring = scoring.get(NodeResourcesFit)
+        if len(filters) != 1 or fit_scoring is None or len(scoring) < len(scorers) or None in scoring.values():
             return None
         ((plugin, requests),) = filters
-        if type(plugin) is not NodeResourcesFit or any(
-            resource_request.delegated_to_dra or resource_request.current_node_row >= 0
-            for resource_request in requests
-        ):
+        if type(plugin) is not NodeResourcesFit:
+            return None
+        if any(request.delegated_to_dra or request.current_node_row >= 0 for request in requests):
             return None
         strategy = plugin.context.args.scoring_strategy.type
-        balanced_scoring = scoring_by_plugin.get(NodeResourcesBalancedAllocation)
+        balanced_scoring = scoring.get(NodeResourcesBalancedAllocation)
         if strategy not in ("LeastAllocated", "MostAllocated"):
             return None
         return cls(
@@ -199,12 +190,10 @@ class ResourceFormula(Struct, frozen=True, dict=True):
 
     @cached_property
     def _as_arrays(self) -> tuple[Any, Any, Any]:
-        """`requests`, `fit_scoring` and `balanced_scoring` with their amounts as 0-d arrays; see `Arithmetic`."""
-        formula_terms = (*self.requests, self.fit, self.balanced)
-        *requests, fit_scoring, balanced_scoring = (
-            formula_term and (formula_term[0], *map(np.array, formula_term[1:])) for formula_term in formula_terms
-        )
-        return requests, fit_scoring, balanced_scoring
+        """`requests`, `fit` and `balanced` with their amounts as 0-d arrays; see `Arithmetic`."""
+        terms = (*self.requests, self.fit, self.balanced)
+        *requests, fit, balanced = (term and (term[0], *map(np.array, term[1:])) for term in terms)
+        return requests, fit, balanced
 
     def evaluate(self, terms: Any, arithmetic: Arithmetic) -> tuple[Any, Any]:
         """Return whether the pod fits, and its weighted score, from the terms of one node or of many."""
@@ -220,10 +209,9 @@ class ResourceFormula(Struct, frozen=True, dict=True):
         memory_numerator = arithmetic.minimum(scored_memory + added_memory, memory)
         if not self.is_most_allocated:
             cpu_numerator, memory_numerator = cpu - cpu_numerator, memory - memory_numerator
-        total_score = floor(
-            (floor(cpu_numerator * arithmetic.hundred / cpu) + floor(memory_numerator * arithmetic.hundred / memory))
-            * arithmetic.half
-        )
+        cpu_score = floor(cpu_numerator * arithmetic.hundred / cpu)
+        memory_score = floor(memory_numerator * arithmetic.hundred / memory)
+        total_score = floor((cpu_score + memory_score) * arithmetic.half)
         if weight != 1:
             total_score *= weight
         if balanced_scoring is not None:
@@ -233,10 +221,6 @@ class ResourceFormula(Struct, frozen=True, dict=True):
                 score = floor((score - balance_offset) * arithmetic.half)
             total_score += score if weight == 1 else weight * score
         return has_capacity, total_score
-
-
-def _is_supported_plugin(plugin: AnyPlugin) -> bool:
-    return type(plugin) in (NodeResourcesFit, NodeResourcesBalancedAllocation)  # a subclass may differ
 
 
 def _scored_cpu_and_memory(weight: int, state: Sequence[ScoredResource]) -> tuple[int, float, float] | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import pairwise
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -66,21 +67,17 @@ class ScoredResource(Struct, frozen=True):
     def with_pod(self, used_amounts: Ints, rows: Rows) -> Ints:
         """Add the incoming pod to each row's usage, int64 (R,)."""
         pod_request = self.pod_request if self.pod_request_by_node is None else self.pod_request_by_node[rows.index]
-        return (
-            saturating_add(used_amounts, pod_request)
-            if rows.cluster.resources.may_saturate
-            else used_amounts + pod_request
-        )
+        if rows.cluster.resources.may_saturate:
+            return saturating_add(used_amounts, pod_request)
+        return used_amounts + pod_request
 
 
 def _percent(partial_amounts: Ints, allocatable_amounts: Ints, rows: Rows) -> Ints:
     """Return `part * 100 / total`, rounded down. Versions that saturate keep it exact and within 0 to 100."""
     if not rows.cluster.resources.may_saturate:
         return truncated_divide(partial_amounts * MAX_NODE_SCORE, allocatable_amounts)
-    exact_percent = np.clip(
-        partial_amounts.astype(object) * MAX_NODE_SCORE // allocatable_amounts.astype(object), 0, MAX_NODE_SCORE
-    )
-    return np.where(allocatable_amounts > 0, exact_percent, 0).astype(np.int64)
+    exact_percent = partial_amounts.astype(object) * MAX_NODE_SCORE // allocatable_amounts.astype(object)
+    return np.where(allocatable_amounts > 0, np.clip(exact_percent, 0, MAX_NODE_SCORE), 0).astype(np.int64)
 
 
 class ScoredAmounts(Struct, frozen=True):
@@ -104,15 +101,11 @@ class ScoredAmounts(Struct, frozen=True):
     def for_rows(cls, state: Sequence[ScoredResource], rows: Rows) -> ScoredAmounts:
         """Collect the amounts for `rows`."""
         scored_resources = [resource for resource in state if resource.is_scored]
-        scored_amounts = np.array(
-            [
-                scored_resource.allocatable_and_used(
-                    rows, rows.non_zero if scored_resource.column in (CPU, MEMORY) else rows.requested
-                )
-                for scored_resource in scored_resources
-            ],
-            np.int64,
-        ).reshape(len(scored_resources), 2, len(rows))
+        amounts = [
+            resource.allocatable_and_used(rows, rows.non_zero if resource.column in (CPU, MEMORY) else rows.requested)
+            for resource in scored_resources
+        ]
+        scored_amounts = np.array(amounts, np.int64).reshape(len(scored_resources), 2, len(rows))
         weights = np.array([resource.weight for resource in scored_resources], np.int64)[:, None]
         allocatable_amounts = scored_amounts[:, 0]
         has_resource = allocatable_amounts != 0
@@ -146,9 +139,8 @@ def _weighted_mean_percent(state: Sequence[ScoredResource], rows: Rows, *, free:
     for resource in state:
         if not resource.is_scored:
             continue
-        allocatable_amounts, used_amounts = resource.allocatable_and_used(
-            rows, rows.non_zero if resource.column in (CPU, MEMORY) else rows.requested
-        )
+        usage = rows.non_zero if resource.column in (CPU, MEMORY) else rows.requested
+        allocatable_amounts, used_amounts = resource.allocatable_and_used(rows, usage)
         weight: Ints | int = resource.weight
         if np.count_nonzero(allocatable_amounts) < len(allocatable_amounts):
             weight = np.where(allocatable_amounts, weight, 0)
@@ -167,12 +159,10 @@ def requested_to_capacity_ratio(state: Sequence[ScoredResource], rows: Rows, str
     """
     assert strategy.requested_to_capacity_ratio is not None
     shape = [(point.utilization, point.score * _SHAPE_SCALE) for point in strategy.requested_to_capacity_ratio.shape]
-    scored_amounts = ScoredAmounts.for_rows(state, rows)
-    utilization = _percent(scored_amounts.used, scored_amounts.total, rows)
-    scores = broken_linear_function(
-        shape, np.where(scored_amounts.used > scored_amounts.total, MAX_NODE_SCORE, utilization)
-    )
-    weighted_score_sum, weight_sum = scored_amounts.weighted_sums(scores, scored_amounts.has_resource & (scores > 0))
+    amounts = ScoredAmounts.for_rows(state, rows)
+    utilization = _percent(amounts.used, amounts.total, rows)
+    scores = broken_linear_function(shape, np.where(amounts.used > amounts.total, MAX_NODE_SCORE, utilization))
+    weighted_score_sum, weight_sum = amounts.weighted_sums(scores, amounts.has_resource & (scores > 0))
     mean_score = weighted_score_sum.astype(np.float64) / np.where(weight_sum == 0, 1, weight_sum)
     return np.where(weight_sum == 0, 0, np.floor(mean_score + 0.5)).astype(np.int64)
 
@@ -181,13 +171,9 @@ def broken_linear_function(shape: Sequence[tuple[int, int]], utilizations: Ints)
     """Evaluate a piecewise linear function with truncating division (upstream `BuildBrokenLinearFunction`)."""
     shape_scores = np.full(utilizations.shape, shape[-1][1], np.int64)
     # Iterate right to left, so that each point ends up with the first segment that covers it.
-    for (left_utilization, left_score), (right_utilization, right_score) in zip(
-        reversed(shape[:-1]), reversed(shape[1:]), strict=True
-    ):
-        interpolated_scores = left_score + truncated_divide(
-            (right_score - left_score) * (utilizations - left_utilization), right_utilization - left_utilization
-        )
-        shape_scores = np.where(utilizations <= right_utilization, interpolated_scores, shape_scores)
+    for (left, left_score), (right, right_score) in reversed(list(pairwise(shape))):
+        increase = truncated_divide((right_score - left_score) * (utilizations - left), right - left)
+        shape_scores = np.where(utilizations <= right, left_score + increase, shape_scores)
     return np.where(utilizations <= shape[0][0], shape[0][1], shape_scores)
 
 

@@ -32,14 +32,8 @@ def volumes_signature(pod: PodRecord) -> SignatureFragments:
 
 def requests_signature(spec: PodSpec) -> SignatureFragments:
     """Return the nonzero requests in scheduler units."""
-    requests = pod_requests(spec)
-    request_amounts = {
-        resource_name: wrap_int64(to_resource_units(resource_name, amount))
-        for resource_name, amount in requests.items()
-    }
-    return {
-        "Resources": {resource_name: amount for resource_name, amount in sorted(request_amounts.items()) if amount}
-    }
+    amounts = {name: wrap_int64(to_resource_units(name, amount)) for name, amount in pod_requests(spec).items()}
+    return {"Resources": {name: amount for name, amount in sorted(amounts.items()) if amount}}
 
 
 def node_affinity_signature(spec: PodSpec) -> SignatureFragments:

@@ -97,12 +97,10 @@ class FilterTopology(Struct, frozen=True, eq=False):
     def build(cls, constraints: tuple[SpreadConstraint, ...], nodes: PresentNodes) -> FilterTopology:
         """Compute the eligible nodes and domains."""
         has_all_keys = nodes_with_all_keys(constraints, len(nodes.mask))
-        eligible_nodes = tuple(
-            has_all_keys & spread_constraint.included_nodes & nodes.mask for spread_constraint in constraints
-        )
+        eligible_nodes = tuple(has_all_keys & constraint.included_nodes & nodes.mask for constraint in constraints)
         domains = tuple(
-            domain_sums(spread_constraint.column, mask.astype(np.int64)) > 0
-            for spread_constraint, mask in zip(constraints, eligible_nodes, strict=True)
+            domain_sums(constraint.column, mask.astype(np.int64)) > 0
+            for constraint, mask in zip(constraints, eligible_nodes, strict=True)
         )
         return cls(constraints, nodes, has_all_keys, eligible_nodes, domains)
 
@@ -129,10 +127,8 @@ class ScoreTopology(Struct, eq=False):
         cls, constraints: tuple[SpreadConstraint, ...], node_count: int, *, require_all_topologies: bool
     ) -> ScoreTopology:
         """Compute the counted nodes. With `require_all_topologies`, a node needs all topology keys to be scored."""
-        has_all_keys = (
-            nodes_with_all_keys(constraints, node_count) if require_all_topologies else np.ones(node_count, bool)
-        )
-        counted_nodes = tuple(has_all_keys & spread_constraint.included_nodes for spread_constraint in constraints)
+        has_all_keys = nodes_with_all_keys(constraints if require_all_topologies else (), node_count)
+        counted_nodes = tuple(has_all_keys & constraint.included_nodes for constraint in constraints)
         return cls(constraints, ~has_all_keys, not has_all_keys.all(), counted_nodes)
 
     def topology_normalizing_weights(self, feasible: Ints) -> tuple[float, ...]:
@@ -232,14 +228,12 @@ class ConstraintBuilder:
         """Return the pod's constraints of one kind, cached per pod class, since they do not depend on other pods."""
         constraint_cache = cluster.extension(_ConstraintCache, _ConstraintCache).refresh(cluster.nodes)
         cache_key = (self, pod.pod_class.index, when_unsatisfiable)
-        resolved_constraints = constraint_cache.by_class.get(cache_key)
-        if resolved_constraints is None or not (
-            resolved_constraints.taints is None or resolved_constraints.taints is cluster.nodes.taint_counts
-        ):
-            resolved_constraints = constraint_cache.by_class[cache_key] = self._resolve_against_nodes(
-                pod, cluster, *self.applicable_constraints(pod, cluster, when_unsatisfiable)
-            )
-        return resolved_constraints
+        resolved = constraint_cache.by_class.get(cache_key)
+        if resolved is None or not (resolved.taints is None or resolved.taints is cluster.nodes.taint_counts):
+            constraints, selectors = self.applicable_constraints(pod, cluster, when_unsatisfiable)
+            resolved = self._resolve_against_nodes(pod, cluster, constraints, selectors)
+            constraint_cache.by_class[cache_key] = resolved
+        return resolved
 
     def filter_topology(self, pod: PodRecord, cluster: ClusterState) -> FilterTopology | None:
         """Return the eligible nodes and domains for the pod's hard constraints, if it has any.
@@ -247,15 +241,15 @@ class ConstraintBuilder:
         Raises:
             SelectorError: A selector cannot be parsed.
         """
-        resolved_constraints = self._resolved_constraints(pod, cluster, DO_NOT_SCHEDULE)
-        if not resolved_constraints.constraints:
+        resolved = self._resolved_constraints(pod, cluster, DO_NOT_SCHEDULE)
+        if not resolved.constraints:
             return None
         topologies = cluster.extension(_ConstraintCache, _ConstraintCache).topologies
-        topology = topologies.get(resolved_constraints.topology)
+        topology = topologies.get(resolved.topology)
         if not isinstance(topology, FilterTopology) or topology.nodes is not cluster.present:
-            topology = FilterTopology.build(resolved_constraints.constraints, cluster.present)
-            topologies.put(resolved_constraints.topology, topology, 2 * cluster.nodes.rows.nbytes)
-        return replace(topology, constraints=resolved_constraints.constraints)
+            topology = FilterTopology.build(resolved.constraints, cluster.present)
+            topologies.put(resolved.topology, topology, 2 * cluster.nodes.rows.nbytes)
+        return replace(topology, constraints=resolved.constraints)
 
     def score_topology(self, pod: PodRecord, cluster: ClusterState) -> ScoreTopology | None:
         """Return the counted nodes for the pod's soft constraints, if it has any.
@@ -263,57 +257,40 @@ class ConstraintBuilder:
         Raises:
             SelectorError: A selector cannot be parsed.
         """
-        resolved_constraints = self._resolved_constraints(pod, cluster, SCHEDULE_ANYWAY)
-        if not resolved_constraints.constraints:
+        resolved = self._resolved_constraints(pod, cluster, SCHEDULE_ANYWAY)
+        if not resolved.constraints:
             return None
         topologies = cluster.extension(_ConstraintCache, _ConstraintCache).topologies
         # Upstream scores nodes that lack a topology label only under the system default constraints.
         require_all = bool(pod.pod.spec.topology_spread_constraints) or not self.system_defaults
-        topology = topologies.get(cache_key := (resolved_constraints.topology, require_all))
+        topology = topologies.get(cache_key := (resolved.topology, require_all))
         if not isinstance(topology, ScoreTopology):
             topology = ScoreTopology.build(
-                resolved_constraints.constraints, cluster.nodes.count, require_all_topologies=require_all
+                resolved.constraints, cluster.nodes.count, require_all_topologies=require_all
             )
             topologies.put(cache_key, topology, 2 * cluster.nodes.rows.nbytes)
-        return replace(topology, constraints=resolved_constraints.constraints)
+        return replace(topology, constraints=resolved.constraints)
 
     def applicable_constraints(
         self, pod: PodRecord, cluster: ClusterState, when_unsatisfiable: str
     ) -> tuple[Sequence[TopologySpreadConstraint], tuple[Selector, ...]]:
         """Return the constraints of the pod, or the defaults, with what each selects."""
         pod_constraints = pod.pod.spec.topology_spread_constraints
+        candidates = pod_constraints or self._default_constraints
+        constraints = [constraint for constraint in candidates if constraint.when_unsatisfiable == when_unsatisfiable]
         if pod_constraints:
-            constraints = [
-                spread_constraint
-                for spread_constraint in pod_constraints
-                if spread_constraint.when_unsatisfiable == when_unsatisfiable
-            ]
-            return constraints, tuple(
-                self._constraint_selector(spread_constraint, pod.pod.labels) for spread_constraint in constraints
-            )
-        constraints = [
-            spread_constraint
-            for spread_constraint in self._default_constraints
-            if spread_constraint.when_unsatisfiable == when_unsatisfiable
-        ]
-        fallback_selector = default_selector(pod, cluster) if constraints else Selector()
+            labels = pod.pod.labels
+            return constraints, tuple(self._constraint_selector(constraint, labels) for constraint in constraints)
+        selector = default_selector(pod, cluster) if constraints else Selector()
         # Upstream applies no default constraints if no Service or controller selects the pod.
-        return (
-            ([], ())
-            if fallback_selector.matches_everything
-            else (constraints, (fallback_selector,) * len(constraints))
-        )
+        return ([], ()) if selector.matches_everything else (constraints, (selector,) * len(constraints))
 
     def _constraint_selector(self, constraint: TopologySpreadConstraint, labels: Mapping[str, str]) -> Selector:
         selector = parse_label_selector(constraint.label_selector)
         if not self._match_label_keys or selector.matches_nothing:
             return selector
-        added_requirements = tuple(
-            Requirement(label_key, "In", (labels[label_key],))
-            for label_key in constraint.match_label_keys
-            if label_key in labels
-        )
-        return Selector((*selector.requirements, *added_requirements))
+        added = [Requirement(key, "In", (labels[key],)) for key in constraint.match_label_keys if key in labels]
+        return Selector((*selector.requirements, *added))
 
     def _resolve_against_nodes(
         self,
@@ -337,9 +314,9 @@ class ConstraintBuilder:
                     if honors_affinity
                     else np.ones(cluster.nodes.count, bool)
                 )
-                mask_by_policies[policies] = intern_mask(
-                    mask & self.tolerated_nodes(pod, cluster) if honors_taints else mask
-                )
+                if honors_taints:
+                    mask = mask & self.tolerated_nodes(pod, cluster)
+                mask_by_policies[policies] = intern_mask(mask)
             cache_key, included_nodes = mask_by_policies[policies]
             topology.append((constraint.topology_key, cache_key))
             built_constraints.append(
@@ -354,9 +331,8 @@ class ConstraintBuilder:
                     empty_selector_counts=self._empty_selector_counts,
                 )
             )
-        return _ResolvedConstraints(
-            tuple(built_constraints), tuple(topology), cluster.nodes.taint_counts if any_honors_taints else None
-        )
+        taints = cluster.nodes.taint_counts if any_honors_taints else None
+        return _ResolvedConstraints(tuple(built_constraints), tuple(topology), taints)
 
     def tolerated_nodes(self, pod: PodRecord, cluster: ClusterState) -> Mask:
         """Return the nodes whose NoSchedule and NoExecute taints the pod tolerates, bool (N,)."""

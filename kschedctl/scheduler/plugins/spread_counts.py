@@ -81,11 +81,8 @@ class HardConstraintCounts(Struct, frozen=True):
             return domain_pod_count + self.self_match
         min_of_other_domains = np.append(self.minimum_of_other_domains(), self.minimum)[domain_codes]
         in_eligible_domain = np.append(self.eligible_domains, False)[domain_codes]
-        return (
-            domain_pod_count
-            + self.self_match
-            - np.where(in_eligible_domain, np.minimum(domain_pod_count, min_of_other_domains), self.minimum)
-        )
+        minimum = np.where(in_eligible_domain, np.minimum(domain_pod_count, min_of_other_domains), self.minimum)
+        return domain_pod_count + self.self_match - minimum
 
 
 class SpreadRowCounts(Struct, frozen=True):

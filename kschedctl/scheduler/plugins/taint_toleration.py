@@ -15,7 +15,7 @@ from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.cluster_event import Interest
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.extension_points import FILTER_AND_SCORE
 from kschedctl.scheduler.framework.normalize_score import default_normalize_score_reversed
 from kschedctl.scheduler.framework.plugin import Plugin, PreFilterResult, PreScoreResult, Scores
 from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
@@ -41,9 +41,7 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
 
     spec = PluginSpec(
         name="TaintToleration",
-        points=frozenset(
-            {ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER, ExtensionPoint.PRE_SCORE, ExtensionPoint.SCORE}
-        ),
+        points=FILTER_AND_SCORE,
         reads=Reads.NODES,
         reads_only_taints=True,
         keeps_scores=False,
@@ -83,9 +81,8 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
         if not state.columns:
             return PASS
         taint_counts = rows.column(rows.cluster.nodes.taint_counts).T.take(state.columns, axis=0)
-        return Verdicts.reject(
-            np.logical_or.reduce(taint_counts), Code.UNRESOLVABLE, self._rejection_reason(state, rows)
-        )
+        is_tainted = np.logical_or.reduce(taint_counts)
+        return Verdicts.reject(is_tainted, Code.UNRESOLVABLE, self._rejection_reason(state, rows))
 
     def _rejection_reason(self, state: _UntoleratedTaints, rows: Rows) -> Reason:
         return _first_taint_reason(state, rows) if self.context.facts.taint_reason_names_the_taint else REASON
@@ -94,9 +91,8 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
     ) -> PreScoreResult[_UntoleratedTaints]:
         """Compute the soft taints that the pod does not tolerate. Never skip."""
-        return PreScoreResult(
-            self._untolerated_taints(cluster, pod, lambda taint: taint.effect == _PREFER_NO_SCHEDULE)
-        )
+        taints = self._untolerated_taints(cluster, pod, lambda taint: taint.effect == _PREFER_NO_SCHEDULE)
+        return PreScoreResult(taints)
 
     def score(self, state: _UntoleratedTaints, rows: Rows) -> Scores:
         """Return how many untolerated soft taints each row has, duplicates counted."""
@@ -112,12 +108,10 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
         taints = [taint for taint in rows.node(row).spec.taints if taint in state.untolerated]
         reason = self._rejection_reason(state, rows)
         reason_text = reason if isinstance(reason, str) else reason(row)
-        detail_texts = [untolerated_text(taint, state.tolerations) for taint in taints]
+        texts = [untolerated_text(taint, state.tolerations) for taint in taints]
         return tuple(
-            Detail(
-                self.name, reason_text, detail_text, detail_text, cause=Cause(CauseCode.UNTOLERATED_TAINT, taint.key)
-            )
-            for taint, detail_text in zip(taints, detail_texts, strict=True)
+            Detail(self.name, reason_text, text, text, cause=Cause(CauseCode.UNTOLERATED_TAINT, taint.key))
+            for taint, text in zip(taints, texts, strict=True)
         )
 
     def detail_inputs(self, state: _UntoleratedTaints, rows: Rows) -> tuple[npt.NDArray[np.int64]]:
@@ -137,9 +131,8 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
         self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64], row: int, other: int
     ) -> str:
         """Return the soft taints that count against either node."""
-        return soft_taint_score_gap(
-            pod.pod.spec.tolerations, [cluster.nodes.objects[node_row] for node_row in (other, row)]
-        )
+        nodes = cluster.nodes.objects
+        return soft_taint_score_gap(pod.pod.spec.tolerations, [nodes[other], nodes[row]])
 
 
 def _first_taint_reason(state: _UntoleratedTaints, rows: Rows) -> Callable[[int], str]:

@@ -31,9 +31,8 @@ class TopologyPlacementGenerator(Plugin[None, None]):
         if topology_key is None:
             return (Placement("", rows),)
         ignores_empty = self.context.facts.groups.ignores_empty_domains
-        scheduled_domain = _scheduled_pods_domain(
-            group.scheduled_pods, topology_key, cluster, ignores_empty=ignores_empty
-        )
+        members = group.scheduled_pods
+        scheduled_domain = _scheduled_pods_domain(members, topology_key, cluster, ignores_empty=ignores_empty)
         if isinstance(scheduled_domain, Status):
             return scheduled_domain
         rows_by_domain: dict[str, list[int]] = {}
@@ -41,10 +40,7 @@ class TopologyPlacementGenerator(Plugin[None, None]):
             domain = cluster.nodes.labels(row).get(topology_key)
             if domain is not None and scheduled_domain in (None, domain) and (domain or not ignores_empty):
                 rows_by_domain.setdefault(domain, []).append(row)
-        return tuple(
-            Placement(domain_name, np.array(rows_by_domain[domain_name], np.int64))
-            for domain_name in sorted(rows_by_domain)
-        )
+        return tuple(Placement(name, np.array(rows_by_domain[name], np.int64)) for name in sorted(rows_by_domain))
 
 
 def _scheduled_pods_domain(
@@ -54,10 +50,8 @@ def _scheduled_pods_domain(
     for pod in pods:
         row = int(cluster.pods.node[pod.id])
         if row < 0:
-            node_name = pod.pod.node_name
-            return _unknown_domain_status(
-                f'getting node for pod {pod.full_name}: nodeinfo not found for node name "{node_name}"'
-            )
+            missing = f'nodeinfo not found for node name "{pod.pod.node_name}"'
+            return _unknown_domain_status(f"getting node for pod {pod.full_name}: {missing}")
         domain = cluster.nodes.labels(row).get(topology_key)
         if domain is None:
             return _unknown_domain_status(f"no topology domain found for pod {pod.full_name}")

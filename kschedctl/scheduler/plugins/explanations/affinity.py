@@ -35,8 +35,7 @@ def affinity_details(state: AffinityFilterState, rows: Rows, row: int) -> Iterat
     row_counts: AffinityRowCounts | None = single_row.row_states.get(PLUGIN_NAME)
     count_deltas = [0] * len(state.counters) if row_counts is None else row_counts.deltas[0].tolist()
     domains = [
-        _RowDomain(term_counter, single_row, count_delta)
-        for term_counter, count_delta in zip(state.counters, count_deltas, strict=True)
+        _RowDomain(counter, single_row, delta) for counter, delta in zip(state.counters, count_deltas, strict=True)
     ]
     affinity_end, anti_affinity_end = len(state.affinity), len(state.affinity) + len(state.anti_affinity)
     yield from _unmet_affinity_details(state, domains[:affinity_end])
@@ -44,37 +43,25 @@ def affinity_details(state: AffinityFilterState, rows: Rows, row: int) -> Iterat
         domain.counter.topology_key: domain for domain in domains[anti_affinity_end:] if domain.count > 0
     }
     for term, domain in zip(state.terms.required_anti, domains[affinity_end:anti_affinity_end], strict=True):
-        if domain.count > 0:
-            is_mutual = term.topology_key in blocked_by_existing and _is_mutual(state, term, domain.counter)
-            detail_subject = (
-                f"{'Mutual pod' if is_mutual else 'Pod'} anti-affinity to {term_text(term)} per {term.topology_key}"
-            )
-            if exclusive_label := _exclusive_placement_label(term):
-                detail_subject = (
-                    f"Exclusive placement: each group of pods (by label {exclusive_label}) "
-                    f'needs its own "{term.topology_key}"'
-                )
-                is_mutual = term.topology_key in blocked_by_existing and set(
-                    map(_exclusive_placement_label, state.existing_terms.anti_affinity_terms(term.topology_key))
-                ) == {exclusive_label}
-            yield Detail(
-                PLUGIN_NAME,
-                REASON_ANTI_AFFINITY,
-                detail_subject,
-                f"{detail_subject}: conflicts with {domain.describe_matches()}",
-                cause=domain.cause(CauseCode.POD_ANTI_AFFINITY),
-            )
-            if is_mutual:
-                del blocked_by_existing[term.topology_key]
-    for domain in blocked_by_existing.values():
-        detail_subject = f"Running pods have anti-affinity to this pod per {domain.counter.topology_key}"
-        yield Detail(
-            PLUGIN_NAME,
-            REASON_EXISTING_ANTI_AFFINITY,
-            detail_subject,
-            _describe_existing_anti_affinity(state, domain),
-            cause=domain.cause(CauseCode.EXISTING_POD_ANTI_AFFINITY),
-        )
+        if domain.count <= 0:
+            continue
+        key = term.topology_key
+        if label := _exclusive_placement_label(term):
+            existing_labels = map(_exclusive_placement_label, state.existing_terms.anti_affinity_terms(key))
+            is_mutual = key in blocked_by_existing and set(existing_labels) == {label}
+            subject = f'Exclusive placement: each group of pods (by label {label}) needs its own "{key}"'
+        else:
+            is_mutual = key in blocked_by_existing and _is_mutual(state, term, domain.counter)
+            subject = f"{'Mutual pod' if is_mutual else 'Pod'} anti-affinity to {term_text(term)} per {key}"
+        text = f"{subject}: conflicts with {domain.describe_matches()}"
+        yield Detail(PLUGIN_NAME, REASON_ANTI_AFFINITY, subject, text, cause=domain.cause(CauseCode.POD_ANTI_AFFINITY))
+        if is_mutual:
+            del blocked_by_existing[key]
+    for key, domain in blocked_by_existing.items():
+        subject = f"Running pods have anti-affinity to this pod per {key}"
+        text = _describe_existing_anti_affinity(state, domain)
+        cause = domain.cause(CauseCode.EXISTING_POD_ANTI_AFFINITY)
+        yield Detail(PLUGIN_NAME, REASON_EXISTING_ANTI_AFFINITY, subject, text, cause=cause)
 
 
 def _exclusive_placement_label(term: AffinityTerm) -> str:
@@ -89,19 +76,12 @@ def _is_mutual(state: AffinityFilterState, term: AffinityTerm, pod_counter: Term
 
     This is typical of replicas, and is reported as one reason instead of two.
     """
-    existing_counter = next(
-        (
-            term_counter
-            for term_counter in state.existing_anti_affinity
-            if term_counter.topology_key == term.topology_key
-        ),
-        None,
-    )
-    return (
-        existing_counter is not None
-        and bool(existing_counter.counts.any())
+    return any(
+        counter.topology_key == term.topology_key
+        and counter.counts.any()
         and state.existing_terms.anti_affinity_terms(term.topology_key) == [term]
-        and existing_counter.weights.amounts.keys() <= pod_counter.weights.amounts.keys()
+        and counter.weights.amounts.keys() <= pod_counter.weights.amounts.keys()
+        for counter in state.existing_anti_affinity
     )
 
 
@@ -123,10 +103,10 @@ class _RowDomain:
     def pod(self) -> int | None:
         """Return a matching pod in the domain, preferring one on the node itself."""
         pod_class, class_weights = self.cluster.pods.pod_class, self.counter.weights.amounts
-        pod_on_node = next(
-            (pod for pod in self.cluster.usage.pods[self.node] if pod_class[pod] in class_weights), None
-        )
-        return self.counter.example_pod(self.domain_code, self.cluster) if pod_on_node is None else pod_on_node
+        for pod in self.cluster.usage.pods[self.node]:
+            if pod_class[pod] in class_weights:
+                return pod
+        return self.counter.example_pod(self.domain_code, self.cluster)
 
     def cause(self, code: CauseCode) -> Cause:
         """Return a cause that names that pod."""
@@ -139,13 +119,10 @@ class _RowDomain:
     def describe_matches(self) -> str:
         """Name a matching pod and count the rest."""
         pod = self.pod()
-        detail_text = "a nominated pod" if pod is None else pod_text(pod, self.cluster)
-        remainder_text = f" and {self.count - 1} more" if self.count > 1 else ""
-        return (
-            f"{detail_text}{remainder_text} in {self.domain}"
-            if self.counter.topology_key != HOSTNAME
-            else detail_text + remainder_text
-        )
+        text = "a nominated pod" if pod is None else pod_text(pod, self.cluster)
+        if self.count > 1:
+            text += f" and {self.count - 1} more"
+        return text if self.counter.topology_key == HOSTNAME else f"{text} in {self.domain}"
 
 
 def _unmet_affinity_details(state: AffinityFilterState, domains: Sequence[_RowDomain]) -> Iterator[Detail]:
@@ -153,23 +130,14 @@ def _unmet_affinity_details(state: AffinityFilterState, domains: Sequence[_RowDo
     is_first_replica = state.self_match and not any(domain.counter.counts.any() for domain in domains)
     for term, domain in zip(state.terms.required, domains, strict=True):
         if domain.domain_code < 0:
-            detail_text = f"Missing node label {term.topology_key}, required by pod affinity to {term_text(term)}"
-            yield Detail(
-                PLUGIN_NAME,
-                REASON_AFFINITY,
-                detail_text,
-                detail_text,
-                cause=Cause(CauseCode.POD_AFFINITY, term.topology_key),
-            )
+            subject = text = f"Missing node label {term.topology_key}, required by pod affinity to {term_text(term)}"
         elif domain.count <= 0 and not is_first_replica:
-            detail_subject = f"Pod affinity requires {term_text(term)} in the same {term.topology_key}"
-            yield Detail(
-                PLUGIN_NAME,
-                REASON_AFFINITY,
-                detail_subject,
-                f"{detail_subject}; no match in {domain.domain}",
-                cause=Cause(CauseCode.POD_AFFINITY, term.topology_key),
-            )
+            subject = f"Pod affinity requires {term_text(term)} in the same {term.topology_key}"
+            text = f"{subject}; no match in {domain.domain}"
+        else:
+            continue
+        cause = Cause(CauseCode.POD_AFFINITY, term.topology_key)
+        yield Detail(PLUGIN_NAME, REASON_AFFINITY, subject, text, cause=cause)
 
 
 def _describe_existing_anti_affinity(state: AffinityFilterState, domain: _RowDomain) -> str:
@@ -183,9 +151,8 @@ def _describe_existing_anti_affinity(state: AffinityFilterState, domain: _RowDom
         for term_type, class_term in state.existing_terms.class_terms(pod_class, domain.counter.topology_key)
         if term_type is TermType.REQUIRED_ANTI
     )
-    owner_text = (
-        f"{pod_class.controller.kind}/{pod_class.controller.name}" if pod_class.controller else "no controller"
-    )
+    owner = pod_class.controller
+    owner_text = f"{owner.kind}/{owner.name}" if owner else "no controller"
     return f"{domain.describe_matches()} ({owner_text}) has anti-affinity to {term_text(term)} per {term.topology_key}"
 
 
@@ -223,11 +190,9 @@ def _matching_pod_notes(term_counter: TermCounter, cluster: ClusterState) -> Ite
     """Name a running pod that satisfies an affinity term."""
     domains = np.flatnonzero(term_counter.counts)
     if len(domains) and (pod := term_counter.example_pod(int(domains[0]), cluster)) is not None:
-        other_pod_count = int(term_counter.counts.sum()) - 1
-        yield (
-            "The pod affinity matches "
-            f"{pod_text(pod, cluster)}{f' and {other_pod_count} more' if other_pod_count else ' only'}."
-        )
+        other_count = int(term_counter.counts.sum()) - 1
+        remainder = f"and {other_count} more" if other_count else "only"
+        yield f"The pod affinity matches {pod_text(pod, cluster)} {remainder}."
 
 
 def _self_affinity_notes(state: AffinityFilterState) -> Iterator[str]:
@@ -242,22 +207,17 @@ def _self_affinity_notes(state: AffinityFilterState) -> Iterator[str]:
 
 def _other_namespace_notes(term: AffinityTerm, term_counter: TermCounter, cluster: ClusterState) -> Iterator[str]:
     """Point out matching pods in namespaces that the term does not cover."""
-    if term_counter.counts.any():
-        return
-    if other_namespaces := sorted(
-        _namespaces_with_matches(term, cluster) - TermNamespaces.for_cluster(cluster).selected_namespaces(term)
-    ):
+    if not term_counter.counts.any() and (other_namespaces := _other_namespaces_with_matches(term, cluster)):
         yield f"Pods with these labels run in {format_names(other_namespaces)}, outside the term's namespaces."
 
 
-def _namespaces_with_matches(term: AffinityTerm, cluster: ClusterState) -> set[str]:
-    """Return the namespaces with running pods that match a term's label selector."""
+def _other_namespaces_with_matches(term: AffinityTerm, cluster: ClusterState) -> list[str]:
+    """Return the namespaces outside a term's that have running pods that match its label selector."""
     pod_table = cluster.pods
     is_matching = pod_table.classes.groups.matching(term.selector)
     label_groups = pod_table.classes.group[pod_table.pod_class[pod_table.node >= 0]]
-    return {
-        pod_table.classes.groups.namespace(group) for group in set(label_groups[is_matching[label_groups]].tolist())
-    }
+    namespaces = map(pod_table.classes.groups.namespace, set(label_groups[is_matching[label_groups]].tolist()))
+    return sorted(set(namespaces) - TermNamespaces.for_cluster(cluster).selected_namespaces(term))
 
 
 def namespace_selector_notes(term: AffinityTerm, cluster: ClusterState, keeps_selector: bool) -> Iterator[str]:
@@ -265,12 +225,9 @@ def namespace_selector_notes(term: AffinityTerm, cluster: ClusterState, keeps_se
     selector = term.namespace_selector
     if not keeps_selector or selector.matches_everything or not selector.matches({}):
         return
-    if excluded_namespaces := sorted(
-        _namespaces_with_matches(term, cluster) - TermNamespaces.for_cluster(cluster).selected_namespaces(term)
-    ):
+    if excluded := _other_namespaces_with_matches(term, cluster):
         yield (
-            f"The namespace selector {selector_text(selector)} excludes "
-            f"{format_names(excluded_namespaces)}, but their "
+            f"The namespace selector {selector_text(selector)} excludes {format_names(excluded)}, but their "
             "pods count: kube-scheduler treats a selector without a positive requirement as all namespaces."
         )
 
@@ -289,17 +246,11 @@ def _domain_table(
     for domain_code in np.flatnonzero(term_counter.counts).tolist():
         pod = term_counter.example_pod(domain_code, cluster)
         assert pod is not None
-        row_cells: list[Cell] = [
-            term_counter.column.values[domain_code],
-            int(term_counter.counts[domain_code]),
-            effect_word,
-            pod_text(pod, cluster),
-        ]
+        domain, count = term_counter.column.values[domain_code], int(term_counter.counts[domain_code])
+        cells: list[Cell] = [domain, count, effect_word, pod_text(pod, cluster)]
         if existing_terms is not None:
-            row_cells.append(
-                _format_matching_terms(existing_terms, cluster.pods.records[pod], term_counter.topology_key)
-            )
-        table_rows.append(tuple(row_cells))
+            cells.append(_format_matching_terms(existing_terms, cluster.pods.records[pod], term_counter.topology_key))
+        table_rows.append(tuple(cells))
     table_rows.sort(key=lambda row: (-abs(int(row[1] or 0)), str(row[0])))
     columns = ("domain", "pods", "effect", "example", *(("term",) if existing_terms is not None else ()))
     if not table_rows:
@@ -332,27 +283,14 @@ def score_backgrounds(
         keeps_selector: Whether a namespace selector is also matched against an empty label set.
     """
     for sign, term, term_counter in preferred_terms:
-        preference_verb, effect_word = ("Prefers", "attracts") if sign > 0 else ("Avoids", "repels")
-        title = (
-            f"{preference_verb} {term_text(term)} per {term.topology_key}, score {sign * term.weight:+d} for each pod"
-        )
+        verb, effect_word = ("Prefers", "attracts") if sign > 0 else ("Avoids", "repels")
+        title = f"{verb} {term_text(term)} per {term.topology_key}, score {sign * term.weight:+d} for each pod"
         notes = [*namespace_selector_notes(term, cluster, keeps_selector)]
         yield _domain_table(BackgroundPhase.SCORE, title, effect_word, term_counter, cluster, notes)
     for term_counter in existing_counters:
         if not term_counter.counts.any():
             continue
-        domain_table = _domain_table(
-            BackgroundPhase.SCORE,
-            f"Score from running pods' affinity terms per {term_counter.topology_key}",
-            "",
-            term_counter,
-            cluster,
-            [],
-            existing_terms,
-        )
-        pods_column = domain_table.columns.index("pods") if domain_table.columns else 0
-        columns = tuple("points" if name == "pods" else name for name in domain_table.columns if name != "effect")
-        rows = tuple(row[: pods_column + 1] + row[pods_column + 2 :] for row in domain_table.rows)
-        yield Background(
-            domain_table.plugin, domain_table.phase, domain_table.title, columns, rows, domain_table.notes
-        )
+        title = f"Score from running pods' affinity terms per {term_counter.topology_key}"
+        table = _domain_table(BackgroundPhase.SCORE, title, "", term_counter, cluster, [], existing_terms)
+        rows = tuple((domain, score, example, terms) for domain, score, _, example, terms in table.rows)
+        yield Background(PLUGIN_NAME, table.phase, title, ("domain", "points", "example", "term"), rows, table.notes)

@@ -32,27 +32,18 @@ class LabelMismatch(Struct, frozen=True):
     cause: Cause = Cause(CauseCode.NODE_AFFINITY)
 
 
-def _mismatch(cause: Cause, requirement: str, actual_label_text: str, value_remark: str = "") -> LabelMismatch:
-    constraint_source = "nodeSelector" if cause.code == CauseCode.NODE_SELECTOR else "Node affinity"
-    mismatch_subject = f"{constraint_source} requires {requirement}"
-    return LabelMismatch(
-        mismatch_subject,
-        f"{mismatch_subject}; node has {actual_label_text}{value_remark}",
-        actual_label_text + value_remark,
-        cause,
-    )
+def _mismatch(cause: Cause, requirement: str, actual: str) -> LabelMismatch:
+    source = "nodeSelector" if cause.code == CauseCode.NODE_SELECTOR else "Node affinity"
+    subject = f"{source} requires {requirement}"
+    return LabelMismatch(subject, f"{subject}; node has {actual}", actual, cause)
 
 
 def label_mismatches(spec: PodSpec, labels: dict[str, str], node_name: str) -> list[LabelMismatch]:
     """List the nodeSelector and required node affinity entries that a node does not match."""
     selector_mismatches = [
-        _mismatch(
-            Cause(CauseCode.NODE_SELECTOR, label_key),
-            f"{label_key}={label_value}",
-            _format_label(label_key, labels.get(label_key)),
-        )
-        for label_key, label_value in (spec.node_selector or {}).items()
-        if labels.get(label_key) != label_value
+        _mismatch(Cause(CauseCode.NODE_SELECTOR, key), f"{key}={value}", _format_label(key, labels.get(key)))
+        for key, value in (spec.node_selector or {}).items()
+        if labels.get(key) != value
     ]
     required_selector = spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
     if required_selector is None:
@@ -65,17 +56,10 @@ def label_mismatches(spec: PodSpec, labels: dict[str, str], node_name: str) -> l
         if term_mismatches is None:
             return selector_mismatches
         mismatches_by_term.append(term_mismatches)
-    return selector_mismatches + (
-        mismatches_by_term[0]
-        if len(mismatches_by_term) == 1
-        else [_no_term_matches(required_selector, mismatches_by_term)]
-    )
-
-
-def _no_term_matches(required_selector: NodeSelector, mismatches_by_term: list[list[LabelMismatch]]) -> LabelMismatch:
-    """Describe a node that matches none of several alternative terms."""
-    mismatch_subject = f"Node affinity requires {format_node_selector_terms(required_selector.node_selector_terms)}"
-    return LabelMismatch(mismatch_subject, mismatch_subject + _actual_values(mismatches_by_term))
+    if len(mismatches_by_term) == 1:
+        return selector_mismatches + mismatches_by_term[0]
+    subject = f"Node affinity requires {format_node_selector_terms(required_selector.node_selector_terms)}"
+    return [*selector_mismatches, LabelMismatch(subject, subject + _actual_values(mismatches_by_term))]
 
 
 def _actual_values(mismatches_by_term: list[list[LabelMismatch]]) -> str:
@@ -101,36 +85,22 @@ def added_affinity_mismatch(
     required_selector: NodeSelector, labels: dict[str, str], node_name: str
 ) -> tuple[str, str]:
     """Return the subject and text for a node that fails the profile's addedAffinity."""
-    mismatch_subject = (
-        "The scheduler profile's addedAffinity requires "
-        f"{format_node_selector_terms(required_selector.node_selector_terms)}"
-    )
-    mismatches_by_term = [
-        _term_mismatches(term, labels, node_name) or [] for term in required_selector.node_selector_terms
-    ]
-    return mismatch_subject, mismatch_subject + _actual_values(mismatches_by_term)
+    terms = required_selector.node_selector_terms
+    subject = f"The scheduler profile's addedAffinity requires {format_node_selector_terms(terms)}"
+    mismatches_by_term = [_term_mismatches(term, labels, node_name) or [] for term in terms]
+    return subject, subject + _actual_values(mismatches_by_term)
 
 
 def _term_mismatches(term: NodeSelectorTerm, labels: dict[str, str], node_name: str) -> list[LabelMismatch] | None:
     """List a term's unmet requirements, or return None if it matches."""
-    unmet_requirements = [
-        _mismatch(
-            Cause(CauseCode.NODE_AFFINITY, expression.key),
-            f"{expression.key} {_format_condition(expression)}",
-            _format_label(expression.key, labels.get(expression.key)),
-            _non_integer_remark(expression, labels.get(expression.key)),
-        )
-        for expression in term.match_expressions
-        if not _accepts(expression, labels.get(expression.key))
-    ]
+    unmet_requirements = []
+    for expression in term.match_expressions:
+        value = labels.get(expression.key)
+        if not _accepts(expression, value):
+            actual = _format_label(expression.key, value) + _non_integer_remark(expression, value)
+            unmet_requirements.append(_affinity_mismatch(expression, actual))
     unmet_requirements += [
-        _mismatch(
-            Cause(CauseCode.NODE_AFFINITY, field_requirement.key),
-            f"{field_requirement.key} {_format_condition(field_requirement)}",
-            f"name {node_name}",
-        )
-        for field_requirement in term.match_fields
-        if not _accepts(field_requirement, node_name)
+        _affinity_mismatch(field, f"name {node_name}") for field in term.match_fields if not _accepts(field, node_name)
     ]
     if unmet_requirements:
         return unmet_requirements
@@ -138,17 +108,19 @@ def _term_mismatches(term: NodeSelectorTerm, labels: dict[str, str], node_name: 
     return None if is_valid_term else [LabelMismatch(_INVALID_TERM_MESSAGE, _INVALID_TERM_MESSAGE)]
 
 
+def _affinity_mismatch(requirement: NodeSelectorRequirement, actual: str) -> LabelMismatch:
+    cause = Cause(CauseCode.NODE_AFFINITY, requirement.key)
+    return _mismatch(cause, f"{requirement.key} {_format_condition(requirement)}", actual)
+
+
 def _accepts(requirement: NodeSelectorRequirement, label_value: str | None) -> bool:
     return Requirement(requirement.key, requirement.operator, requirement.values).accepts(label_value)
 
 
 def _format_condition(requirement: NodeSelectorRequirement) -> str:
-    condition = (
-        f"{requirement.operator} [{', '.join(requirement.values)}]" if requirement.values else requirement.operator
-    )
-    if requirement.operator in COMPARISON_OPERATORS and any(
-        parse_int(label_value) is None for label_value in requirement.values
-    ):
+    operator, values = requirement.operator, requirement.values
+    condition = f"{operator} [{', '.join(values)}]" if values else operator
+    if operator in COMPARISON_OPERATORS and any(parse_int(value) is None for value in values):
         return f"{condition} (not an integer, so it never matches)"
     return condition
 

@@ -17,19 +17,15 @@ def preferred_affinity_score_gap(
     preferred_terms = affinity.node_affinity.preferred if affinity and affinity.node_affinity else ()
     nodes = cluster.nodes
     gap_phrases = []
-    pod_terms = [(weight, term, "") for weight, term in parse_preferred_terms(preferred_terms)]
-    for weight, term, source_suffix in [
-        *pod_terms,
-        *((added_weight, added_term, " of the profile") for added_weight, added_term in added_terms),
-    ]:
-        row_matches, other_matches = (
-            term.matches(nodes.labels(node_row), nodes.names[node_row]) for node_row in (row, other_row)
-        )
+    terms = [(weight, term, "") for weight, term in parse_preferred_terms(preferred_terms)]
+    terms += [(weight, term, " of the profile") for weight, term in added_terms]
+    for weight, term, source_suffix in terms:
+        row_matches = term.matches(nodes.labels(row), nodes.names[row])
+        other_matches = term.matches(nodes.labels(other_row), nodes.names[other_row])
         if row_matches != other_matches:
             term_text = " and ".join(map(_format_requirement, (*term.expressions, *term.fields)))
-            gap_phrases.append(
-                f"{nodes.names[row if row_matches else other_row]} has {term_text}, weight {weight}{source_suffix}"
-            )
+            node_name = nodes.names[row if row_matches else other_row]
+            gap_phrases.append(f"{node_name} has {term_text}, weight {weight}{source_suffix}")
     return "; ".join(gap_phrases)
 
 

@@ -44,63 +44,42 @@ def spread_details(state: Sequence[HardConstraintCounts], rows: Rows, row: int) 
         constraint = hard_counts.constraint
         domain_code = int(single_row.column(constraint.column.codes)[0])
         if domain_code < 0:
-            detail_text = f"Missing node label {constraint.topology_key}, required by topology spread"
-            yield Detail(
-                PLUGIN_NAME,
-                REASON_MISSING_LABEL,
-                detail_text,
-                detail_text,
-                cause=Cause(CauseCode.SPREAD_LABEL, constraint.topology_key),
-            )
+            text = f"Missing node label {constraint.topology_key}, required by topology spread"
+            cause = Cause(CauseCode.SPREAD_LABEL, constraint.topology_key)
+            yield Detail(PLUGIN_NAME, REASON_MISSING_LABEL, text, text, cause=cause)
             continue
         count_delta = None if row_counts is None else row_counts.deltas[:, i]
         skew = int(hard_counts.skew(single_row, count_delta)[0])
         if skew > constraint.max_skew:
-            matching_pod_count = int(hard_counts.counts[domain_code]) + (
-                0 if count_delta is None else int(count_delta[0])
-            )
-            yield _skew_detail(hard_counts, domain_code, matching_pod_count, skew)
+            pod_count = int(hard_counts.counts[domain_code]) + (0 if count_delta is None else int(count_delta[0]))
+            yield _skew_detail(hard_counts, domain_code, pod_count, skew)
 
 
 def _skew_detail(hard_counts: HardConstraintCounts, domain_code: int, matching_pod_count: int, skew: int) -> Detail:
     constraint = hard_counts.constraint
     min_count = matching_pod_count + hard_counts.self_match - skew
     domain = domain_name(constraint.column.values[domain_code])
-    domain_text = f"{domain} has {_format_matching_pods(matching_pod_count, constraint)}"
+    domain_text = f"{domain} has {plural(matching_pod_count, 'pod')} matching {selector_text(constraint.selector)}"
     skew_phrase = "skew would be" if hard_counts.self_match else "this pod is not counted, but skew is already"
-    detail_subject = f"Topology spread over {constraint.topology_key} exceeds maxSkew {constraint.max_skew}"
-    return Detail(
-        plugin=PLUGIN_NAME,
-        reason=REASON_SKEW,
-        cause=Cause(
-            CauseCode.SPREAD_MIN_DOMAINS if _is_blocked_by_min_domains(hard_counts) else CauseCode.SPREAD_SKEW,
-            constraint.topology_key,
-        ),
-        subject=detail_subject,
-        text=f"{detail_subject}: {domain_text}, {_describe_minimum(hard_counts, min_count)}, {skew_phrase} {skew}",
-    )
+    subject = f"Topology spread over {constraint.topology_key} exceeds maxSkew {constraint.max_skew}"
+    text = f"{subject}: {domain_text}, {_describe_minimum(hard_counts, min_count)}, {skew_phrase} {skew}"
+    code = CauseCode.SPREAD_MIN_DOMAINS if _is_blocked_by_min_domains(hard_counts) else CauseCode.SPREAD_SKEW
+    return Detail(PLUGIN_NAME, REASON_SKEW, subject, text, cause=Cause(code, constraint.topology_key))
 
 
 def _is_blocked_by_min_domains(hard_counts: HardConstraintCounts) -> bool:
     """Check whether minDomains rules out even the emptiest domain."""
     if _min_domains_shortfall(hard_counts) is None or not hard_counts.eligible_domains.any():
         return False
-    return (
-        int(hard_counts.counts[hard_counts.eligible_domains].min()) + hard_counts.self_match
-        > hard_counts.constraint.max_skew
-    )
-
-
-def _format_matching_pods(matching_pod_count: int, constraint: SpreadConstraint) -> str:
-    return f"{plural(matching_pod_count, 'pod')} matching {selector_text(constraint.selector)}"
+    min_count = int(hard_counts.counts[hard_counts.eligible_domains].min())
+    return min_count + hard_counts.self_match > hard_counts.constraint.max_skew
 
 
 def _describe_minimum(hard_counts: HardConstraintCounts, min_count: int) -> str:
     if (min_domains_shortfall := _min_domains_shortfall(hard_counts)) is not None:
         return f"compared with 0 in a missing domain ({min_domains_shortfall})"
-    return (
-        f"compared with {min_count} in {_format_domains_with_count(hard_counts, min_count) or 'the emptiest domain'}"
-    )
+    domains = _format_domains_with_count(hard_counts, min_count) or "the emptiest domain"
+    return f"compared with {min_count} in {domains}"
 
 
 def _minimum_note(hard_counts: HardConstraintCounts, unusable_nodes: Mask) -> str:
@@ -111,10 +90,8 @@ def _minimum_note(hard_counts: HardConstraintCounts, unusable_nodes: Mask) -> st
     domain_codes = hard_counts.constraint.column.codes
     emptiest_nodes = hard_counts.eligible & np.append(hard_counts.counts == min_count, False)[domain_codes]
     unusable_suffix = ", which the pod cannot use" if unusable_nodes[emptiest_nodes].all() else ""
-    return (
-        f"The emptiest domain has {plural(min_count, 'matching pod')} "
-        f"({_format_domains_with_count(hard_counts, min_count)}{unusable_suffix})"
-    )
+    domains = _format_domains_with_count(hard_counts, min_count)
+    return f"The emptiest domain has {plural(min_count, 'matching pod')} ({domains}{unusable_suffix})"
 
 
 def _min_domains_shortfall(hard_counts: HardConstraintCounts) -> str | None:
@@ -126,10 +103,8 @@ def _min_domains_shortfall(hard_counts: HardConstraintCounts) -> str | None:
 def _format_domains_with_count(hard_counts: HardConstraintCounts, pod_count: int) -> str:
     """Name a few of the domains that have `pod_count` pods."""
     domain_codes = np.flatnonzero(hard_counts.eligible_domains & (hard_counts.counts == pod_count))
-    return join_with_remainder(
-        [domain_name(hard_counts.constraint.column.values[code]) for code in domain_codes[:_MAX_NAMED_DOMAINS]],
-        len(domain_codes),
-    )
+    names = [domain_name(hard_counts.constraint.column.values[code]) for code in domain_codes[:_MAX_NAMED_DOMAINS]]
+    return join_with_remainder(names, len(domain_codes))
 
 
 def hard_constraint_table(
@@ -144,39 +119,30 @@ def hard_constraint_table(
     eligible_node_counts = np.bincount(column.codes[hard_counts.eligible], minlength=len(column.values))
     min_pod_count = hard_counts.minimum
     rows: list[tuple[Cell, ...]] = []
-    for domain_code, (domain, matching_pod_count, nodes) in enumerate(
-        zip(column.values, hard_counts.counts.tolist(), eligible_node_counts.tolist(), strict=True)
-    ):
-        skew = matching_pod_count + hard_counts.self_match - min_pod_count
+    for code, domain in enumerate(column.values):
+        pod_count = int(hard_counts.counts[code])
+        is_counted = bool(hard_counts.eligible_domains[code])
+        skew = pod_count + hard_counts.self_match - min_pod_count
         rows.append(
-            (
-                domain,
-                matching_pod_count,
-                nodes,
-                bool(hard_counts.eligible_domains[domain_code]),
-                skew,
-                skew <= constraint.max_skew,
-            )
+            (domain, pod_count, int(eligible_node_counts[code]), is_counted, skew, skew <= constraint.max_skew)
         )
     rows.sort(key=lambda row: (not row[3], row[1], row[0]))
-    unusable_nodes = ~tolerated_nodes | ~required_node_mask(pod.pod.spec, cluster)
+    matching_nodes = required_node_mask(pod.pod.spec, cluster)
+    notes = []
+    if hard_counts.eligible_domains.any():
+        unusable_nodes = ~tolerated_nodes | ~matching_nodes
+        notes.append(f"{_minimum_note(hard_counts, unusable_nodes)}; {_self_match_note(hard_counts)}.")
+    notes += _selector_notes(constraint)
+    notes += _unusable_counted_node_notes(hard_counts, cluster, matching_nodes, tolerated_nodes)
+    notes += _excluded_node_notes(hard_counts, cluster, matching_nodes, tolerated_nodes)
+    notes += _default_notes(pod)
     return Background(
         plugin=PLUGIN_NAME,
         phase=BackgroundPhase.FILTER,
         title=f"{_constraint_title(constraint, pod)}, maxSkew {constraint.max_skew}",
         columns=("domain", "pods", "nodes", "counted", "skew", "fits"),
         rows=tuple(rows),
-        notes=(
-            *(
-                [f"{_minimum_note(hard_counts, unusable_nodes)}; {_self_match_note(hard_counts)}."]
-                if hard_counts.eligible_domains.any()
-                else []
-            ),
-            *_selector_notes(constraint),
-            *_unusable_counted_node_notes(hard_counts, pod, cluster, tolerated_nodes),
-            *_excluded_node_notes(hard_counts, pod, cluster, tolerated_nodes),
-            *_default_notes(pod),
-        ),
+        notes=tuple(notes),
     )
 
 
@@ -185,11 +151,9 @@ def _constraint_title(constraint: SpreadConstraint, pod: PodRecord) -> str:
 
 
 def _self_match_note(hard_counts: HardConstraintCounts) -> str:
-    return (
-        "this pod would add 1 to its domain's count"
-        if hard_counts.self_match
-        else "this pod does not match the selector and adds nothing"
-    )
+    if hard_counts.self_match:
+        return "this pod would add 1 to its domain's count"
+    return "this pod does not match the selector and adds nothing"
 
 
 def _selector_notes(constraint: SpreadConstraint) -> Iterator[str]:
@@ -205,7 +169,7 @@ def _default_notes(pod: PodRecord) -> Iterator[str]:
 
 
 def _excluded_node_notes(
-    hard_counts: HardConstraintCounts, pod: PodRecord, cluster: ClusterState, tolerated_nodes: Mask
+    hard_counts: HardConstraintCounts, cluster: ClusterState, matching_nodes: Mask, tolerated_nodes: Mask
 ) -> Iterator[str]:
     """List the nodes that are not counted, each under its first cause."""
     constraint = hard_counts.constraint
@@ -215,12 +179,7 @@ def _excluded_node_notes(
         ("lacks the key of another hard constraint", ~hard_counts.has_all_keys),
     ]
     if "nodeAffinity" in constraint.honored_policies:
-        exclusion_causes.append(
-            (
-                "the pod's node selector or affinity, nodeAffinityPolicy Honor",
-                ~required_node_mask(pod.pod.spec, cluster),
-            )
-        )
+        exclusion_causes.append(("the pod's node selector or affinity, nodeAffinityPolicy Honor", ~matching_nodes))
     if "nodeTaints" in constraint.honored_policies:
         exclusion_causes.append(("taints that the pod does not tolerate, nodeTaintsPolicy Honor", ~tolerated_nodes))
     for cause, node_mask in exclusion_causes:
@@ -230,24 +189,18 @@ def _excluded_node_notes(
 
 
 def _unusable_counted_node_notes(
-    hard_counts: HardConstraintCounts, pod: PodRecord, cluster: ClusterState, tolerated_nodes: Mask
+    hard_counts: HardConstraintCounts, cluster: ClusterState, matching_nodes: Mask, tolerated_nodes: Mask
 ) -> Iterator[str]:
     """List the nodes that the pod cannot use but that count because of an Ignore policy."""
     honored_policies = hard_counts.constraint.honored_policies
     exclusions = [
-        (
-            "nodeAffinity",
-            "its node selector or affinity, nodeAffinityPolicy Ignore",
-            ~required_node_mask(pod.pod.spec, cluster),
-        ),
+        ("nodeAffinity", "its node selector or affinity, nodeAffinityPolicy Ignore", ~matching_nodes),
         ("nodeTaints", "taints, nodeTaintsPolicy Ignore", ~tolerated_nodes),
     ]
     for policy, cause, node_mask in exclusions:
         if policy not in honored_policies and (hard_counts.eligible & node_mask).any():
-            yield (
-                "Counted for skew but unusable by the pod: "
-                f"{_format_node_names(hard_counts.eligible & node_mask, cluster)} ({cause})."
-            )
+            names = _format_node_names(hard_counts.eligible & node_mask, cluster)
+            yield f"Counted for skew but unusable by the pod: {names} ({cause})."
 
 
 def _format_node_names(node_mask: Mask, cluster: ClusterState) -> str:
@@ -262,12 +215,8 @@ def soft_constraint_tables(state: SpreadScoreState, pod: PodRecord, cluster: Clu
         column = constraint.column
         count_by_domain = dict(zip(column.codes.tolist(), soft_counts.counts.tolist(), strict=True))
         rows = [
-            (
-                column.values[domain_code],
-                matching_pod_count,
-                round(matching_pod_count * soft_counts.weight + constraint.max_skew - 1, 2),
-            )
-            for domain_code, matching_pod_count in count_by_domain.items()
+            (column.values[domain_code], count, round(count * soft_counts.weight + constraint.max_skew - 1, 2))
+            for domain_code, count in count_by_domain.items()
             if domain_code >= 0
         ]
         notes = [
@@ -299,9 +248,8 @@ def spread_score_gap(state: SpreadScoreState, row: int, other_row: int, cluster:
         if unlabeled_nodes:
             gap_phrases.append(f"{' and '.join(unlabeled_nodes)} without label {soft_counts.constraint.topology_key}")
         elif soft_counts.counts[row] != soft_counts.counts[other_row]:
-            row_text, other_text = (
-                _describe_domain_count(soft_counts, node_row, node_names[node_row]) for node_row in (row, other_row)
-            )
+            row_text = _describe_domain_count(soft_counts, row, node_names[row])
+            other_text = _describe_domain_count(soft_counts, other_row, node_names[other_row])
             gap_phrases.append(f"{row_text} matching {selector_text(soft_counts.constraint.selector)}, {other_text}")
     return "; ".join(gap_phrases)
 

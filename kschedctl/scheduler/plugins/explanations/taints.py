@@ -34,11 +34,8 @@ def soft_taint_score_gap(tolerations: Sequence[Toleration], nodes: Sequence[Node
     """List each node's untolerated PreferNoSchedule taints."""
     gap_phrases = []
     for node in nodes:
-        taints = [
-            str(taint)
-            for taint in node.spec.taints
-            if taint.effect == "PreferNoSchedule" and not is_tolerated(tolerations, taint)
-        ]
+        soft_taints = (taint for taint in node.spec.taints if taint.effect == "PreferNoSchedule")
+        taints = [str(taint) for taint in soft_taints if not is_tolerated(tolerations, taint)]
         if taints:
             gap_phrases.append(f"{node.name} has taint {', '.join(taints)}")
     return "; ".join(gap_phrases)

@@ -15,14 +15,10 @@ def utilization_score_gap(
     scored_resources: Sequence[ScoredResource], row: int, other_row: int, cluster: ClusterState
 ) -> str:
     """Compare two nodes' utilization of the scored resources, including the pod."""
-    scored_amounts = ScoredAmounts.for_rows(scored_resources, Rows(cluster, np.array([row, other_row])))
+    amounts = ScoredAmounts.for_rows(scored_resources, Rows(cluster, np.array([row, other_row])))
     gap_phrases = []
-    for resource, has_resource, allocatable_amounts, used_amounts in zip(
-        scored_amounts.resources, scored_amounts.has_resource, scored_amounts.total, scored_amounts.used, strict=True
-    ):
-        row_percent, other_percent = (
-            round(used_percent) for used_percent in (100 * used_amounts / allocatable_amounts).tolist()
-        )
-        if has_resource.all() and row_percent != other_percent:
+    for i, resource in enumerate(amounts.resources):
+        row_percent, other_percent = map(round, (100 * amounts.used[i] / amounts.total[i]).tolist())
+        if amounts.has_resource[i].all() and row_percent != other_percent:
             gap_phrases.append(f"{cluster.resources.names[resource.column]} {row_percent}% vs {other_percent}%")
     return f"requested: {'; '.join(gap_phrases)}" if gap_phrases else ""

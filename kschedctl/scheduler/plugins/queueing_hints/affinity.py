@@ -36,30 +36,22 @@ class AffinityHints:
             return True
         affinity = () if new_pod is None else terms.required
         anti_affinity = () if old_pod is None else terms.required_anti
-        namespace_labels = self._namespace_labels(
-            (*affinity, *anti_affinity),
-            [pod_version for pod_version in (old_pod, new_pod) if pod_version is not None],
-            cluster,
-        )
-        if namespace_labels is None:
+        pod_versions = [version for version in (old_pod, new_pod) if version is not None]
+        labels = self._namespace_labels((*affinity, *anti_affinity), pod_versions, cluster)
+        if labels is None:
             return True
-        if _pod_matches_all_terms(affinity, new_pod, namespace_labels) and not _pod_matches_all_terms(
-            affinity, old_pod, namespace_labels
-        ):
+        if _pod_matches_all_terms(affinity, new_pod, labels) and not _pod_matches_all_terms(affinity, old_pod, labels):
             return True
-        if self._matches_anti_affinity(anti_affinity, old_pod, namespace_labels) and not self._matches_anti_affinity(
-            anti_affinity, new_pod, namespace_labels
-        ):
+        was_blocking = self._matches_anti_affinity(anti_affinity, old_pod, labels)
+        if was_blocking and not self._matches_anti_affinity(anti_affinity, new_pod, labels):
             return True
         if new_pod is not None or not self._version_behavior.repelled_pods_wake:
             return False
         deleted_pod_terms = old_pod.pod_class.terms
-        namespace_labels = self._namespace_labels(deleted_pod_terms.required_anti, [pod], cluster)
-        return (
-            bool(deleted_pod_terms.errors)
-            or namespace_labels is None
-            or self._matches_anti_affinity(deleted_pod_terms.required_anti, pod, namespace_labels)
-        )
+        labels = self._namespace_labels(deleted_pod_terms.required_anti, [pod], cluster)
+        if deleted_pod_terms.errors or labels is None:
+            return True
+        return self._matches_anti_affinity(deleted_pod_terms.required_anti, pod, labels)
 
     def _namespace_labels(
         self, terms: Sequence[AffinityTerm], pod_versions: Sequence[PodRecord], cluster: ClusterState
@@ -70,20 +62,11 @@ class AffinityHints:
         namespace_name = pod_versions[0].namespace
         if (namespace := cluster.objects.find(Namespace, namespace_name)) is not None:
             return namespace.metadata.labels
-        terms_with_selector = (
-            affinity_term
-            for affinity_term in terms
-            if affinity_term.namespace_selector.requirements and namespace_name not in affinity_term.namespaces
-        )
-        return (
-            None
-            if any(
-                affinity_term.selector.matches(pod.pod.labels)
-                for affinity_term in terms_with_selector
-                for pod in pod_versions
-            )
-            else {}
-        )
+        for term in terms:
+            needs_labels = term.namespace_selector.requirements and namespace_name not in term.namespaces
+            if needs_labels and any(term.selector.matches(pod.pod.labels) for pod in pod_versions):
+                return None
+        return {}
 
     def _matches_anti_affinity(
         self, terms: Sequence[AffinityTerm], pod: PodRecord | None, namespace_labels: Mapping[str, str]

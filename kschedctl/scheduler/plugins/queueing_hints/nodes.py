@@ -23,9 +23,8 @@ def taint_interests(*, comparison_operators: bool) -> tuple[Interest, ...]:
         return all(is_tolerated(tolerations, taint, allow_comparison=comparison_operators) for taint in hard_taints)
 
     def becomes_tolerated(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
-        return (event.old is None or not tolerates_hard_taints(pod, event.old)) and tolerates_hard_taints(
-            pod, event.new
-        )
+        was_tolerated = event.old is not None and tolerates_hard_taints(pod, event.old)
+        return not was_tolerated and tolerates_hard_taints(pod, event.new)
 
     return (
         Interest(Resource.NODE, Action.ADD | Action.UPDATE_NODE_TAINT, becomes_tolerated),
@@ -60,9 +59,8 @@ def affinity_interests(enforced_terms: tuple[NodeTerm, ...] | None) -> tuple[Int
         if enforced_terms is not None and not _matches_any_term(enforced_terms, new_node):
             return False
         spec = pod.pod.spec
-        return matches_required_node_affinity(spec, new_node) and (
-            event.old is None or not matches_required_node_affinity(spec, event.old)
-        )
+        did_match = event.old is not None and matches_required_node_affinity(spec, event.old)
+        return not did_match and matches_required_node_affinity(spec, new_node)
 
     return (Interest(Resource.NODE, Action.ADD | Action.UPDATE_NODE_LABEL, starts_to_match),)
 

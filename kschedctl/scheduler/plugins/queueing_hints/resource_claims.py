@@ -67,9 +67,6 @@ def _resolve_pod_claims(
     from kschedctl.scheduler.dra.claims import DeviceClaimProblem, resolve_pod_claims
     from kschedctl.scheduler.dra.cluster_devices import ClusterDevices
 
-    claims = {
-        (resource_claim.namespace, resource_claim.name): resource_claim
-        for resource_claim in ClusterDevices.for_cluster(cluster).claims()
-    }
+    claims = {(claim.namespace, claim.name): claim for claim in ClusterDevices.for_cluster(cluster).claims()}
     resolved_claims = resolve_pod_claims(pod.pod, lambda namespace, name: claims.get((namespace, name)), device_rules)
     return None if isinstance(resolved_claims, DeviceClaimProblem) else resolved_claims

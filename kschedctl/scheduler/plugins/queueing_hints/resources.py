@@ -33,21 +33,18 @@ class ResourceHints:
 
     def interests(self) -> tuple[Interest, ...]:
         """Register for deleted and scaled-down pods, new and larger nodes, and DeviceClasses."""
+        node_actions = Action.ADD | Action.UPDATE_NODE_ALLOCATABLE
         interests = [
             Interest(Resource.ASSIGNED_POD, Action.DELETE),
-            Interest(
-                Resource.NODE, Action.ADD | Action.UPDATE_NODE_ALLOCATABLE, self._is_schedulable_after_node_change
-            ),
+            Interest(Resource.NODE, node_actions, self._is_schedulable_after_node_change),
         ]
         if self._in_place_resize_enabled:
-            interests.append(
-                Interest(Resource.ASSIGNED_POD, Action.UPDATE_POD_SCALE_DOWN, _is_schedulable_after_pod_scale_down)
-            )
-            interests.append(Interest(Resource.TARGET_POD, Action.UPDATE_POD_SCALE_DOWN))
+            scale_down = Action.UPDATE_POD_SCALE_DOWN
+            interests.append(Interest(Resource.ASSIGNED_POD, scale_down, _is_schedulable_after_pod_scale_down))
+            interests.append(Interest(Resource.TARGET_POD, scale_down))
         if self._dra_extended_resources_enabled:
-            interests.append(
-                Interest(Resource.DEVICE_CLASS, Action.ADD | Action.UPDATE, _is_schedulable_after_device_class_event)
-            )
+            class_actions = Action.ADD | Action.UPDATE
+            interests.append(Interest(Resource.DEVICE_CLASS, class_actions, _is_schedulable_after_device_class_event))
         return tuple(interests)
 
     def _is_schedulable_after_node_change(self, pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
@@ -72,17 +69,14 @@ class ResourceHints:
         self, requests: Mapping[str, int], allocatable: Mapping[str, int], cluster: ClusterState
     ) -> bool:
         node_resources = requests.keys() - self._resources_from_devices(requests, allocatable, cluster)
-        return allocatable.get("pods", 0) >= 1 and all(
-            requests[name] <= allocatable.get(name, 0) for name in node_resources
-        )
+        has_capacity = all(requests[name] <= allocatable.get(name, 0) for name in node_resources)
+        return has_capacity and allocatable.get("pods", 0) >= 1
 
     def _resources_from_devices(
         self, requests: Mapping[str, int], allocatable: Mapping[str, int], cluster: ClusterState
     ) -> set[str]:
-        dra_backed_resources = self._device_resources.delegated_to_dra(requests, cluster)
-        return {
-            name for name in dra_backed_resources if not self._device_resources.is_provided_by_node(name, allocatable)
-        }
+        delegated = self._device_resources.delegated_to_dra(requests, cluster)
+        return {name for name in delegated if not self._device_resources.is_provided_by_node(name, allocatable)}
 
 
 def _positive_requests(pod: PodRecord, cluster: ClusterState) -> dict[str, int]:
@@ -106,7 +100,7 @@ def _is_schedulable_after_device_class_event(pod: PodRecord, event: ClusterEvent
     resource_name = new_device_class.spec.extended_resource_name
     if event.old is not None and (event.old.spec.extended_resource_name or "") == (resource_name or ""):
         return False
-    resource_names = (
-        {resource_name} if event.old is not None else {resource_name, IMPLICIT_PREFIX + new_device_class.name}
-    )
+    resource_names = {resource_name}
+    if event.old is None:
+        resource_names.add(IMPLICIT_PREFIX + new_device_class.name)
     return not resource_names.isdisjoint(pod_requests(pod.pod.spec))

@@ -42,9 +42,8 @@ class SpreadHints:
         """Return whether a pod in the same namespace started or stopped matching a constraint."""
         changed_pod: PodRecord = event.new or event.old
         is_same_pod = changed_pod.pod.uid == pod.pod.uid  # the pod's own nomination was cleared
-        if changed_pod.namespace != pod.namespace or not (
-            self._counts_cleared_nominations or is_same_pod or changed_pod.pod.node_name
-        ):
+        is_counted = self._counts_cleared_nominations or is_same_pod or changed_pod.pod.node_name
+        if changed_pod.namespace != pod.namespace or not is_counted:
             return False
         try:
             _, selectors = self._get_constraints(pod, cluster)
@@ -82,9 +81,7 @@ class SpreadHints:
         if had_keys != has_keys:
             return True
         old_labels, new_labels = old_node.metadata.labels, new_node.metadata.labels
-        changed_domain = any(
-            old_labels.get(topology_key) != new_labels.get(topology_key) for topology_key in topology_keys
-        )
+        changed_domain = any(old_labels.get(key) != new_labels.get(key) for key in topology_keys)
         return has_keys and (changed_domain or old_node.spec.taints != new_node.spec.taints)
 
 

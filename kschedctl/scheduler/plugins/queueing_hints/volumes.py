@@ -50,20 +50,17 @@ VOLUME_RESTRICTIONS_INTERESTS = (
 
 
 def _is_schedulable_after_csi_node_change(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
-    old_csi_node, new_csi_node = event.old, event.new
-    annotation_key = MIGRATED_PLUGINS_ANNOTATION
-    return old_csi_node is None or old_csi_node.metadata.annotations.get(
-        annotation_key, ""
-    ) != new_csi_node.metadata.annotations.get(annotation_key, "")
+    key = MIGRATED_PLUGINS_ANNOTATION
+    if event.old is None:
+        return True
+    return bool(event.old.metadata.annotations.get(key, "") != event.new.metadata.annotations.get(key, ""))
 
 
 def _is_schedulable_after_csi_driver_change(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     """Return whether the driver of one of the pod's inline volumes stopped publishing capacity."""
     if not event.old.spec.storage_capacity or event.new.spec.storage_capacity:
         return False
-    return any(
-        pod_volume.csi is not None and pod_volume.csi.driver == event.new.name for pod_volume in pod.pod.spec.volumes
-    )
+    return any(volume.csi is not None and volume.csi.driver == event.new.name for volume in pod.pod.spec.volumes)
 
 
 def _is_schedulable_after_csi_storage_capacity_change(
@@ -117,10 +114,7 @@ VOLUME_ZONE_INTERESTS = (
 def _deleted_pod_had_attachable_volumes(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
     """Return whether the deleted pod had volumes that count toward attach limits."""
     volumes = event.old.pod.spec.volumes
-    return any(
-        pod_volume.persistent_volume_claim or pod_volume.ephemeral or in_tree_plugin(pod_volume)
-        for pod_volume in volumes
-    )
+    return any(volume.persistent_volume_claim or volume.ephemeral or in_tree_plugin(volume) for volume in volumes)
 
 
 def _is_schedulable_after_volume_attachment_deleted(
@@ -138,10 +132,7 @@ def _is_schedulable_after_csi_node_updated(pod: PodRecord, event: ClusterEvent, 
 
 
 def _attach_limits(node: CsiNode) -> Mapping[str, int]:
-    return {
-        driver.name: (driver.allocatable.count or 0) if driver.allocatable is not None else 0
-        for driver in node.spec.drivers
-    }
+    return {driver.name: (driver.allocatable.count or 0) if driver.allocatable else 0 for driver in node.spec.drivers}
 
 
 VOLUME_LIMITS_INTERESTS = (
