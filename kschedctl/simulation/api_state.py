@@ -206,11 +206,9 @@ class ApiState(Store):
     def pods_on(self, nodes: Iterable[str], *, finished: bool = False) -> list[Pod]:
         """Like `Store.pods_on`, but omit pods that name a node whose kubelet has not admitted them."""
         pods = super().pods_on(nodes, finished=finished)
-        return (
-            [p for p in pods if not (p.spec.node_name and pod_key(p) in self.uncreated_pods)]
-            if self.uncreated_pods
-            else pods
-        )
+        if not self.uncreated_pods:
+            return pods
+        return [pod for pod in pods if not (pod.spec.node_name and pod_key(pod) in self.uncreated_pods)]
 
     def put(self, obj: TopLevel) -> None:
         """Create or update an object as it is. Use `create_pod` for a pod that needs scheduling."""
@@ -229,9 +227,8 @@ class ApiState(Store):
             return
         tracked_pod = self.tracked_by_key.get(object_ref)
         if object_ref not in self.uncreated_pods:
-            self.watch.pods.append(
-                (old_object, new_object, None if tracked_pod is None or tracked_pod.placed else tracked_pod.record)  # type: ignore[arg-type]
-            )
+            pending_record = None if tracked_pod is None or tracked_pod.placed else tracked_pod.record
+            self.watch.pods.append((old_object, new_object, pending_record))  # type: ignore[arg-type]
         elif tracked_pod is not None and isinstance(new_object, Pod):
             tracked_pod.pod, tracked_pod.record = replace(tracked_pod.pod, spec=new_object.spec), None
 
@@ -280,10 +277,9 @@ class ApiState(Store):
         self.tracked_pods[tracked_pod] = None
         old_key = after if after is not None and after in self._pods else key
         if pod.name and old_key in self._pods and not self._pods[old_key].is_terminal:
+            blocker = WorkloadKey("Pod", *old_key)
             wait_text = f"the old pod {old_key[1]} to finish terminating"
-            tracked_pod.blocked = BlockReason(
-                Stage.CREATE, BlockCode.OLD_POD_TERMINATING, WorkloadKey("Pod", *old_key), wait_text
-            )
+            tracked_pod.blocked = BlockReason(Stage.CREATE, BlockCode.OLD_POD_TERMINATING, blocker, wait_text)
             self._waiting_for_name[old_key] = tracked_pod
             return
         pod_with_claims = self.create_generated_claims(pod)
@@ -296,9 +292,8 @@ class ApiState(Store):
 
     def enqueue(self, pod: Pod, pod_record: PodRecord | None) -> TrackedPod:
         """Have the scheduler try a pod that is already pending."""
-        tracked_pod = TrackedPod(
-            self.get_or_add_pod(pod), pod_record, self.workload_of(pod), PodOrigin.PENDING, key=pod_key(pod)
-        )
+        stored_pod = self.get_or_add_pod(pod)
+        tracked_pod = TrackedPod(stored_pod, pod_record, self.workload_of(pod), PodOrigin.PENDING, key=pod_key(pod))
         self.tracked_pods[tracked_pod], self.tracked_by_key[tracked_pod.key] = None, tracked_pod
         self.watch.created.append(tracked_pod)
         return tracked_pod
@@ -307,11 +302,9 @@ class ApiState(Store):
         """Store a requested pod that the caller creates itself. It replaces any pod of the same name."""
         tracked_pod = TrackedPod(pod, None, self.workload_of(pod), PodOrigin.NEW, key=pod_key(pod))
         self._write_journaled(Pod, tracked_pod.key, pod)
-        (
-            self.tracked_pods[tracked_pod],
-            self.tracked_by_key[tracked_pod.key],
-            self.uncreated_pods[tracked_pod.key],
-        ) = (None, tracked_pod, False)
+        self.tracked_pods[tracked_pod] = None
+        self.tracked_by_key[tracked_pod.key] = tracked_pod
+        self.uncreated_pods[tracked_pod.key] = False
         return tracked_pod
 
     def create_generated_claims(self, pod: Pod) -> Pod:
@@ -380,11 +373,8 @@ class ApiState(Store):
             deletion.pod = replace(deletion.pod, spec=pod.spec)
             deletion.origin = origin and deletion.origin
         is_deleted = shutdown is ShutdownMode.IMMEDIATE or not pod.spec.node_name or key in self.uncreated_pods
-        if (
-            shutdown is ShutdownMode.GRACEFUL
-            and not is_deleted
-            and pod.metadata.deletion_timestamp == _TERMINATING_TIMESTAMP
-        ):
+        is_in_grace_period = not is_deleted and pod.metadata.deletion_timestamp == _TERMINATING_TIMESTAMP
+        if shutdown is ShutdownMode.GRACEFUL and is_in_grace_period:
             return deletion
         if is_deleted:
             self._remove_pod_and_claims(key, pod)
@@ -392,9 +382,8 @@ class ApiState(Store):
             self._deletions[key] = deletion
             deletion_timestamp = OVERDUE_TIMESTAMP if shutdown is ShutdownMode.STUCK else _TERMINATING_TIMESTAMP
             terminating_pod = replace(pod, metadata=replace(pod.metadata, deletion_timestamp=deletion_timestamp))
-            (self._write_and_notify if shutdown is ShutdownMode.STUCK else self._write_journaled)(
-                Pod, key, terminating_pod
-            )
+            write = self._write_and_notify if shutdown is ShutdownMode.STUCK else self._write_journaled
+            write(Pod, key, terminating_pod)
             if shutdown is ShutdownMode.GRACEFUL:
                 self.watch.terminating[key] = pod, grace_period
         if (tracked_pod := self.tracked_by_key.pop(key, None)) is not None:
@@ -404,16 +393,12 @@ class ApiState(Store):
             if deletion.origin is None or (origin is PodOrigin.DISPLACED and pod.metadata.controller is None):
                 tracked_pod.withdrawn = True
                 self.tracked_pods.pop(tracked_pod, None)
-        if is_deleted and (pod_awaiting_name := self._waiting_for_name.pop(key, None)) is not None:
-            self._request_pod(
-                pod_awaiting_name, pod_awaiting_name.pod, is_admitted=pod_awaiting_name.origin is not PodOrigin.NEW
-            )
+        if is_deleted and (waiting := self._waiting_for_name.pop(key, None)) is not None:
+            self._request_pod(waiting, waiting.pod, is_admitted=waiting.origin is not PodOrigin.NEW)
         elif deletion.origin is not None:
             # A replacement that waits for a stuck pod is requested now, so that reports show it as not created.
-            is_replacement_due = is_deleted or (
-                shutdown is ShutdownMode.STUCK and is_replaced_after_termination(pod, self.find)
-            )
-            if (replacement := replacement_for(self, deletion, is_deleted=is_replacement_due)) is not None:
+            waits_forever = shutdown is ShutdownMode.STUCK and is_replaced_after_termination(pod, self.find)
+            if (replacement := replacement_for(self, deletion, is_deleted=is_deleted or waits_forever)) is not None:
                 self._create_replacement(deletion, replacement, deletion.origin)
         return deletion
 
@@ -448,20 +433,17 @@ class ApiState(Store):
             preemptor = preemptor.name
         if deletion.tracked_pod is not None and not deletion.tracked_pod.placed:
             deletion.tracked_pod.message = f"preempted by {preemptor}"
-        self.evictions.append(
-            PreemptedPod(victim_name, self.workload_of(pod), victim, preemptor, deletion, violates_pdb)
-        )
+        preempted = PreemptedPod(victim_name, self.workload_of(pod), victim, preemptor, deletion, violates_pdb)
+        self.evictions.append(preempted)
 
     def _create_replacement(self, deletion: Deletion, new_pod: Pod, origin: PodOrigin) -> None:
         deleted_pod, tracked_pod = deletion.pod, deletion.tracked_pod
         rebuilt_pod = rebuild_from_template(self, self.loaded, new_pod)
         new_pod = rebuilt_pod or new_pod
         if tracked_pod is None:
-            reported_pod = (
-                new_pod
-                if new_pod.name == deleted_pod.name
-                else replace(new_pod, metadata=replace(new_pod.metadata, name=deleted_pod.name))
-            )
+            reported_pod = new_pod
+            if new_pod.name != deleted_pod.name:
+                reported_pod = replace(new_pod, metadata=replace(new_pod.metadata, name=deleted_pod.name))
             tracked_pod = TrackedPod(reported_pod, None, self.workload_of(deleted_pod), origin)
         if tracked_pod is not deletion.tracked_pod or origin is PodOrigin.DISPLACED:
             tracked_pod.running_on = deleted_pod.spec.node_name

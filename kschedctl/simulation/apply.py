@@ -126,43 +126,42 @@ def _placement(pod: Pod) -> object:
 
 
 def _apply_workload(api_state: ApiState, workload: Workload, rollout_mode: RolloutMode) -> None:
-    old_workload = api_state.ownership.workload(workload_key(workload))
+    key = workload_key(workload)
+    old_workload = api_state.ownership.workload(key)
     if old_workload is not None and old_workload.metadata.uid and not workload.metadata.uid:
         workload = replace(workload, metadata=replace(workload.metadata, uid=old_workload.metadata.uid))
     if isinstance(old_workload, Deployment):
-        old_workload = with_effective_template(old_workload, api_state.replica_sets_of(old_workload))
-        old_workload = with_rollback_template(
-            old_workload, pod_template(workload), api_state.replica_sets_of(old_workload)
-        )
+        replica_sets = api_state.replica_sets_of(old_workload)
+        old_workload = with_effective_template(old_workload, replica_sets)
+        old_workload = with_rollback_template(old_workload, pod_template(workload), replica_sets)
     workload = with_kueue_fields(workload, old_workload)
     template = pod_template(workload)
     workload = with_default_queue(_with_live_state(workload, old_workload), old_workload, api_state.find)
     pods = _old_pods(api_state, workload)
-    if rollout_mode is RolloutMode.ROLLING and (
-        embedded_template_path(workload) is not None or _needs_recreating(workload, old_workload)
-    ):
+    is_recreated = embedded_template_path(workload) is not None or _needs_recreating(workload, old_workload)
+    if rollout_mode is RolloutMode.ROLLING and is_recreated:
         rollout_mode = RolloutMode.RECREATE
-    earlier_apply = api_state.deployed.get(workload_key(workload))
+    earlier_apply = api_state.deployed.get(key)
     old_workload = earlier_apply.before if earlier_apply is not None and earlier_apply.rolls else old_workload
     starts_rollout = rollout_mode is RolloutMode.ROLLING and _starts_rollout(workload, old_workload)
     is_unchanged = rollout_mode is RolloutMode.ROLLING and bool(pods) and not starts_rollout
-    can_compare_templates = isinstance(workload, ROLLOUT_KINDS) and isinstance(old_workload, ROLLOUT_KINDS)
     if (
         is_unchanged
-        and can_compare_templates
-        and template_changed(old_workload.spec.template, workload.spec.template) is None  # type: ignore[union-attr]
+        and isinstance(workload, ROLLOUT_KINDS)
+        and isinstance(old_workload, ROLLOUT_KINDS)
+        and template_changed(old_workload.spec.template, workload.spec.template) is None
     ):
-        api_state.maybe_changed_workloads.append(workload_key(workload))
+        api_state.maybe_changed_workloads.append(key)
     deferred_keys = (workload_key(obj) for release_step in api_state.release_steps for obj in release_step.objects)
-    if rollout_mode is RolloutMode.RECREATE and workload_key(workload) not in deferred_keys:
+    if rollout_mode is RolloutMode.RECREATE and key not in deferred_keys:
         delete_old_pods(api_state, workload)
     api_state.put(workload)
-    applied_workload = api_state.deployed[workload_key(workload)] = AppliedWorkload(
-        rollout_mode, old_workload, tuple(pods) if starts_rollout else (), starts_rollout, template=template
-    )
+    old_pods = tuple(pods) if starts_rollout else ()
+    applied_workload = AppliedWorkload(rollout_mode, old_workload, old_pods, starts_rollout, template=template)
+    api_state.deployed[key] = applied_workload
     is_unchanged = is_unchanged and not pods_left_to_roll(api_state, workload, applied_workload)
     if no_op_note := _no_op_reason(api_state, workload, is_unchanged_rollout=is_unchanged):
-        note = f"{workload_key(workload)}: {no_op_note}"
+        note = f"{key}: {no_op_note}"
         api_state.notes.append(UnchangedNote(note) if isinstance(no_op_note, UnchangedNote) else note)
 
 
@@ -179,9 +178,8 @@ def _needs_recreating(workload: Workload, old_workload: Workload | None) -> bool
     """Return whether a Job's template changed. It is immutable, so a deployment tool has to replace the Job."""
     if not isinstance(workload, Job) or not isinstance(old_workload, Job):
         return False
-    return not is_same_template(
-        replace(workload.spec.template, metadata=old_workload.spec.template.metadata), old_workload.spec.template
-    )
+    old_template = old_workload.spec.template
+    return not is_same_template(replace(workload.spec.template, metadata=old_template.metadata), old_template)
 
 
 def _starts_rollout(workload: Workload, old_workload: Workload | None) -> bool:

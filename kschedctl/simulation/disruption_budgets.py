@@ -44,10 +44,10 @@ class PdbState(Struct, eq=False):
 
     def allows_eviction(self, pod: Pod) -> bool:
         """Return whether the Eviction API would evict a running pod that only this PDB selects."""
+        if self.disruptions_allowed > 0:
+            return True
         always_allow = self.source.spec.unhealthy_pod_eviction_policy == "AlwaysAllow"
-        return self.disruptions_allowed > 0 or (
-            not is_healthy(pod) and (always_allow or self.healthy >= self.desired_healthy > 0)
-        )
+        return not is_healthy(pod) and (always_allow or self.healthy >= self.desired_healthy > 0)
 
     def status(self) -> PodDisruptionBudgetStatus:
         """Return the status as the disruption controller writes it."""
@@ -82,17 +82,15 @@ class PdbState(Struct, eq=False):
             return f"it cannot count its pods (expectedPods: 0), so it cannot apply {budget_rule}"
         if self.healthy > self.desired_healthy:
             return "its status reports disruptionsAllowed: 0"
-        health_summary = (
+        summary = (
             f"{self.healthy} of {self.expected_pods} pods healthy, {self.desired_healthy} needed by {budget_rule}"
         )
         if self.desired_healthy < self.expected_pods:
-            return health_summary
-        if (
-            isinstance(spec.min_available, str)
-            and (percent := scaled_value(spec.min_available, 100, round_up=True)) < 100
-        ):
-            return f"{health_summary}, which allows no eviction below {ceil(100 / (100 - percent))} replicas"
-        return f"{health_summary}, which never allows an eviction"
+            return summary
+        percent = scaled_value(spec.min_available, 100, round_up=True) if isinstance(spec.min_available, str) else 100
+        if percent < 100:
+            return f"{summary}, which allows no eviction below {ceil(100 / (100 - percent))} replicas"
+        return f"{summary}, which never allows an eviction"
 
 
 class DisruptionBudgets:
@@ -153,15 +151,9 @@ class DisruptionBudgets:
         labels = pod.metadata.labels.items()
         if (labels_key := (pod.namespace, *labels)) not in self._pdbs_by_labels:
             pdbs_by_label = self._api_state.index(PodDisruptionBudget, _required_label)
-            candidate_pdbs = (
-                self._state_for(pdb)
-                for label in (None, *labels)
-                for pdb in pdbs_by_label[labels_key[0], label].values()
-            )
-            self._pdbs_by_labels[labels_key] = sorted(
-                (candidate_pdb for candidate_pdb in candidate_pdbs if candidate_pdb.selects(pod)),
-                key=lambda pdb_state: pdb_state.name,
-            )
+            pdbs = (pdb for label in (None, *labels) for pdb in pdbs_by_label[pod.namespace, label].values())
+            selecting = [state for state in map(self._state_for, pdbs) if state.selects(pod)]
+            self._pdbs_by_labels[labels_key] = sorted(selecting, key=lambda state: state.name)
         return self._pdbs_by_labels[labels_key]
 
     def refuses_alike(self, refusing_pdbs: list[PdbState], pod: Pod) -> bool:
@@ -179,8 +171,8 @@ class DisruptionBudgets:
         if len(pdb_states) != 1 or not pdb_states[0].allows_eviction(pod):
             return pdb_states
         if is_healthy(pod):
-            pdb_states[0].healthy = pdb_states[0].healthy - 1
-            pdb_states[0].disruptions_allowed = pdb_states[0].disruptions_allowed - 1
+            pdb_states[0].healthy -= 1
+            pdb_states[0].disruptions_allowed -= 1
         return []
 
     def _sync_status(self, pdb_state: PdbState) -> PdbState:
@@ -189,41 +181,31 @@ class DisruptionBudgets:
             return pdb_state
         self._synced_pdbs.add(pdb_state)
         api_state, pdb, status = self._api_state, pdb_state.source, pdb_state.source.status
-        status_counts = _PodCounts.for_selector(
-            api_state, pdb.namespace, pdb_state.selector, api_state.uncreated_pods
-        ).status_counts(api_state, pdb)
-        loaded_pdb = (
-            api_state.loaded.find(PodDisruptionBudget, pdb.name, pdb.namespace) if status.is_reported else None
-        )
+        pods = _PodCounts.for_selector(api_state, pdb.namespace, pdb_state.selector, api_state.uncreated_pods)
+        status_counts = pods.status_counts(api_state, pdb)
+        loaded = api_state.loaded
+        loaded_pdb = loaded.find(PodDisruptionBudget, pdb.name, pdb.namespace) if status.is_reported else None
         allowed_correction = 0
         if loaded_pdb is not None:
-            if (cache_key := (PodDisruptionBudget, pdb_state.name)) not in api_state.loaded.shared_cache:
-                pod_counts = _PodCounts.for_selector(api_state.loaded, pdb.namespace, _pdb_selector(loaded_pdb), {})
-                api_state.loaded.shared_cache[cache_key] = (
-                    pod_counts.total > 0,
-                    pod_counts.status_counts(api_state.loaded, loaded_pdb),
-                )
-            had_pods, loaded_counts = api_state.loaded.shared_cache[cache_key]
+            if (cache_key := (PodDisruptionBudget, pdb_state.name)) not in loaded.shared_cache:
+                loaded_pods = _PodCounts.for_selector(loaded, pdb.namespace, _pdb_selector(loaded_pdb), {})
+                loaded.shared_cache[cache_key] = loaded_pods.total > 0, loaded_pods.status_counts(loaded, loaded_pdb)
+            had_pods, loaded_counts = loaded.shared_cache[cache_key]
             reported_counts = (status.expected_pods, status.desired_healthy, status.current_healthy)
             if any(reported_counts) or status.disruptions_allowed:
                 reported_counts = reported_counts if any(reported_counts) else loaded_counts
-                status_counts = tuple(
-                    reported_count + current_count - loaded_count
-                    for reported_count, current_count, loaded_count in zip(
-                        reported_counts, status_counts, loaded_counts, strict=True
-                    )
-                )
-                spare_healthy_pods = reported_counts[2] - reported_counts[1]
+                counts = zip(reported_counts, status_counts, loaded_counts, strict=True)
+                status_counts = tuple(reported + current - initial for reported, current, initial in counts)
+                spare = reported_counts[2] - reported_counts[1]
                 allowed_correction = status.disruptions_allowed - (
-                    spare_healthy_pods if status.disruptions_allowed else max(spare_healthy_pods, 0)
+                    spare if status.disruptions_allowed else max(spare, 0)
                 )
             elif had_pods and loaded_pdb.spec == pdb.spec:
                 status_counts = (0, 0, 0)  # upstream failSafe: the controller cannot sync this PDB
         pdb_state.expected_pods, pdb_state.desired_healthy, pdb_state.healthy = status_counts
         is_synced = pdb_state.expected_pods > 0 or (loaded_pdb is not None and status.disruptions_allowed > 0)
-        pdb_state.disruptions_allowed = (
-            max(pdb_state.healthy - pdb_state.desired_healthy + allowed_correction, 0) if is_synced else 0
-        )
+        allowed = pdb_state.healthy - pdb_state.desired_healthy + allowed_correction
+        pdb_state.disruptions_allowed = max(allowed, 0) if is_synced else 0
         return pdb_state
 
 
@@ -243,9 +225,8 @@ def has_scale_subresource(store: Store, owner: OwnerReference) -> bool | None:
 def split_by_scale(store: Store, pdb_state: PdbState) -> tuple[list[Pod], list[Pod]]:
     """Split a PDB's pods, including finished ones, into those whose owner has no scale subresource and the others."""
     pods: tuple[list[Pod], list[Pod]] = ([], [])
-    for pod in filter(
-        pdb_state.selects, store.candidate_pods(pdb_state.source.namespace, pdb_state.selector).values()
-    ):
+    candidates = store.candidate_pods(pdb_state.source.namespace, pdb_state.selector)
+    for pod in filter(pdb_state.selects, candidates.values()):
         owner = pod.metadata.controller
         pods[owner is None or has_scale_subresource(store, owner) is not False].append(pod)
     return pods
@@ -303,11 +284,10 @@ class _PodCounts:
         pods, counted_pods = store.candidate_pods(namespace, selector), pod_counts._counted_pods
         uncreated_keys, writes = pods.keys() & uncreated_pods.keys(), pod_counts._writes
         written_pods = writes.read_new() if writes and writes.log.end - writes.position < len(pods) else None
-        keys = (
-            [*pods, *sorted(counted_pods.keys() - pods.keys())]
-            if written_pods is None
-            else [*map(pod_key, written_pods), *(uncreated_keys ^ pod_counts._uncreated_keys)]
-        )
+        if written_pods is None:
+            keys = [*pods, *sorted(counted_pods.keys() - pods.keys())]
+        else:
+            keys = [*map(pod_key, written_pods), *(uncreated_keys ^ pod_counts._uncreated_keys)]
         pod_counts._uncreated_keys, pod_counts._writes = uncreated_keys, store.watch_pods()
         for key in keys:
             pod, counted = None if key in uncreated_keys else pods.get(key), counted_pods.get(key)
@@ -332,11 +312,8 @@ class _PodCounts:
         spec = pdb.spec
         if spec.max_unavailable is not None:
             expected_pods = self._get_expected_scale(store)
-            return (
-                expected_pods,
-                max(expected_pods - scaled_value(spec.max_unavailable, expected_pods, round_up=True), 0),
-                self._healthy_count,
-            )
+            max_unavailable = scaled_value(spec.max_unavailable, expected_pods, round_up=True)
+            return expected_pods, max(expected_pods - max_unavailable, 0), self._healthy_count
         if spec.min_available is None:
             # Upstream expects no pods if neither limit is set, so such a PDB allows no disruption.
             return 0, 0, self._healthy_count
@@ -357,7 +334,7 @@ class _PodCounts:
                 return 0
             workload = store.ownership.workload(owner_key)
             replicas = None if workload is None else replica_count(workload)
-            scale_by_workload[owner_key] = (
-                scale_by_workload.get(owner_key, 0) + pod_count if replicas is None else replicas
-            )
+            if replicas is None:
+                replicas = scale_by_workload.get(owner_key, 0) + pod_count
+            scale_by_workload[owner_key] = replicas
         return sum(scale_by_workload.values())

@@ -45,19 +45,14 @@ def evaluate_new_member(
         for pod_record in pod_records:
             if isinstance(pod_record, PodRecord):
                 GroupMembers.for_cluster(session.cluster).add_queued_pod(pod_record)
-        blocked_decisions = [
-            sibling_result
-            for sibling_result in pod_records
-            if isinstance(sibling_result, BlockedDecision)
-            and sibling_result.pod.pod.spec.pod_group == own_record.pod.spec.pod_group
+        blocked = (result for result in pod_records if isinstance(result, BlockedDecision))
+        blocked_members = [
+            result for result in blocked if result.pod.pod.spec.pod_group == own_record.pod.spec.pod_group
         ]
         with evaluate_member(session, own_record) as decision:
             # A group that lacks members is kept out of the queue by whatever blocks them.
-            yield (
-                blocked_decisions[0].updated(pod=own_record)
-                if blocked_decisions and decision.outcome is Outcome.GATED
-                else decision
-            )
+            is_blocked = blocked_members and decision.outcome is Outcome.GATED
+            yield blocked_members[0].updated(pod=own_record) if is_blocked else decision
 
 
 @contextmanager
@@ -128,14 +123,8 @@ def _member_decision(member: MemberDecision, group_decision: GroupDecision) -> D
     if member.attempt is None:
         outcome = Outcome.ERROR if member.error else Outcome.UNSCHEDULABLE
         message = member.message if member.error else ""
-        return Decision(
-            member.pod,
-            group_decision.cluster,
-            outcome,
-            message,
-            group_decision.framework,
-            event="" if message else member.message,
-        )
+        event = "" if member.error else member.message
+        return Decision(member.pod, group_decision.cluster, outcome, message, group_decision.framework, event=event)
     decision = member.attempt.decision
     if member.selected_row is not None or (member.is_own_failure and not member.error):
         return decision

@@ -57,40 +57,21 @@ class Informer:
         while watch_events.objects or watch_events.pods or watch_events.created or watch_events.bound:
             if any(kind is not Node for kind, _ in watch_events.objects):
                 api_state.commit_claims()
-            object_changes = [
-                (old_object, api_state.find(kind, key[1], key[0]))
-                for (kind, key), old_object in watch_events.objects.items()
+            versions = [
+                (old, api_state.find(kind, key[1], key[0])) for (kind, key), old in watch_events.objects.items()
             ]
-            object_changes = [
-                (old_object, new_object) for old_object, new_object in object_changes if old_object is not new_object
-            ]
+            changes = [(old, new) for old, new in versions if old is not new]
             pods, created_pods, bound_pods = watch_events.pods, watch_events.created, watch_events.bound
             watch_events.objects, watch_events.pods, watch_events.created, watch_events.bound = {}, [], [], []
-            pods_to_retry = [
-                replica for tracked_pod in bound_pods for replica in self.pod_creation.next_replica(tracked_pod.pod)
-            ]
-            self._put_nodes(
-                [default_node(new_object) for _, new_object in object_changes if isinstance(new_object, Node)]
-            )
-            for old_object, new_object, pending_record in pods:
-                self._write_pod(old_object, new_object, pending_record)
-                pods_to_retry += self.pod_creation.on_write(old_object, new_object, pending_record)
-            self._remove_nodes(
-                {
-                    old_object.name
-                    for old_object, new_object in object_changes
-                    if isinstance(old_object, Node) and new_object is None
-                }
-            )
-            self._write_objects(
-                [
-                    (old_object, new_object)
-                    for old_object, new_object in object_changes
-                    if not isinstance(old_object or new_object, Node)
-                ]
-            )
-            if self.run is not None and object_changes:
-                self.run.requeue_for_changes(object_changes)
+            pods_to_retry = [replica for bound in bound_pods for replica in self.pod_creation.next_replica(bound.pod)]
+            self._put_nodes([default_node(new) for _, new in changes if isinstance(new, Node)])
+            for old_pod, new_pod, pending_record in pods:
+                self._write_pod(old_pod, new_pod, pending_record)
+                pods_to_retry += self.pod_creation.on_write(old_pod, new_pod, pending_record)
+            self._remove_nodes({old.name for old, new in changes if isinstance(old, Node) and new is None})
+            self._write_objects([(old, new) for old, new in changes if not isinstance(old or new, Node)])
+            if self.run is not None and changes:
+                self.run.requeue_for_changes(changes)
             self.pod_creation.create(self.in_order_of_arrival(created_pods), pods_to_retry)
 
     def in_order_of_arrival(self, tracked_pods: list[TrackedPod]) -> list[TrackedPod]:
@@ -123,13 +104,9 @@ class Informer:
 
     def deferred_resizes(self) -> Iterator[PodRecord]:
         """Yield the pods among `resizing_pods` that are still running and whose resize has not been found to fit."""
-        for pod_record in map(self.find_record, self.resizing_pods):
-            if (
-                pod_record is not None
-                and pod_record.pod.awaits_resize_evaluation
-                and not pod_record.pod.is_terminating
-            ):
-                yield pod_record
+        for record in map(self.find_record, self.resizing_pods):
+            if record is not None and record.pod.awaits_resize_evaluation and not record.pod.is_terminating:
+                yield record
 
     def _write_pod(self, old_pod: Pod | None, new_pod: Pod | None, pending_record: PodRecord | None) -> None:
         if new_pod is None and old_pod is not None and pod_key(old_pod) in self.terminated:
@@ -147,11 +124,10 @@ class Informer:
         if new_pod is None or new_pod.is_terminal:
             return
         pod_record = cluster.add_pending(self.session.admission.admit_existing(new_pod))
+        tracked_pod = self.api_state.tracked_by_key.get(pod_key(new_pod))
         if cluster.row_of(new_pod.spec.node_name) is not None:
             self._assume_pod(pod_record)
-        elif (
-            tracked_pod := self.api_state.tracked_by_key.get(pod_key(new_pod))
-        ) is not None and not new_pod.spec.node_name:
+        elif tracked_pod is not None and not new_pod.spec.node_name:
             tracked_pod.record = pod_record
             GroupMembers.for_cluster(cluster).add_queued_pod(pod_record)
             self.pod_creation.schedulable.append(tracked_pod)
@@ -182,28 +158,17 @@ class Informer:
             cluster.set_nodes([node for node in cluster.nodes_by_addition() if node.name not in node_names])
 
     def _write_objects(self, object_changes: Sequence[_Change]) -> None:
-        if object_changes:
-            admit_object = self.session.admission.admit_object
-            upserted_objects = [admit_object(new_object) for _, new_object in object_changes if new_object is not None]
-            deleted_objects = [
-                old_object
-                for old_object, new_object in object_changes
-                if old_object is not None and new_object is None
-            ]
-            quotas, api_state = self.session.quotas, self.api_state
-            untracked_namespaces = {
-                quota.namespace
-                for quota in upserted_objects
-                if isinstance(quota, ResourceQuota) and not quotas.quotas_in(quota.namespace)
-            }
-            self.session.set_objects(self.session.cluster.objects.updated(upserted_objects, deleted_objects))
-            for namespace in untracked_namespaces:
-                pods = (
-                    p
-                    for p in api_state.pods_in(namespace)
-                    if uses_quota(p) and pod_key(p) not in api_state.uncreated_pods
-                )
-                quotas.recount(namespace, map(self.session.admission.admit_existing, pods))
+        if not object_changes:
+            return
+        session, api_state = self.session, self.api_state
+        upserted = [session.admission.admit_object(new) for _, new in object_changes if new is not None]
+        deleted = [old for old, new in object_changes if old is not None and new is None]
+        quotas = (obj for obj in upserted if isinstance(obj, ResourceQuota))
+        untracked_namespaces = {quota.namespace for quota in quotas if not session.quotas.quotas_in(quota.namespace)}
+        session.set_objects(session.cluster.objects.updated(upserted, deleted))
+        for namespace in untracked_namespaces:
+            pods = (pod for pod in api_state.pods_in(namespace) if pod_key(pod) not in api_state.uncreated_pods)
+            session.quotas.recount(namespace, map(session.admission.admit_existing, filter(uses_quota, pods)))
 
 
 def _is_ahead(tracked_pod: TrackedPod) -> bool:

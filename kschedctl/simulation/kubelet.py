@@ -97,10 +97,9 @@ class Kubelet:
                 elif not _is_missing_extended_resource(filter_detail.cause.key, node):
                     yield KubeletRejection(f"OutOf{filter_detail.cause.key}", filter_detail.text)
         allow_comparison = self._configuration.gates.enabled("TaintTolerationComparisonOperators")
+        tolerations = pod.pod.spec.tolerations
         for taint in node.spec.taints:
-            if taint.effect == "NoExecute" and not is_tolerated(
-                pod.pod.spec.tolerations, taint, allow_comparison=allow_comparison
-            ):
+            if taint.effect == "NoExecute" and not is_tolerated(tolerations, taint, allow_comparison=allow_comparison):
                 yield KubeletRejection("TaintToleration", f"taint {taint} is not tolerated")
 
 

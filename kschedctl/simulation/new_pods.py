@@ -67,42 +67,33 @@ class NewPods:
 
         Pods that a controller preempts for them leave their nodes, so call this in a fork.
         """
-        candidate_records = [self._session.add_candidate(pod) for pod in pods]
-        admission_results = iter(
-            self.admit([pod_record for pod_record in candidate_records if isinstance(pod_record, PodRecord)])
-        )
+        candidates = [self._session.add_candidate(pod) for pod in pods]
+        results = iter(self.admit([candidate for candidate in candidates if isinstance(candidate, PodRecord)]))
         cluster = self._session.cluster
         for eviction in self._api_state.evictions if self._tracked_pods else ():
             if cluster.pods.node[eviction.record.id] >= 0:
                 cluster.remove(eviction.record.id)
-        return [
-            next(admission_results) if isinstance(pod_record, PodRecord) else pod_record
-            for pod_record in candidate_records
-        ]
+        return [next(results) if isinstance(candidate, PodRecord) else candidate for candidate in candidates]
 
     def admit(self, pod_records: Sequence[PodRecord]) -> list[PodRecord | BlockedDecision]:
         """Pass unbound pods that are created together through the hooks. A changed pod gets a new record."""
-        admission_results: list[PodRecord | BlockedDecision] = list(pod_records)
+        results: list[PodRecord | BlockedDecision] = list(pod_records)
         if not self._controllers:
-            return admission_results
+            return results
         waiting_indexes = [index for index, pod_record in enumerate(pod_records) if self.selects(pod_record.pod)]
         for index in waiting_indexes:
             tracked_pod = self._api_state.track(to_api_pod(pod_records[index].pod))
             self._tracked_pods[tracked_pod.key] = tracked_pod
         while waiting_indexes:
             for index in waiting_indexes:
-                admission_results[index] = self._run_admission_hooks(pod_records[index])
-            if blocked_indexes := [
-                index for index in waiting_indexes if isinstance(admission_results[index], BlockedDecision)
-            ]:
+                results[index] = self._run_admission_hooks(pod_records[index])
+            if blocked_indexes := [index for index in waiting_indexes if isinstance(results[index], BlockedDecision)]:
                 self._pod_hooks.run_until_idle()
                 for index in blocked_indexes:
-                    admission_results[index] = self._run_admission_hooks(pod_records[index])
-            blocked_indexes = [
-                index for index in blocked_indexes if isinstance(admission_results[index], BlockedDecision)
-            ]
+                    results[index] = self._run_admission_hooks(pod_records[index])
+            blocked_indexes = [index for index in blocked_indexes if isinstance(results[index], BlockedDecision)]
             waiting_indexes = blocked_indexes if len(blocked_indexes) < len(waiting_indexes) else []
-        return admission_results
+        return results
 
     def bind(self, pod_record: PodRecord, node: str) -> None:
         """Let the controllers see that a pod was scheduled."""

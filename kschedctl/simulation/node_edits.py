@@ -37,9 +37,7 @@ def without_taint(node: Node, taint: Taint) -> Node:
 
 def with_label(node: Node, label_name: str, new_value: str | None) -> Node:
     """Set a label, or remove it if the value is None."""
-    labels = {
-        label_key: label_value for label_key, label_value in node.metadata.labels.items() if label_key != label_name
-    }
+    labels = {key: value for key, value in node.metadata.labels.items() if key != label_name}
     if new_value is not None:
         labels[label_name] = new_value
     return replace(node, metadata=replace(node.metadata, labels=labels))

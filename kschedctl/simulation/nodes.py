@@ -49,8 +49,7 @@ def add_nodes(
         node_count: The number of nodes. Without `source_node`, a single node keeps the template's name if it is
             unused.
         source_node: The existing node that `node_template` is based on. Its DaemonSet pods, static pods, CSI
-            drivers and
-            devices are copied too, but not its images.
+            drivers and devices are copied too, but not its images.
     """
     node_names = _new_node_names(api_state, node_template.name, node_count, keep_name=source_node is None)
     nodes = [_copy_node(node_template, name, is_clone=source_node is not None) for name in node_names]
@@ -87,9 +86,8 @@ def start_nodes(api_state: ApiState, launched_nodes: Sequence[NewNode], *, with_
         by_source_node.setdefault(new_node.like_node, []).append(new_node.node)
         # The kubelet always creates a CSINode, which requeues the pods that are at an attachment limit.
         if not (new_node.like_node or new_node.objects) and api_state.original.all(CsiNode):
-            api_state.put(
-                CsiNode(api_version="storage.k8s.io/v1", kind="CSINode", metadata=ObjectMeta(name=new_node.node.name))
-            )
+            metadata = ObjectMeta(name=new_node.node.name)
+            api_state.put(CsiNode(api_version="storage.k8s.io/v1", kind="CSINode", metadata=metadata))
         if source_node := api_state.original.find(Node, new_node.like_node):
             _copy_local_objects(api_state, api_state.original, source_node, new_node.node)
         if new_node.autoscaler is AutoscalerName.CLUSTER_AUTOSCALER:
@@ -184,9 +182,8 @@ def copy_annotated_daemon_pods(api_state: ApiState, new_node: NewNode, *, of_rep
     The autoscaler expects them all, but an operator starts only its own: a ReplicaSet ignores new nodes.
     """
     for pod in api_state.original.pods_on([new_node.like_node] if new_node.like_node else []):
-        if pod.metadata.annotations.get(DAEMON_SET_POD) == "true" and not (
-            is_daemon_set_pod(pod) or is_static_pod(pod) or pod.is_terminating
-        ):
+        is_annotated = pod.metadata.annotations.get(DAEMON_SET_POD) == "true"
+        if is_annotated and not (is_daemon_set_pod(pod) or is_static_pod(pod) or pod.is_terminating):
             owner = pod.metadata.controller
             if (owner is None or owner.kind in _REPLICA_CONTROLLERS) == of_replica_controllers:
                 _copy_bound_pod(api_state, pod, new_node.node.name)
@@ -212,11 +209,9 @@ def _start_all_daemon_pods(
         start_daemon_pods(api_state, daemon_set, nodes)
     if source_node is None:
         return
-    daemon_set_keys = {
-        (daemon_set.namespace, daemon_set.name)
-        for daemon_set in (source_store or api_state).all(DaemonSet) + daemon_sets
-    }
-    for pod in (source_store or api_state).pods_on([source_node.name]):
+    source_store = source_store or api_state
+    daemon_set_keys = {(each.namespace, each.name) for each in source_store.all(DaemonSet) + daemon_sets}
+    for pod in source_store.pods_on([source_node.name]):
         owner = pod.metadata.controller
         if is_daemon_set_pod(pod) and owner is not None and (pod.namespace, owner.name) not in daemon_set_keys:
             pod_names = generated_names(f"{owner.name}-", api_state.pod_names_in(pod.namespace))
@@ -243,12 +238,9 @@ def remove_nodes(world: ApiState, nodes: Sequence[Node], mode: FailMode = FailMo
     node_names = {node.name for node in nodes}
     world.failed_pods += world.pods_on(node_names)
     if mode is FailMode.UNREACHABLE:
+        no_schedule = replace(UNREACHABLE_NO_EXECUTE, effect="NoSchedule")
         for node in nodes:
-            world.put(
-                with_taint(
-                    with_taint(node, replace(UNREACHABLE_NO_EXECUTE, effect="NoSchedule")), UNREACHABLE_NO_EXECUTE
-                )
-            )
+            world.put(with_taint(with_taint(node, no_schedule), UNREACHABLE_NO_EXECUTE))
         evict_intolerant_pods(world, node_names, UNREACHABLE_NO_EXECUTE, ShutdownMode.STUCK)
         tolerating_pods = [
             p for p in world.pods_on(node_names) if not (p.is_terminating or is_daemon_set_pod(p) or is_static_pod(p))
@@ -274,14 +266,12 @@ def remove_nodes(world: ApiState, nodes: Sequence[Node], mode: FailMode = FailMo
 def _track_missing_replacement(api_state: ApiState, pod: Pod) -> None:
     """Report the replacement of a pod that stays on a failed node as not created, until that pod is deleted."""
     key = pod_key(pod)
+    workload = api_state.workload_of(pod)
     text = f"an eviction that never comes: the old pod tolerates {UNREACHABLE_TAINT}:NoExecute forever"
-    reason = BlockReason(Stage.CREATE, BlockCode.NEVER_EVICTED, api_state.workload_of(pod), text)
     if (earlier := api_state.tracked_by_key.get(key)) is not None:
         api_state.tracked_pods.pop(earlier, None)
-    tracked_pod = TrackedPod(
-        pod, None, api_state.workload_of(pod), PodOrigin.DISPLACED, running_on=pod.spec.node_name, key=key
-    )
-    tracked_pod.block(reason)
+    tracked_pod = TrackedPod(pod, None, workload, PodOrigin.DISPLACED, running_on=pod.spec.node_name, key=key)
+    tracked_pod.block(BlockReason(Stage.CREATE, BlockCode.NEVER_EVICTED, workload, text))
     api_state.tracked_pods[tracked_pod], api_state.tracked_by_key[key] = None, tracked_pod
 
 

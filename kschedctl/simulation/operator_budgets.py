@@ -31,9 +31,8 @@ def has_standby(store: Store, pdb: PodDisruptionBudget) -> bool:
         selector = parse_label_selector(LabelSelector(match_labels={**pdb.spec.selector.match_labels, **rule.standby}))
     except SelectorError:
         return False
-    return any(
-        is_ready(pod) and _is_on_schedulable_node(store, pod) for pod in store.pods_matching(pdb.namespace, selector)
-    )
+    pods = store.pods_matching(pdb.namespace, selector)
+    return any(is_ready(pod) and _is_on_schedulable_node(store, pod) for pod in pods)
 
 
 def _is_on_schedulable_node(store: Store, pod: Pod) -> bool:

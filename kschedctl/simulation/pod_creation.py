@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable
+from itertools import chain
 from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
@@ -92,10 +93,8 @@ class PodCreation:
 
     def next_replica(self, pod: Pod) -> list[TrackedPod]:
         """Return the waiting pod of the same StatefulSet whose turn it is, if any."""
-        first_unready_pod = self._first_unready_replica(pod) if self._waiting_replicas else None
-        tracked_pod = (
-            None if first_unready_pod is None else self._waiting_replicas.pop(pod_key(first_unready_pod), None)
-        )
+        unready_pod = self._first_unready_replica(pod) if self._waiting_replicas else None
+        tracked_pod = None if unready_pod is None else self._waiting_replicas.pop(pod_key(unready_pod), None)
         return [] if tracked_pod is None else [tracked_pod]
 
     def create(self, new_pods: list[TrackedPod], pods_to_retry: Iterable[TrackedPod] = ()) -> None:
@@ -123,9 +122,8 @@ class PodCreation:
                 return
             pod_record = tracked_pod.record = session.cluster.add_pending(pod_after_hooks)
             if pod.spec.node_name and api_state.uncreated_pods[tracked_pod.key] and api_state.evictions:
-                self._rejected_pods.append(
-                    tracked_pod
-                )  # let the preemptor bind first, or the two would alternate forever
+                # Let the preemptor bind first, or the two would alternate forever.
+                self._rejected_pods.append(tracked_pod)
                 return
         tracked_pod.unblock()
         if block_reason := (
@@ -135,11 +133,10 @@ class PodCreation:
         ):
             self._block_pod(tracked_pod, block_reason)
             return
-        tracked_pod.kubelet_rejection = (
-            session.kubelet.rejection(pod_record, session.cluster) if pod.spec.node_name else None
-        )
-        if tracked_pod.kubelet_rejection is not None:
-            tracked_pod.message = str(tracked_pod.kubelet_rejection)
+        rejection = session.kubelet.rejection(pod_record, session.cluster) if pod.spec.node_name else None
+        tracked_pod.kubelet_rejection = rejection
+        if rejection is not None:
+            tracked_pod.message = str(rejection)
             self._rejected_pods += [tracked_pod] if is_retried_after_rejection(pod) else []
             return
         del api_state.uncreated_pods[tracked_pod.key]
@@ -153,9 +150,9 @@ class PodCreation:
 
     def _run_hooks(self, tracked_pod: TrackedPod, pod: Pod, admitted_pod: AdmittedPod) -> AdmittedPod | None:
         """Return the pod with the hooks' changes, or None if it is blocked."""
-        if not self.hooks.selects(admitted_pod) or (
-            self._api_state.uncreated_pods[tracked_pod.key] and _is_put_back(pod)
-        ):
+        if not self.hooks.selects(admitted_pod):
+            return admitted_pod
+        if self._api_state.uncreated_pods[tracked_pod.key] and _is_put_back(pod):
             return admitted_pod
         if block_reason := self._earlier_replica_block(pod):  # no hook sees a pod before its turn
             self._block_pod(tracked_pod, block_reason)
@@ -180,10 +177,8 @@ class PodCreation:
         """Record that the API server rejects a pod. It is not retried."""
         rejecting_object, settings = _rejecting_object(pod, admission_rejection), admission_rejection.settings
         if self._api_state.uncreated_pods[tracked_pod.key]:  # a copy, so the input itself is valid
-            wait_text = f"admission, which now rejects its spec ({admission_rejection.explained})"
-            tracked_pod.blocked = BlockReason(
-                Stage.CREATE, BlockCode.ADMISSION, rejecting_object, wait_text, (), settings
-            )
+            text = f"admission, which now rejects its spec ({admission_rejection.explained})"
+            tracked_pod.blocked = BlockReason(Stage.CREATE, BlockCode.ADMISSION, rejecting_object, text, (), settings)
             return
         tracked_pod.outcome = Outcome.INVALID
         tracked_pod.message = admission_rejection.explained
@@ -195,18 +190,11 @@ class PodCreation:
 
     def _admit_pod(self, pod: Pod, *, is_copy: bool) -> AdmittedPod | AdmissionRejection:
         session = self._session
-        is_new_copy = is_copy and not _is_put_back(pod)
-        new_pod = (
-            readmit(
-                pod,
-                controller_template_spec(pod, self._api_state.find),
-                session.admission.context,
-                self._former_context(),
-            )
-            if is_new_copy
-            else pod
-        )
-        return new_pod if isinstance(new_pod, AdmissionRejection) else session.admit(new_pod, existing=is_copy)
+        if not is_copy or _is_put_back(pod):
+            return session.admit(pod, existing=is_copy)
+        template_spec = controller_template_spec(pod, self._api_state.find)
+        new_pod = readmit(pod, template_spec, session.admission.context, self._former_context())
+        return new_pod if isinstance(new_pod, AdmissionRejection) else session.admit(new_pod, existing=True)
 
     def _former_context(self) -> AdmissionContext:
         """Return what admission read when the cluster was loaded."""
@@ -224,10 +212,9 @@ class PodCreation:
     def on_idle(self) -> bool:
         """Retry the pods that a kubelet, a StatefulSet or a hook holds back. Return whether one was created."""
         self._backed_off_workloads.update(
-            tracked_pod.workload
-            for tracked_pods in self._over_quota_pods.values()
-            for tracked_pod in tracked_pods
-            if tracked_pod.origin is PodOrigin.NEW and tracked_pod.workload.kind in _UNCAPPED_BACKOFF_KINDS
+            pod.workload
+            for pod in chain.from_iterable(self._over_quota_pods.values())
+            if pod.origin is PodOrigin.NEW and pod.workload.kind in _UNCAPPED_BACKOFF_KINDS
         )
         rejected_pods, self._rejected_pods = self._rejected_pods, []
         waiting_pods, self._waiting_replicas = ([*self._waiting_replicas.values(), *self._take_blocked_by_hook()], {})
@@ -262,21 +249,15 @@ class PodCreation:
         return {key: reason for key, reason in self._quota_delays().items() if key in self._backed_off_workloads}
 
     def _quota_delays(self) -> dict[WorkloadKey, str]:
-        blocked_workloads = {
-            tracked_pod.workload for tracked_pods in self._over_quota_pods.values() for tracked_pod in tracked_pods
-        }
+        blocked_workloads = {pod.workload for pod in chain.from_iterable(self._over_quota_pods.values())}
         return {key: reason for key, reason in self._quota_delay_reasons.items() if key not in blocked_workloads}
 
     def _quota_wait_text(self, workload: WorkloadKey) -> str:
-        quota_freeing_owners = list(self._quota_freed_by.get(workload.namespace, ()))
-        if quota_freeing_owners == [workload] and workload not in self._slow_workloads:
+        owners = list(self._quota_freed_by.get(workload.namespace, ()))
+        if owners == [workload] and workload not in self._slow_workloads:
             return "new pods wait until its own old pods have terminated. No action is needed"
-        wait_condition = (
-            f"pods of {format_names(list(map(str, quota_freeing_owners)))} have terminated"
-            if quota_freeing_owners
-            else "quota is free"
-        )
-        return f"new pods wait until {wait_condition}. Raise the quota to avoid the wait"
+        condition = f"pods of {format_names(list(map(str, owners)))} have terminated" if owners else "quota is free"
+        return f"new pods wait until {condition}. Raise the quota to avoid the wait"
 
     def _earlier_replica_block(self, pod: Pod) -> BlockReason | None:
         """Name the pod that must become ready first under `podManagementPolicy: OrderedReady`, if any."""
@@ -293,9 +274,8 @@ class PodCreation:
         if owner is None:
             return None
         if (key := workload_key(owner)) not in self._replica_keys_by_owner:
-            replica_keys = [
-                pod_key(p) for p in api_state.descendant_pods(key) if pod_ordinal(p.name) in desired_ordinals(owner)
-            ]
+            pods = api_state.descendant_pods(key)
+            replica_keys = [pod_key(each) for each in pods if pod_ordinal(each.name) in desired_ordinals(owner)]
             self._replica_keys_by_owner[key] = deque(sorted(replica_keys, key=lambda k: pod_ordinal(k[1])))
         replicas = self._replica_keys_by_owner[key]
         while replicas:

@@ -105,13 +105,8 @@ def is_claim_unchanged(store: Store, claim: PersistentVolumeClaim) -> bool:
     old_claim = store.find(PersistentVolumeClaim, claim.name, claim.namespace)
     if old_claim is None or old_claim.spec.volume_name:
         return old_claim is not None and claim.spec.volume_name in ("", old_claim.spec.volume_name)
-    defaulted_fields = [
-        field_name for field_name in ("storage_class_name", "volume_mode") if getattr(claim.spec, field_name) is None
-    ]
-    return (
-        replace(claim.spec, **{field_name: getattr(old_claim.spec, field_name) for field_name in defaulted_fields})
-        == old_claim.spec
-    )
+    defaulted_fields = [name for name in ("storage_class_name", "volume_mode") if getattr(claim.spec, name) is None]
+    return replace(claim.spec, **{name: getattr(old_claim.spec, name) for name in defaulted_fields}) == old_claim.spec
 
 
 def assumed_volume_objects(store: Store, cluster: ClusterState) -> Iterator[TopLevel]:
@@ -127,9 +122,8 @@ def assumed_volume_objects(store: Store, cluster: ClusterState) -> Iterator[TopL
         claim, node = (cluster_storage.catalog.claims[claim_key], cluster.nodes.objects[cluster.nodes.row_of[name]])
         storage_class = resolve_storage_class(store, claim) or StorageClass()
         labels = node.metadata.labels
-        topology_term = [
-            (k, (labels[k],)) for k in _topology_keys(store, node, storage_class.provisioner) if k in labels
-        ]
+        keys = _topology_keys(store, node, storage_class.provisioner)
+        topology_term = [(key, (labels[key],)) for key in keys if key in labels]
         volume = _provision_volume(claim, storage_class, [topology_term] if topology_term else [])
         yield volume
         yield _bind_claim(claim, volume)
@@ -140,16 +134,10 @@ def resolve_storage_class(store: Store, claim: PersistentVolumeClaim) -> Storage
     class_name = claim.metadata.annotations.get(CLASS_ANNOTATION, claim.spec.storage_class_name)
     if class_name is not None:
         return store.find(StorageClass, class_name)
-    default_classes = [
-        storage_class
-        for storage_class in store.all(StorageClass)
-        if storage_class.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) == "true"
-    ]
+    classes = sorted(store.all(StorageClass), key=lambda each: each.name)
+    default_classes = [each for each in classes if each.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) == "true"]
     # Like upstream GetDefaultClass, prefer the newest default class, then the first by name.
-    default_classes.sort(key=lambda storage_class: storage_class.name)
-    return max(
-        default_classes, key=lambda storage_class: storage_class.metadata.creation_timestamp or "", default=None
-    )
+    return max(default_classes, key=lambda each: each.metadata.creation_timestamp or "", default=None)
 
 
 def _topology_keys(store: Store, node: Node, driver: str) -> Sequence[str]:
@@ -165,15 +153,9 @@ def _provision_volume(
     topology: Iterable[Iterable[tuple[str, tuple[str, ...]]]],
 ) -> PersistentVolume:
     volume_name = f"pvc-{claim.namespace}-{claim.name}"
-    topology_terms = tuple(
-        NodeSelectorTerm(
-            match_expressions=tuple(NodeSelectorRequirement(key=k, operator="In", values=v) for k, v in topology_term)
-        )
-        for topology_term in topology
-    )
-    affinity = (
-        VolumeNodeAffinity(required=NodeSelector(node_selector_terms=topology_terms)) if topology_terms else None
-    )
+    requirements = ((NodeSelectorRequirement(key=k, operator="In", values=v) for k, v in term) for term in topology)
+    terms = tuple(NodeSelectorTerm(match_expressions=tuple(expressions)) for expressions in requirements)
+    affinity = VolumeNodeAffinity(required=NodeSelector(node_selector_terms=terms)) if terms else None
     return PersistentVolume(
         api_version="v1",
         kind="PersistentVolume",

@@ -139,9 +139,8 @@ class QueueAdmission:
         if reason := self.hold_reason(workload):
             return pod if self._may_share_fairly(workload) else reason
         if self.manager.evicted:
-            return BlockReason(
-                Stage.HOLD, "kueue-preempting", blocking_object(workload), "its victims are terminating"
-            )
+            text = "its victims are terminating"
+            return BlockReason(Stage.HOLD, "kueue-preempting", blocking_object(workload), text)
         if (pod_set := self._pod_set_of(pod, job, workload)) is None:
             return pod
         if (allowed := self._allowance.get((workload, pod_set.name))) is not None and pod_key(pod) not in allowed:
@@ -224,9 +223,8 @@ class QueueAdmission:
             self._submitted.add(key)
             if job is not None and self.workload_of(pod, job) is None and not self._is_running(pod, job):
                 jobs.setdefault(self._workload_key(job), (job, pod))
-        for job, pod in world.order.shuffled(
-            jobs.values(), lambda entry: (entry[0].namespace, entry[0].workload_name)
-        ):
+        arrivals = world.order.shuffled(jobs.values(), lambda entry: (entry[0].namespace, entry[0].workload_name))
+        for job, pod in arrivals:
             self._submit(job, pod)
             if world.order.seed:
                 self.manager.settle()
@@ -237,9 +235,7 @@ class QueueAdmission:
         if self._max_copies or (job.owner.kind == "Pod" and not job.group):
             return False
         tracked_pod = self._world.tracked_by_key.get(pod_key(pod))
-        is_replacement = bool(pod.metadata.uid) or (
-            tracked_pod is not None and tracked_pod.origin is not PodOrigin.NEW
-        )
+        is_replacement = bool(pod.metadata.uid or (tracked_pod and tracked_pod.origin is not PodOrigin.NEW))
         return is_replacement and self._workload_key(job) not in self._outdated
 
     def _submit(self, job: QueuedJob, pod: Pod) -> None:
@@ -329,12 +325,11 @@ class QueueAdmission:
         has_new_owners = world.ownership.revision != self._swept_revision
         self._swept_revision = world.ownership.revision
         for workload in list(self.manager.workloads.values()):
-            is_single_pod = owner_key(workload.source).kind == "Pod"
-            if (
-                self._has_lost_pod(workload)
-                if is_single_pod
-                else (self._has_completed(workload) or (has_new_owners and self._is_outdated(workload)))
-            ):
+            if owner_key(workload.source).kind == "Pod":
+                has_ended = self._has_lost_pod(workload)
+            else:
+                has_ended = self._has_completed(workload) or (has_new_owners and self._is_outdated(workload))
+            if has_ended:
                 self._remove(workload)
                 is_changed = True
         self._settle()

@@ -32,10 +32,9 @@ def templates_of(owner: OwnerReference, namespace: str, store: Store) -> list[_T
         workload = store.find(Job if owner.kind == "Job" else StatefulSet, owner.name, namespace)
         return [workload] if isinstance(workload, Job | StatefulSet) else []
     key = owner.kind, namespace, owner.name
-    return [
-        *store.index(ReplicaSet, _custom_owner)[key].values(),
-        *store.index(StatefulSet, _custom_owner)[key].values(),
-    ]
+    replica_sets = store.index(ReplicaSet, _custom_owner)[key]
+    stateful_sets = store.index(StatefulSet, _custom_owner)[key]
+    return [*replica_sets.values(), *stateful_sets.values()]
 
 
 def is_resubmitted(old: _Template, new: _Template, *, is_admitted: bool) -> bool:

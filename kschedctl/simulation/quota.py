@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from functools import cached_property
+from operator import add, sub
 from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
@@ -88,24 +89,14 @@ class QuotaLedger:
         cached_quota, running_totals = self._running_totals_by_quota.get(quota.full_name, (None, []))
         if cached_quota is not quota:
             loaded_usage = total_usage(quota, self._loaded_pods.get(quota.namespace, ()))
-            running_totals = [
-                {
-                    resource_name: max(
-                        loaded_usage[resource_name], parse_quantity(quota.status.used.get(resource_name, "0"))
-                    )
-                    for resource_name in loaded_usage
-                }
-            ]
+            reported = {name: parse_quantity(quota.status.used.get(name, "0")) for name in loaded_usage}
+            running_totals = [{name: max(amount, reported[name]) for name, amount in loaded_usage.items()}]
             self._running_totals_by_quota[quota.full_name] = quota, running_totals
         for pod, pod_count in self._charges_by_namespace.get(quota.namespace, [])[len(running_totals) - 1 :]:
             charged_usage = total_usage(quota, [pod] * abs(pod_count))
+            apply = add if pod_count > 0 else sub
             running_totals.append(
-                {
-                    resource: used_amount + charged_usage[resource]
-                    if pod_count > 0
-                    else used_amount - charged_usage[resource]
-                    for resource, used_amount in running_totals[-1].items()
-                }
+                {name: apply(used, charged_usage[name]) for name, used in running_totals[-1].items()}
             )
         return running_totals[-1]
 
@@ -121,11 +112,9 @@ class QuotaLedger:
                 reason_text = f"{fields}, which ResourceQuota {quota.full_name} requires"
                 return self._over_quota(quota, reason_text, pod, tuple(missing), are_unset=True)
             if (shortfall := first_exceeded_entry(quota, self.used(quota), total_usage(quota, [pod]))) is not None:
-                hard_limit, used_amount, requested_amount = shortfall.formatted_amounts
-                amounts_text = f"{shortfall.name}: {used_amount} of {hard_limit} used, {requested_amount} requested"
-                return self._over_quota(
-                    quota, f"ResourceQuota {quota.full_name} ({amounts_text})", pod, [shortfall.name]
-                )
+                hard_limit, used, requested = shortfall.formatted_amounts
+                amounts = f"{shortfall.name}: {used} of {hard_limit} used, {requested} requested"
+                return self._over_quota(quota, f"ResourceQuota {quota.full_name} ({amounts})", pod, [shortfall.name])
         return None
 
     def _over_quota(
@@ -145,19 +134,16 @@ class QuotaLedger:
         """
         exceeded_limits = []
         for namespace in sorted({pod.namespace for pod, _ in pods}):
+            own_pods = [(pod, pod_count) for pod, pod_count in pods if pod.namespace == namespace]
             for quota in self.quotas_in(namespace):
-                usage_per_pod = [
-                    (total_usage(quota, [pod]), pod_count) for pod, pod_count in pods if pod.namespace == namespace
-                ]
-                for resource_name, used_amount in self.used(quota).items():
-                    hard_limit = parse_quantity(quota.spec.hard[resource_name])
-                    requested_amount = sum((multiply(u[resource_name], n) for u, n in usage_per_pod), ZERO)
-                    if requested_amount != ZERO and used_amount + requested_amount > hard_limit:
-                        exceeded_limits.append(
-                            (quota, QuotaShortage(resource_name, hard_limit, used_amount, requested_amount))
-                        )
+                usage_per_pod = [(total_usage(quota, [pod]), pod_count) for pod, pod_count in own_pods]
+                for name, used in self.used(quota).items():
+                    hard_limit = parse_quantity(quota.spec.hard[name])
+                    requested = sum((multiply(usage[name], pod_count) for usage, pod_count in usage_per_pod), ZERO)
+                    if requested != ZERO and used + requested > hard_limit:
+                        exceeded_limits.append((quota, QuotaShortage(name, hard_limit, used, requested)))
                 if counts_objects:
-                    shortages = self.objects.shortages(quota, (pod for pod, _ in pods if pod.namespace == namespace))
+                    shortages = self.objects.shortages(quota, (pod for pod, _ in own_pods))
                     exceeded_limits += ((quota, shortage) for shortage in shortages)
         return exceeded_limits
 
@@ -173,9 +159,8 @@ class QuotaLedger:
         if (rejection := self.objects.admit(pod, quotas, context)) is None or not rejection.by_quota:
             return _object_block(pod.namespace, rejection)
         quota = next(each for each in quotas if each.name == rejection.name)
-        return self._over_quota(
-            quota, rejection.text, pod, [each.name for each in self.objects.shortages(quota, [pod])]
-        )
+        entries = [shortage.name for shortage in self.objects.shortages(quota, [pod])]
+        return self._over_quota(quota, rejection.text, pod, entries)
 
     def max_sets(self, pods: Sequence[AdmittedPod], set_limit: int) -> int:
         """Return how many times a set of pods can be created, up to a limit."""
@@ -183,16 +168,11 @@ class QuotaLedger:
             return 0
         for namespace in {pod.namespace for pod in pods}:
             for quota in self.quotas_in(namespace):
-                used_by_resource = self.used(quota)
-                for resource_name, usage_per_set in total_usage(
-                    quota, (p for p in pods if p.namespace == namespace)
-                ).items():
+                used = self.used(quota)
+                for name, usage_per_set in total_usage(quota, (p for p in pods if p.namespace == namespace)).items():
                     if usage_per_set > ZERO:
-                        set_limit = min(
-                            set_limit,
-                            (parse_quantity(quota.spec.hard[resource_name]) - used_by_resource[resource_name]).nano
-                            // usage_per_set.nano,
-                        )
+                        free = parse_quantity(quota.spec.hard[name]) - used[name]
+                        set_limit = min(set_limit, free.nano // usage_per_set.nano)
         return set_limit
 
     @cached_property

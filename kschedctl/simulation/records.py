@@ -259,11 +259,8 @@ class Records:
     def start_failure(self, pod: Pod) -> Record | None:
         """Return why a bound pod does not run, or None if it does or may simply need more time."""
         status = pod.status
-        reasons = [
-            container.waiting_reason
-            for container in (*status.init_container_statuses, *status.container_statuses)
-            if container.waiting_reason
-        ]
+        containers = (*status.init_container_statuses, *status.container_statuses)
+        reasons = [container.waiting_reason for container in containers if container.waiting_reason]
         failed_reason = next((reason for reason in reasons if reason not in STARTING_REASONS), None)
         if failed_reason is None and status.phase != "Pending":
             return None

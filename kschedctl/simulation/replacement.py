@@ -60,9 +60,8 @@ def replacement_for(store: Store, deletion: Deletion, *, is_deleted: bool) -> Po
     if not is_deleted:
         base_name = replacement_name if deletion.tracked_pod is None else deletion.tracked_pod.pod.name
         first_suffix = 1 if replacement_name == base_name else int(replacement_name.rpartition("-")[2]) + 1
-        replacement_name = next(
-            f"{base_name}-{n}" for n in count(first_suffix) if store.pod((pod.namespace, f"{base_name}-{n}")) is None
-        )
+        names = (f"{base_name}-{suffix}" for suffix in count(first_suffix))
+        replacement_name = next(name for name in names if store.pod((pod.namespace, name)) is None)
     return replacement_pod(pod, replacement_name, template_node_name(pod, store.find))
 
 
@@ -87,29 +86,22 @@ def rebuild_from_template(store: Store, loaded_store: Store, replacement: Pod) -
     owner_reference, labels = replacement.metadata.controller, replacement.metadata.labels
     if owner_reference is None or HASH_LABEL in labels or (kind := _EDITED_IN_PLACE.get(owner_reference.kind)) is None:
         return None
-    owner, loaded_owner = (
-        owner_store.find(kind, owner_reference.name, replacement.namespace) for owner_store in (store, loaded_store)
-    )
-    if owner is None:
+    if (owner := store.find(kind, owner_reference.name, replacement.namespace)) is None:
         return None
+    loaded_owner = loaded_store.find(kind, owner_reference.name, replacement.namespace)
     template = owner.spec.template
-    is_template_edited = (
-        loaded_owner is not None
-        and loaded_owner is not owner
-        and not is_same_template(loaded_owner.spec.template, template)
+    is_edited = (
+        loaded_owner is not owner and loaded_owner and not is_same_template(loaded_owner.spec.template, template)
     )
     if isinstance(owner, DaemonSet):
         generation = (loaded_owner or owner).metadata.annotations.get(GENERATION_ANNOTATION)
         is_outdated = generation is not None and labels.get(GENERATION_LABEL, generation) != generation
         node = store.find(Node, pinned_node(replacement))
-        pods = expand_daemon_set(owner, [node]).pods if node and (is_template_edited or is_outdated) else ()
+        pods = expand_daemon_set(owner, [node]).pods if node and (is_edited or is_outdated) else ()
         return replace(pods[0], metadata=replace(pods[0].metadata, name=replacement.name)) if pods else None
     if not isinstance(owner, StatefulSet):
-        return (
-            pod_from_template(template, owner, replacement.name)
-            if is_template_edited or _requests_more(template.spec, replacement)
-            else None
-        )
+        is_outdated = bool(is_edited) or _requests_more(template.spec, replacement)
+        return pod_from_template(template, owner, replacement.name) if is_outdated else None
     if pod_ordinal(replacement.name) not in desired_ordinals(owner)[update_partition(owner) :]:
         return None
     update_revision = loaded_owner.status.update_revision if isinstance(loaded_owner, StatefulSet) else ""
@@ -117,18 +109,13 @@ def rebuild_from_template(store: Store, loaded_store: Store, replacement: Pod) -
         is_outdated = labels[REVISION_LABEL] != update_revision
     else:
         is_outdated = uses_on_delete_strategy(owner) and _requests_more(template.spec, replacement)
-    return (
-        expand_stateful_set(owner, [pod_ordinal(replacement.name)]).pods[0]
-        if is_template_edited or is_outdated
-        else None
-    )
+    return expand_stateful_set(owner, [pod_ordinal(replacement.name)]).pods[0] if is_edited or is_outdated else None
 
 
 def _requests_more(template: PodSpec, pod: Pod) -> bool:
-    current_requests = pod_requests(pod.spec)
+    current = pod_requests(pod.spec)
     return any(
-        resource_name not in current_requests or amount.nano > current_requests[resource_name].nano
-        for resource_name, amount in pod_requests(template).items()
+        name not in current or amount.nano > current[name].nano for name, amount in pod_requests(template).items()
     )
 
 

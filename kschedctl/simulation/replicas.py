@@ -96,9 +96,8 @@ def create_missing_pods(api_state: ApiState, workload: Workload, max_pods: int |
     if isinstance(workload, DaemonSet):
         nodes_with_pod = {pod.spec.node_name or pinned_node(pod) for pod in pods}
         nodes = [node for node in api_state.nodes if node.name not in nodes_with_pod]
-        create_expansion(
-            api_state, workload, expand_daemon_set(workload, nodes, api_state.pod_names_in(workload.namespace))
-        )
+        used_names = api_state.pod_names_in(workload.namespace)
+        create_expansion(api_state, workload, expand_daemon_set(workload, nodes, used_names))
         return
     desired_count = _desired_count(workload, len(pods))
     missing_count = desired_count - len(pods)
@@ -112,21 +111,19 @@ def is_paused_before_first_rollout(api_state: ApiState, workload: Workload) -> b
     """Return whether a Deployment is paused before its first ReplicaSet, and so creates no pods."""
     if not isinstance(workload, Deployment) or not is_paused(workload):
         return False
-    return not any(
-        is_owned_by_deployment(replica_set, workload) for replica_set in api_state.replica_sets_of(workload)
-    )
+    replica_sets = api_state.replica_sets_of(workload)
+    return not any(is_owned_by_deployment(replica_set, workload) for replica_set in replica_sets)
 
 
 def _desired_count(workload: Workload, active_count: int) -> int:
     """Return the desired number of pods. For a Job, that is at most its remaining completions."""
     if not isinstance(workload, Job):
         return replica_count(workload) or 0
-    job = workload
-    if idle_reason(job):
+    if idle_reason(workload):
         return 0
-    if job.spec.completions is None and job.status.succeeded:
+    if workload.spec.completions is None and workload.status.succeeded:
         return active_count  # after one success, the remaining pods finish and no new ones start
-    return concurrent_pods(job)
+    return concurrent_pods(workload)
 
 
 def _expand_additional_pods(
@@ -136,9 +133,8 @@ def _expand_additional_pods(
     match workload:
         case Deployment():
             replica_sets = api_state.replica_sets_of(workload)
-            return expand_deployment(
-                with_effective_template(workload, replica_sets), replica_sets, additional_count, used_names, max_pods
-            )
+            deployment = with_effective_template(workload, replica_sets)
+            return expand_deployment(deployment, replica_sets, additional_count, used_names, max_pods)
         case ReplicaSet() | ReplicationController():
             return expand_replicas(workload, additional_count, used_names, max_pods)
         case Job():

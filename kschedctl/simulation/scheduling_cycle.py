@@ -43,10 +43,9 @@ def decide(
     scheduler: Scheduler, cluster: ClusterState, pod: PodRecord, scope: Ints | None = None, *, preempt: bool = True
 ) -> Decision:
     """Decide where a pod goes, and try again after each ResourceClaim that PostFilter deallocates."""
+    post_filter = RUN_POST_FILTER if preempt else SKIP_POST_FILTER
     while True:
-        decision = scheduler.decide(
-            pod, cluster, scope=scope, post_filter=RUN_POST_FILTER if preempt else SKIP_POST_FILTER
-        )
+        decision = scheduler.decide(pod, cluster, scope=scope, post_filter=post_filter)
         if not preempt or decision.nominated_by_preemption or not apply_post_filter_changes(decision):
             return decision
 

@@ -187,9 +187,8 @@ class Session:
         if any(objects.all(kind) != self.cluster.objects.all(kind) for kind in _READ_BY_ADMISSION):
             gates, reject_missing = (self.scheduler.configuration.gates, self.admission.context.missing_classes_refuse)
             self.cluster.journal.record(partial(setattr, self, "admission", self.admission), visible_to_plugins=False)
-            self.admission = AdmissionChain(
-                admission_context(list(objects), gates, reject_missing_classes=reject_missing)
-            )
+            context = admission_context(list(objects), gates, reject_missing_classes=reject_missing)
+            self.admission = AdmissionChain(context)
         self.cluster.set_objects(objects)
         if objects.all(ResourceClaim):
             _release_claims_on_removal(self.cluster)
@@ -200,9 +199,8 @@ class Session:
     def admit(self, pod: Pod, *, existing: bool = False) -> AdmittedPod | AdmissionRejection:
         """Run admission on a new pod. `existing` means that its spec comes from a pod that was admitted before."""
         if self.mutator is not None:
-            return self.mutator.admit(
-                pod, self.admission, self.cluster.objects, self.scheduler_names, existing=existing
-            )
+            objects = self.cluster.objects
+            return self.mutator.admit(pod, self.admission, objects, self.scheduler_names, existing=existing)
         return self.admission.admit_existing(pod) if existing else self.admission.admit_candidate(pod)
 
     def runs_on_fargate(self, pod: AdmittedPod) -> bool:
@@ -243,24 +241,19 @@ class Session:
     def pending(self) -> list[PodRecord]:
         """Return the loaded pods that are unbound and have no `spec.nodeName`, in order of arrival."""
         unbound_pod_ids = (self.cluster.pods.node[: self._loaded_pod_count] < 0).nonzero()[0].tolist()
-        return [
-            pod_record
-            for index in unbound_pod_ids
-            if not (pod_record := self.cluster.pods.records[index]).pod.node_name
-        ]
+        unbound_pods = (self.cluster.pods.records[pod_id] for pod_id in unbound_pod_ids)
+        return [record for record in unbound_pods if not record.pod.node_name]
 
     @cached_property
     def deferred_resizes(self) -> list[PodRecord]:
         """The loaded pods that kube-scheduler would queue for a deferred resize, highest priority first."""
-        resize_scheduler_names = {
-            name for name, framework in self.scheduler.frameworks.items() if framework.queues_resizes
-        }
+        profile_names = {name for name, framework in self.scheduler.frameworks.items() if framework.queues_resizes}
         pod_records = [
             pod_record
-            for pod_record in (self.loaded_pods if resize_scheduler_names else ())
+            for pod_record in (self.loaded_pods if profile_names else ())
             if pod_record.pod.status.conditions
             and pod_record.pod.awaits_resize_evaluation
-            and pod_record.pod.spec.scheduler_name in resize_scheduler_names
+            and pod_record.pod.spec.scheduler_name in profile_names
             and pod_record.pod.node_name in self.cluster.nodes.row_of
             and not pod_record.pod.is_terminating
         ]

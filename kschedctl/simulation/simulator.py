@@ -84,10 +84,8 @@ class Simulator:
             controller.reconcile(api_state)
         # The scheduler loop starts the grace periods, so it must first see those pods running.
         terminating_pods = {key: pod for key, (pod, _) in api_state.watch.terminating.items()}
-        session = loaded_session.with_objects(
-            [*api_state.objects_except(api_state.uncreated_pods | terminating_pods), *terminating_pods.values()],
-            options,
-        )
+        objects = [*api_state.objects_except(api_state.uncreated_pods | terminating_pods), *terminating_pods.values()]
+        session = loaded_session.with_objects(objects, options)
         session.quotas = QuotaLedger(session.cluster, loaded_session.loaded_pods, loaded_session.quotas.objects.loaded)
         simulator = cls(api_state, session, controllers)
         session.autoscaling = api_state.autoscaling
@@ -106,10 +104,8 @@ class Simulator:
 
     def enqueue_pending(self, workloads: Container[WorkloadKey] | None = None) -> None:
         """Include the pods that are pending in the input, or those of some workloads, and its deferred resizes."""
-        self.informer.resizing_pods = [
-            running_pod(resize_record.pod, resize_record.pod.node_name)
-            for resize_record in self.session.deferred_resizes
-        ]
+        resizes = self.session.deferred_resizes
+        self.informer.resizing_pods = [running_pod(record.pod, record.pod.node_name) for record in resizes]
         for pod_record in self.session.pending():
             pod = pod_record.pod.source
             if pod and not pod.is_terminating and (workloads is None or self.api_state.workload_of(pod) in workloads):
@@ -138,21 +134,15 @@ class Simulator:
     @property
     def newly_unscheduled(self) -> list[TrackedPod]:
         """The pods without a node that were not already pending."""
-        return [
-            tracked_pod
-            for tracked_pod in self.api_state.tracked_pods
-            if tracked_pod.node is None and not tracked_pod.was_pending
-        ]
+        return [pod for pod in self.api_state.tracked_pods if pod.node is None and not pod.was_pending]
 
     def __getstate__(self) -> dict[str, object]:
         """Return the state to pickle. The copy has no scheduling queue, so it is good only for forks."""
         self._sync_unscheduled_pods()
         informer = Informer(self.api_state, self.session)
         informer.resizing_pods = self.informer.resizing_pods
-        pickle_overrides = {"informer": informer, "reporting": ReportingOptions()}
-        return {
-            name: attribute_value for name, attribute_value in vars(self).items() if name != "loop"
-        } | pickle_overrides
+        state = {name: value for name, value in vars(self).items() if name != "loop"}
+        return state | {"informer": informer, "reporting": ReportingOptions()}
 
     def sync(self) -> None:
         """Let the controllers and the scheduler's cache see all changes, without scheduling anything."""
@@ -198,18 +188,12 @@ class Simulator:
     def explain(self, tracked_pods: Iterable[TrackedPod] | None = None) -> None:
         """Record in each pending pod's task why it is unschedulable now. Pass `tracked_pods` to explain only those."""
         unscheduled_pods = set(self._sync_unscheduled_pods())
-        for tracked_pod in self.api_state.tracked_pods if tracked_pods is None else tracked_pods:
-            if (
-                tracked_pod in unscheduled_pods
-                and tracked_pod.record is not None
-                and tracked_pod.key not in self.api_state.uncreated_pods
-            ):
-                self.loop.explain(tracked_pod)
+        for pod in self.api_state.tracked_pods if tracked_pods is None else tracked_pods:
+            if pod in unscheduled_pods and pod.record is not None and pod.key not in self.api_state.uncreated_pods:
+                self.loop.explain(pod)
 
     def _sync_unscheduled_pods(self) -> list[TrackedPod]:
-        tracked_pods = [
-            tracked_pod for tracked_pod in self.api_state.tracked_by_key.values() if tracked_pod.node is None
-        ]
+        tracked_pods = [pod for pod in self.api_state.tracked_by_key.values() if pod.node is None]
         if (scheduler_run := self.informer.run) is not None:
             for tracked_pod in tracked_pods:  # a nomination gives a pod a new record
                 tracked_pod.record = scheduler_run.cache.records.get("/".join(tracked_pod.key), tracked_pod.record)
@@ -253,10 +237,8 @@ class Simulator:
                 if pdb_state.source.status.is_reported:
                     api_state.put(replace(pdb_state.source, status=pdb_state.status()))
             for quota in api_state.all(ResourceQuota):
-                used_by_resource = {name: str(amount) for name, amount in self.session.quotas.used(quota).items()}
-                api_state.put(
-                    replace(quota, status=replace(quota.status, used={**quota.status.used, **used_by_resource}))
-                )
+                used = {name: str(amount) for name, amount in self.session.quotas.used(quota).items()}
+                api_state.put(replace(quota, status=replace(quota.status, used={**quota.status.used, **used})))
             return api_state.objects_except(api_state.uncreated_pods)
 
 

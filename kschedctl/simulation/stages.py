@@ -92,10 +92,8 @@ class BlockReason(Struct, frozen=True):
     @property
     def is_waiting(self) -> bool:
         """Whether the pod is valid, but is not created until the blocker changes."""
-        return self.stage in (Stage.APPLY, Stage.CREATE) and self.code not in (
-            BlockCode.INVALID,
-            BlockCode.ROLLOUT_STUCK,
-        )
+        is_final = self.code in (BlockCode.INVALID, BlockCode.ROLLOUT_STUCK)
+        return self.stage in (Stage.APPLY, Stage.CREATE) and not is_final
 
     @property
     def message(self) -> str:

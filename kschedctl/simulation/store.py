@@ -96,12 +96,7 @@ class Store:
 
     def objects_except(self, pods: Container[Key]) -> list[TopLevel]:
         """Return all objects other than some pods."""
-        non_pod_objects = [
-            obj
-            for kind, objects_by_key in self._objects_by_kind.items()
-            if kind is not Pod
-            for obj in objects_by_key.values()
-        ]
+        non_pod_objects = [obj for kind in self._objects_by_kind if kind is not Pod for obj in self.all(kind)]
         return [*non_pod_objects, *(pod for key, pod in self._all_pods().items() if key not in pods)]
 
     def snapshot(self) -> Store:
@@ -154,14 +149,10 @@ class Store:
 
     def candidate_pods(self, namespace: str, selector: Selector) -> Mapping[Key, Pod]:
         """Return a superset of the pods that a label selector matches, valid until the next write."""
-        required_labels = [
-            (requirement.key, requirement.values[0])
-            for requirement in selector.requirements
-            if requirement.operator == "In" and len(requirement.values) == 1
-        ]
-        if not required_labels:
-            return self.index(Pod, _BY_NAMESPACE)[namespace]
-        return self.index(Pod, _ByLabel(required_labels[0][0]))[namespace, required_labels[0][1]]
+        for requirement in selector.requirements:
+            if requirement.operator == "In" and len(requirement.values) == 1:
+                return self.index(Pod, _ByLabel(requirement.key))[namespace, requirement.values[0]]
+        return self.index(Pod, _BY_NAMESPACE)[namespace]
 
     @property
     def shared_cache(self) -> dict[Hashable, Any]:
@@ -241,21 +232,12 @@ class Store:
             if new_pod is not None:
                 indexes.by_owner.put(new_pod)
 
-    def _reindex_workload(self, workload: Workload, old_object: TopLevel | None, new_object: TopLevel | None) -> None:
-        (self.ownership.remove if new_object is None else self.ownership.put)(workload)
-        pods_by_owner = self._indexes.by_owner
+    def _reindex_workload(self, workload: Workload, old: TopLevel | None, new: TopLevel | None) -> None:
+        (self.ownership.remove if new is None else self.ownership.put)(workload)
         # Only a changed link in the middle of a chain of owners moves pods to another workload.
-        has_owner_changed = (
-            old_object is None
-            or new_object is None
-            or old_object.metadata.controller != new_object.metadata.controller
-        )
-        if (
-            has_owner_changed
-            and isinstance(workload, ReplicaSet | Job)
-            and pods_by_owner
-            and pods_by_owner.pods_owned_by(workload_key(workload))
-        ):
+        has_owner_changed = old is None or new is None or old.metadata.controller != new.metadata.controller
+        is_changed_link = has_owner_changed and isinstance(workload, ReplicaSet | Job)
+        if is_changed_link and self._indexes.by_owner and self._indexes.by_owner.pods_owned_by(workload_key(workload)):
             self._indexes.by_owner = None
 
     def _all_pods(self) -> dict[Key, Pod]:

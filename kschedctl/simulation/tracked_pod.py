@@ -215,9 +215,8 @@ def group_by_reason(tracked_pods: Iterable[TrackedPod], key: Callable[[TrackedPo
         reason = tracked_pod.reason
         first_reason = first_reasons.setdefault(tracked_pod.workload, (reason, key(tracked_pod)))
         waits_for_replica = reason is not None and reason.code == BlockCode.EARLIER_REPLICA
-        pods_by_reason.setdefault(first_reason if waits_for_replica else (reason, key(tracked_pod)), []).append(
-            tracked_pod
-        )
+        group_key = first_reason if waits_for_replica else (reason, key(tracked_pod))
+        pods_by_reason.setdefault(group_key, []).append(tracked_pod)
     return list(pods_by_reason.values())
 
 

@@ -224,7 +224,11 @@ def _signed_preferred_terms(terms: AffinityTerms) -> list[tuple[int, AffinityTer
 
 
 def _term_counter(
-    key: str, terms: tuple[AffinityTerm, ...], cluster: ClusterState, keeps_selector: bool, with_match_mask: bool = False
+    key: str,
+    terms: tuple[AffinityTerm, ...],
+    cluster: ClusterState,
+    keeps_selector: bool,
+    with_match_mask: bool = False,
 ) -> TermCounter:
     pod_count = _count_matching_pods(terms, cluster, keeps_selector)
     return TermCounter.from_pod_count(key, pod_count, cluster, with_match_mask=with_match_mask)

@@ -70,95 +70,76 @@ def load_arrivals(path: str, stdin: BinaryIO | None = None) -> list[Arrival]:
         InputError: The file has one problem.
         InputErrors: The file has several problems.
     """
-    input_errors: list[KschedError] = []
+    errors: list[KschedError] = []
     arrivals: list[Arrival] = []
     raw_entries = (
-        _trace_entries(path) if is_spreadsheet(path) else _document_entries(load_documents(path, stdin), input_errors)
+        _trace_entries(path) if is_spreadsheet(path) else _document_entries(load_documents(path, stdin), errors)
     )
-    for raw_entry, source_location in raw_entries:
+    for raw_entry, place in raw_entries:
         try:
-            arrivals.append(_parse_arrival(raw_entry, source_location))
+            arrivals.append(_parse_arrival(raw_entry, place))
         except KschedError as error:
-            input_errors.append(error)
-    raise_all(input_errors)
+            errors.append(error)
+    raise_all(errors)
     if not arrivals:
         raise InputError("contains no arrivals", place=Place(file=path))
     return arrivals
 
 
 def _document_entries(
-    documents: list[Document], input_errors: list[KschedError]
+    documents: list[Document], errors: list[KschedError]
 ) -> Iterator[tuple[Mapping[str, Any], Place]]:
     for document in documents:
         kind = document.data.get("kind") if isinstance(document.data, dict) else None
         raw_entries = document.data.get("arrivals") if kind == KIND else None
         if not isinstance(raw_entries, list):
             hint = "Each entry needs at: and an action such as create:. Name a CSV trace *.csv."
-            input_errors.append(
+            errors.append(
                 InputError("expected kind Arrivals with a list of arrivals", place=document.place(), hint=hint)
             )
             continue
         for i, raw_entry in enumerate(raw_entries):
-            source_location = document.place("arrivals", i)
+            place = document.place("arrivals", i)
             if isinstance(raw_entry, dict):
-                yield raw_entry, source_location
+                yield raw_entry, place
             else:
-                input_errors.append(
-                    InputError(f"expected an entry with at:, got {raw_entry!r}", place=source_location)
-                )
+                errors.append(InputError(f"expected an entry with at:, got {raw_entry!r}", place=place))
 
 
 def _trace_entries(path: str) -> Iterator[tuple[Mapping[str, Any], Place]]:
-    for cell_by_column, source_location in read_rows(Input(path), required_columns=("at", "name")):
-        if "name" not in cell_by_column:
-            raise InputError("name is required", place=source_location)
-        requests = {
-            column_name: cell
-            for column_name, cell in cell_by_column.items()
-            if column_name not in _NON_RESOURCE_COLUMNS
-        }
+    for cells, place in read_rows(Input(path), required_columns=("at", "name")):
+        if "name" not in cells:
+            raise InputError("name is required", place=place)
+        requests = {column: cell for column, cell in cells.items() if column not in _NON_RESOURCE_COLUMNS}
         for column_name, cell in requests.items():
             if not re.match(r"[-+.0-9]", cell):
                 hint = f"Every column except {', '.join(_NON_RESOURCE_COLUMNS)} is a resource request."
-                raise InputError(
-                    f"column {column_name}: invalid quantity {cell!r:.40}", place=source_location, hint=hint
-                )
+                raise InputError(f"column {column_name}: invalid quantity {cell!r:.40}", place=place, hint=hint)
         container = {"name": "main", "image": "trace", "resources": {"requests": requests}}
         spec: dict[str, Any] = {"containers": [container]}
-        if "priority" in cell_by_column:
-            spec["priority"] = _parse_int(cell_by_column["priority"], "priority", source_location)
-        metadata = {"name": cell_by_column["name"], "namespace": cell_by_column.get("namespace", "default")}
+        if "priority" in cells:
+            spec["priority"] = _parse_int(cells["priority"], "priority", place)
+        metadata = {"name": cells["name"], "namespace": cells.get("namespace", "default")}
         pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
-        yield (
-            {
-                "create": pod,
-                **{
-                    column_name: cell_by_column[column_name]
-                    for column_name in _TIME_FIELDS
-                    if column_name in cell_by_column
-                },
-            },
-            source_location,
-        )
+        times: dict[str, Any] = {column: cells[column] for column in _TIME_FIELDS if column in cells}
+        yield {"create": pod, **times}, place
 
 
-def _parse_int(cell_text: str, field_name: str, source_location: Place) -> int:
+def _parse_int(cell_text: str, field_name: str, place: Place) -> int:
     try:
         return int(re.sub(r"\.0+$", "", cell_text))  # pandas writes 7.0 if the column has empty cells
     except ValueError:
-        raise InputError(f"{field_name}: expected a whole number, got {cell_text!r}", place=source_location) from None
+        raise InputError(f"{field_name}: expected a whole number, got {cell_text!r}", place=place) from None
 
 
-def _parse_arrival(raw_entry: Mapping[str, Any], source_location: Place) -> Arrival:
+def _parse_arrival(raw_entry: Mapping[str, Any], place: Place) -> Arrival:
     if unknown_fields := [field_name for field_name in raw_entry if field_name not in _FIELDS]:
         raise InputError(
-            f"unknown field {unknown_fields[0]}", place=source_location, hint=f"Valid fields: {', '.join(_FIELDS)}."
+            f"unknown field {unknown_fields[0]}", place=place, hint=f"Valid fields: {', '.join(_FIELDS)}."
         )
     action_names = [field_name for field_name in ACTIONS if field_name in raw_entry]
     if len(action_names) != 1:
-        raise InputError(
-            f"expected one of {', '.join(ACTIONS)}, got {len(action_names)} of them", place=source_location
-        )
+        raise InputError(f"expected one of {', '.join(ACTIONS)}, got {len(action_names)} of them", place=place)
     (action,) = action_names
     pod = None
     try:
@@ -174,21 +155,19 @@ def _parse_arrival(raw_entry: Mapping[str, Any], source_location: Place) -> Arri
             kind, *_ = resolve_reference(raw_entry[action])
             _check_fields(raw_entry[action].get("merge"), kind)
     except InputError as error:
-        raise InputError(f"{action}: {error.message}", place=source_location) from None
+        raise InputError(f"{action}: {error.message}", place=place) from None
     except (UnsupportedError, AttributeError, TypeError) as error:
-        raise InputError(f"{action}: {error}", place=source_location) from None
+        raise InputError(f"{action}: {error}", place=place) from None
     grace_seconds = raw_entry.get("grace")
     if grace_seconds is not None and (type(grace_seconds) is not int or not 0 <= grace_seconds <= _MAX_OFFSET_SECONDS):
-        raise InputError("grace: expected a whole number of seconds", place=source_location)
-    arrival_time = _parse_time(raw_entry, "at", source_location)
+        raise InputError("grace: expected a whole number of seconds", place=place)
+    arrival_time = _parse_time(raw_entry, "at", place)
     if arrival_time is None:
-        raise InputError(
-            "at is required", place=source_location, hint="Set it to seconds from the start, or to a timestamp."
-        )
-    end_time = _parse_time(raw_entry, "end", source_location)
-    duration = _parse_time(raw_entry, "duration", source_location)
+        raise InputError("at is required", place=place, hint="Set it to seconds from the start, or to a timestamp.")
+    end_time = _parse_time(raw_entry, "end", place)
+    duration = _parse_time(raw_entry, "duration", place)
     if pod is None and (end_time or duration):
-        raise InputError("end and duration apply only to an entry that creates a pod", place=source_location)
+        raise InputError("end and duration apply only to an entry that creates a pod", place=place)
     return Arrival(arrival_time, raw_entry, pod, end_time, None if duration is None else duration.seconds)
 
 
@@ -198,7 +177,7 @@ def _check_fields(raw_object: Any, kind: type[TopLevel]) -> None:
         raise InputError(unknown_field_message)
 
 
-def _parse_time(raw_entry: Mapping[str, Any], field_name: str, source_location: Place) -> ReplayTime | None:
+def _parse_time(raw_entry: Mapping[str, Any], field_name: str, place: Place) -> ReplayTime | None:
     raw_time = raw_entry.get(field_name)
     if raw_time is None:
         return None
@@ -211,13 +190,11 @@ def _parse_time(raw_entry: Mapping[str, Any], field_name: str, source_location: 
         if timestamp is None:
             timestamp_hint = "" if field_name == "duration" else ", or a timestamp such as 2026-03-01T12:00:00Z"
             hint = f"Use a number of seconds{timestamp_hint}."
-            raise InputError(
-                f"{field_name}: invalid time {raw_time!r:.40}", place=source_location, hint=hint
-            ) from None
+            raise InputError(f"{field_name}: invalid time {raw_time!r:.40}", place=place, hint=hint) from None
         return ReplayTime(timestamp, is_timestamp=True)
     if not 0 <= replay_time.seconds <= _MAX_OFFSET_SECONDS:
         message = f"{field_name}: must be between 0 and {_MAX_OFFSET_SECONDS} seconds, got {raw_time!s:.40}"
-        raise InputError(message, place=source_location)
+        raise InputError(message, place=place)
     return replay_time
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from heapq import heappop, heappush
 from typing import Any
 
@@ -21,9 +22,8 @@ def record_cycle(api_state: ApiState, tracked_pod: TrackedPod, cycle_result: Cyc
         node = cluster.nodes.names[preemption_candidate.row]
         for victim in preemption_candidate.unique_victims:
             violates_pdb = victim in preemption_candidate.violating_victims
-            api_state.preempt(
-                cluster.pods.records[victim], node, tracked_pod, ShutdownMode.IMMEDIATE, violates_pdb=violates_pdb
-            )
+            victim_record = cluster.pods.records[victim]
+            api_state.preempt(victim_record, node, tracked_pod, ShutdownMode.IMMEDIATE, violates_pdb=violates_pdb)
     if cycle_result.node is None:
         tracked_pod.record_failure(cycle_result.decision)
     else:
@@ -72,14 +72,11 @@ class ImmediateLoop(SchedulerLoop):
         for pod in self._informer.deferred_resizes():
             if (candidate := nominated_candidate(self._session.scheduler.decide(pod, cluster))) is None:
                 continue
+            node = pod.pod.node_name
             for victim in candidate.unique_victims:
-                self._api_state.preempt(
-                    cluster.pods.records[victim],
-                    pod.pod.node_name,
-                    pod.full_name,
-                    ShutdownMode.IMMEDIATE,
-                    violates_pdb=victim in candidate.violating_victims,
-                )
+                record = cluster.pods.records[victim]
+                violates_pdb = victim in candidate.violating_victims
+                self._api_state.preempt(record, node, pod.full_name, ShutdownMode.IMMEDIATE, violates_pdb=violates_pdb)
             self._sync()
 
     def _sync(self) -> None:
@@ -96,12 +93,9 @@ class ImmediateLoop(SchedulerLoop):
     def _attempt_scheduling(self, tracked_pod: TrackedPod) -> bool:
         """Run one cycle, and return whether it changed anything that other pods may be waiting for."""
         assert tracked_pod.record is not None
-        cycle_result = run_cycle(
-            self._session.scheduler,
-            self._session.cluster,
-            tracked_pod.record,
-            on_decision=lambda decision: self._on_cycle(tracked_pod, decision, self._queue.__len__),
-        )
+        on_decision = partial(self._on_cycle, tracked_pod, queue_length=self._queue.__len__)
+        session = self._session
+        cycle_result = run_cycle(session.scheduler, session.cluster, tracked_pod.record, on_decision=on_decision)
         if cycle_result.node is None and self.single_pass:
             self._record_failure(tracked_pod, cycle_result.decision)
         record_cycle(self._api_state, tracked_pod, cycle_result)

@@ -46,9 +46,8 @@ class InFlightLoop(SchedulerLoop):
         informer.sync()  # cheaper before there is a queue to notify
         cluster, scheduler = self._session.cluster, self._session.scheduler
         terminating_ids = np.flatnonzero(cluster.pods.terminating)
-        terminating_pods = [
-            cluster.pods.records[i] for i in terminating_ids[cluster.pods.node[terminating_ids] >= 0].tolist()
-        ]
+        bound_ids = terminating_ids[cluster.pods.node[terminating_ids] >= 0]
+        terminating_pods = [cluster.pods.records[i] for i in bound_ids.tolist()]
         self._end_seconds: float | None = None
         self._pdb_violating_victims: Collection[int] = ()
         self._individually_failed_pods: set[TrackedPod] = set()
@@ -126,11 +125,8 @@ class InFlightLoop(SchedulerLoop):
         assert tracked_pod.record is not None
         if self._run.is_waiting_on_permit(tracked_pod.record.full_name):
             return
-        if (
-            self._run.groups is not None
-            and pod_group_key(tracked_pod.record) is not None
-            and tracked_pod not in self._individually_failed_pods
-        ):
+        is_group_member = self._run.groups is not None and pod_group_key(tracked_pod.record) is not None
+        if is_group_member and tracked_pod not in self._individually_failed_pods:
             solo_outcome = self._session.scheduler.decide(tracked_pod.record, self._session.cluster).outcome
             if tracked_pod.outcome is None and solo_outcome is Outcome.SCHEDULED:
                 tracked_pod.outcome, tracked_pod.message = Outcome.GATED, GROUP_GATED_MESSAGE
@@ -174,11 +170,9 @@ class InFlightLoop(SchedulerLoop):
         key = (pod.namespace, pod.name)
         if (stored_pod := self._api_state.pod(key)) is None and pod.node_name:
             stored_pod = self._api_state.get_or_add_pod(running_pod(pod, pod.node_name))
-        if (
-            stored_pod is not None
-            and key not in self._api_state.uncreated_pods
-            and (gone or not stored_pod.is_terminating)
-        ):
+        if stored_pod is None or key in self._api_state.uncreated_pods:
+            return ()
+        if gone or not stored_pod.is_terminating:
             if gone and pod.node_name:
                 self._informer.terminated.add(key)
             self._api_state.evict_pod(stored_pod, ShutdownMode.IMMEDIATE if gone else ShutdownMode.STARTED)
@@ -208,12 +202,9 @@ class InFlightLoop(SchedulerLoop):
         if event_type is EventType.PREEMPTED:
             victim = self._run.cache.records[event.pod]
             preemptor = self._find_tracked_pod(event.trigger) or event.trigger
+            violates_pdb = victim.id in self._pdb_violating_victims
             self._api_state.preempt(
-                victim,
-                event.node or "",
-                preemptor,
-                ShutdownMode.STARTED,
-                violates_pdb=victim.id in self._pdb_violating_victims,
+                victim, event.node or "", preemptor, ShutdownMode.STARTED, violates_pdb=violates_pdb
             )
         elif event_type is EventType.QUEUED or (tracked_pod := self._find_tracked_pod(event.pod)) is None:
             return
@@ -229,10 +220,10 @@ class InFlightLoop(SchedulerLoop):
             tracked_pod.message = event.message
             if event.message == ERR_NO_NODES_AVAILABLE:
                 tracked_pod.outcome, self._pods_that_saw_no_nodes[event.pod] = Outcome.UNSCHEDULABLE, None
-            failed_individually = event.plugins and GANG_PLUGIN not in event.plugins
-            (self._individually_failed_pods.add if failed_individually else self._individually_failed_pods.discard)(
-                tracked_pod
-            )
+            if event.plugins and GANG_PLUGIN not in event.plugins:
+                self._individually_failed_pods.add(tracked_pod)
+            else:
+                self._individually_failed_pods.discard(tracked_pod)
 
     def _on_rest(self) -> None:
         """Let a subclass observe the queue whenever nothing is left to do at an instant."""
@@ -241,10 +232,7 @@ class InFlightLoop(SchedulerLoop):
 def _start_time(snapshot_time: int | None, terminating_pods: Collection[AdmittedPod]) -> datetime:
     """Return the start time. Without a snapshot time, choose one at which terminating pods are overdue and stay."""
     timestamps = [pod.metadata.deletion_timestamp for pod in terminating_pods]
-    deletion_times = [
-        deletion_time
-        for timestamp in timestamps
-        if timestamp != OVERDUE_TIMESTAMP and (deletion_time := parse_start_time(timestamp)) != NO_START_TIME
-    ]
+    parsed_times = [parse_start_time(timestamp) for timestamp in timestamps if timestamp != OVERDUE_TIMESTAMP]
+    deletion_times = [time for time in parsed_times if time != NO_START_TIME]
     start_time_ns = max(deletion_times, default=None) if snapshot_time is None else snapshot_time
     return EPOCH if start_time_ns is None else datetime.fromtimestamp(start_time_ns // 1_000_000_000, UTC)

@@ -79,30 +79,21 @@ class SchedulerLoop(ABC):
 
     def _record_failure(self, tracked_pod: TrackedPod, decision: Decision) -> None:
         tracked_pod.record_failure(decision)
-        if self._reporting_options.inspect is not None:
-            inspection_key = (decision.pod.pod_class.index, tracked_pod.message)
-            if (
-                inspection_key not in self._inspection_cache
-                or self._inspection_cache[inspection_key][0] is not decision.evaluation
-            ):
-                self._inspection_cache[inspection_key] = (
-                    decision.evaluation,
-                    self._reporting_options.inspect(decision),
-                )
-            tracked_pod.inspected = self._inspection_cache[inspection_key][1]
+        if (inspect := self._reporting_options.inspect) is not None:
+            key = (decision.pod.pod_class.index, tracked_pod.message)
+            if key not in self._inspection_cache or self._inspection_cache[key][0] is not decision.evaluation:
+                self._inspection_cache[key] = decision.evaluation, inspect(decision)
+            tracked_pod.inspected = self._inspection_cache[key][1]
 
     def _on_cycle(self, tracked_pod: TrackedPod | None, decision: Decision, queue_length: Callable[[], int]) -> None:
         self._cycle_count += 1
         if (meter := self._informer.meter) is not None:
             meter.on_decision(decision, was_pending=tracked_pod is not None and tracked_pod.was_pending)
+        options = self._reporting_options
         if self._cycle_count % _PROGRESS_INTERVAL == 0:
-            self._reporting_options.observer.progress("pods", self._cycle_count, self._cycle_count + queue_length())
-        if (
-            tracked_pod is not None
-            and self._reporting_options.inspect_all
-            and self._reporting_options.inspect is not None
-        ):
-            tracked_pod.inspected = self._reporting_options.inspect(decision)
+            options.observer.progress("pods", self._cycle_count, self._cycle_count + queue_length())
+        if tracked_pod is not None and options.inspect_all and options.inspect is not None:
+            tracked_pod.inspected = options.inspect(decision)
 
     def _new_pods(self) -> Iterator[tuple[TrackedPod, PodRecord]]:
         """Take the pods that were created since the last call and still need a node."""

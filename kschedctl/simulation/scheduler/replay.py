@@ -157,17 +157,16 @@ class ReplayLoop(InFlightLoop):
             del api_state.tracked_pods[tracked_pod]
             if tracked_pod.record is not None:
                 cluster.drop_nomination(tracked_pod.record.id)
-            self._schedule_at(
-                last_offset if creation_offset is None else creation_offset, partial(self._submit_pod, tracked_pod)
-            )
+            offset = last_offset if creation_offset is None else creation_offset
+            self._schedule_at(offset, partial(self._submit_pod, tracked_pod))
 
     def _schedule_at(self, seconds: float, action: Callable[[], None]) -> None:
         self._run.add_timed_change(TimedChange(max(seconds, self._run.clock.seconds), lambda _: action()))
 
     def _creation_offset(self, tracked_pod: TrackedPod) -> float | None:
-        created_ns = (
-            parse_start_time(tracked_pod.pod.metadata.creation_timestamp) if tracked_pod.was_pending else NO_START_TIME
-        )
+        if not tracked_pod.was_pending:
+            return None
+        created_ns = parse_start_time(tracked_pod.pod.metadata.creation_timestamp)
         return None if created_ns == NO_START_TIME else created_ns / _NANOSECONDS - self._start_time
 
     def _submit_pod(self, tracked_pod: TrackedPod) -> None:
@@ -187,17 +186,17 @@ class ReplayLoop(InFlightLoop):
             self._apply_action(arrival.action)
         elif api_state.pod(pod_key(pod)) is not None:
             message = f"pods {pod.name!r} already exists"
-            api_state.tracked_pods[
-                TrackedPod(pod, None, api_state.workload_of(pod), PodOrigin.NEW, Outcome.INVALID, None, message)
-            ] = None
+            rejected_pod = TrackedPod(
+                pod, None, api_state.workload_of(pod), PodOrigin.NEW, Outcome.INVALID, None, message
+            )
+            api_state.tracked_pods[rejected_pod] = None
         else:
             tracked_pod = api_state.create_pod(pod)
             if arrival.duration is not None:
                 self._duration_by_pod[tracked_pod] = arrival.duration
             if arrival.end is not None:
-                self._schedule_at(
-                    arrival.end.offset_from(self._start_time), partial(self._end_pod, tracked_pod, tracked_pod.key)
-                )
+                end = arrival.end.offset_from(self._start_time)
+                self._schedule_at(end, partial(self._end_pod, tracked_pod, tracked_pod.key))
 
     def _apply_action(self, action: Mapping[str, Any]) -> None:
         """Apply a create, update, patch or delete entry. Everything except a pod goes through the world."""
@@ -235,9 +234,8 @@ class ReplayLoop(InFlightLoop):
         if pod is None or api_state.tracked_by_key.get(key) is not tracked_pod:
             return
         if not tracked_pod.placed:
-            tracked_pod.message = (
-                f"it was still pending at its end time, {self._run.clock.seconds:g} s after the start"
-            )
+            now = self._run.clock.seconds
+            tracked_pod.message = f"it was still pending at its end time, {now:g} s after the start"
         api_state.finish_pod(pod)
 
     def _on_event(self, event: RunEvent) -> None:
@@ -248,17 +246,14 @@ class ReplayLoop(InFlightLoop):
     def _bind_pod(self, tracked_pod: TrackedPod, pod_record: PodRecord, node: str) -> None:
         now, pod_times = self._run.clock.seconds, self._times_by_pod.get(tracked_pod) or _PodTimes(0)
         pod_times.scheduled = now if pod_times.scheduled is None else pod_times.scheduled
-        if tracked_pod in self._duration_by_pod:
-            self._schedule_at(
-                now + self._duration_by_pod[tracked_pod], partial(self._end_pod, tracked_pod, tracked_pod.key)
-            )
+        if (duration := self._duration_by_pod.get(tracked_pod)) is not None:
+            self._schedule_at(now + duration, partial(self._end_pod, tracked_pod, tracked_pod.key))
         self._api_state.bind(tracked_pod, pod_record, node)
 
     def _on_rest(self) -> None:
         queue, gated_count = self._run.queue, self._run.gated_count
-        queue_length = QueueLength(
-            self._run.clock.seconds, queue.backoff_count, queue.unschedulable_count - gated_count, gated_count
-        )
+        now = self._run.clock.seconds
+        queue_length = QueueLength(now, queue.backoff_count, queue.unschedulable_count - gated_count, gated_count)
         previous_length = self._queue_lengths[-1] if self._queue_lengths else None
         if previous_length is not None and with_fields(queue_length, at=previous_length.at) == previous_length:
             return
@@ -276,13 +271,8 @@ class ReplayLoop(InFlightLoop):
             and tracked_pod.outcome is not Outcome.INVALID
         ]
         end_seconds = self.seconds if self._end_seconds is None else self._end_seconds
-        return QueueResult(
-            pod_waits,
-            self._queue_lengths,
-            list(self._still_queued_pods()),
-            self._run.outstanding_change_count,
-            end_seconds,
-        )
+        waiting = list(self._still_queued_pods())
+        return QueueResult(pod_waits, self._queue_lengths, waiting, self._run.outstanding_change_count, end_seconds)
 
     def _still_queued_pods(self) -> Iterable[StillQueuedPod]:
         for tracked_pod in self._api_state.tracked_pods:
@@ -297,11 +287,7 @@ class ReplayLoop(InFlightLoop):
 def _replay_start(session: Session, arrivals: Sequence[Arrival]) -> float:
     """Return the replay's start in Unix time: the earliest timestamp of a pending pod or an arrival."""
     timestamps = [arrival.at.seconds for arrival in arrivals if arrival.at.is_timestamp]
-    pending_creation_times = (
-        parse_start_time(pod_record.pod.metadata.creation_timestamp) for pod_record in session.pending()
-    )
-    timestamps += [
-        timestamp_ns / _NANOSECONDS for timestamp_ns in pending_creation_times if timestamp_ns != NO_START_TIME
-    ]
+    creation_times = (parse_start_time(record.pod.metadata.creation_timestamp) for record in session.pending())
+    timestamps += [created_ns / _NANOSECONDS for created_ns in creation_times if created_ns != NO_START_TIME]
     timestamp_ns = session.cluster.looked_at
     return min(timestamps, default=0.0 if timestamp_ns is None else timestamp_ns / _NANOSECONDS)
