@@ -55,37 +55,24 @@ def parse_affinity_terms(spec: PodSpec, namespace: str) -> AffinityTerms:
     affinity = spec.affinity
     if affinity is None or (affinity.pod_affinity is None and affinity.pod_anti_affinity is None):
         return NO_TERMS
-    parse_errors: list[str] = []
+    errors: list[str] = []
+
+    def parse(list_name: str, terms: Sequence[PodAffinityTerm | WeightedPodAffinityTerm]) -> tuple[AffinityTerm, ...]:
+        try:
+            return tuple(_parse_term(term, namespace) for term in terms)
+        except SelectorError as error:
+            errors.append(f"{list_name}: {error}")
+            return ()
+
     pod_affinity, anti_affinity = affinity.pod_affinity, affinity.pod_anti_affinity
     return AffinityTerms(
-        required=_parse_terms(
-            "requiredAffinityTerms", pod_affinity.required if pod_affinity else (), namespace, parse_errors
-        ),
-        required_anti=_parse_terms(
-            "requiredAntiAffinityTerms", anti_affinity.required if anti_affinity else (), namespace, parse_errors
-        ),
-        preferred=_parse_terms(
-            "preferredAffinityTerms", pod_affinity.preferred if pod_affinity else (), namespace, parse_errors
-        ),
-        preferred_anti=_parse_terms(
-            "preferredAntiAffinityTerms", anti_affinity.preferred if anti_affinity else (), namespace, parse_errors
-        ),
-        errors=tuple(parse_errors),
+        required=parse("requiredAffinityTerms", pod_affinity.required if pod_affinity else ()),
+        required_anti=parse("requiredAntiAffinityTerms", anti_affinity.required if anti_affinity else ()),
+        preferred=parse("preferredAffinityTerms", pod_affinity.preferred if pod_affinity else ()),
+        preferred_anti=parse("preferredAntiAffinityTerms", anti_affinity.preferred if anti_affinity else ()),
+        errors=tuple(errors),
         has_affinity=True,
     )
-
-
-def _parse_terms(
-    list_name: str,
-    terms: Sequence[PodAffinityTerm] | Sequence[WeightedPodAffinityTerm],
-    namespace: str,
-    parse_errors: list[str],
-) -> tuple[AffinityTerm, ...]:
-    try:
-        return tuple(_parse_term(term, namespace) for term in terms)
-    except SelectorError as error:
-        parse_errors.append(f"{list_name}: {error}")
-        return ()
 
 
 def _parse_term(api_term: PodAffinityTerm | WeightedPodAffinityTerm, namespace: str) -> AffinityTerm:

@@ -27,10 +27,8 @@ class ClassWeights:
     @classmethod
     def from_dense(cls, dense_weights: Ints) -> ClassWeights:
         """Convert an int64 (C,) array."""
-        class_indexes = np.flatnonzero(dense_weights)
-        return cls(
-            dict(zip(class_indexes.tolist(), dense_weights[class_indexes].tolist(), strict=True)), len(dense_weights)
-        )
+        indexes = np.flatnonzero(dense_weights)
+        return cls(dict(zip(indexes.tolist(), dense_weights[indexes].tolist(), strict=True)), len(dense_weights))
 
     def to_dense(self) -> Ints:
         """Return a new int64 (C,) array."""

@@ -37,13 +37,8 @@ class ImageSpread(Struct, frozen=True):
         """Return the size scaled by the fraction of nodes that have the image, for each of `rows`."""
         if self.snapshot_node_counts is None:
             return float_to_int64(self.size * (len(self.rows) / node_count))
-        return np.array(
-            [
-                float_to_int64(self.size * (nodes_with_image / node_count))
-                for nodes_with_image in self.snapshot_node_counts.tolist()
-            ],
-            np.int64,
-        )
+        counts = self.snapshot_node_counts.tolist()
+        return np.array([float_to_int64(self.size * (count / node_count)) for count in counts], np.int64)
 
     def restricted_to(self, node_mask: Mask) -> ImageSpread | None:
         """Restrict the spread to `node_mask`, bool (N,). Return None if none of them has the image."""

@@ -45,9 +45,8 @@ class LabelGroups:
         """Return the groups whose labels match, in any namespace, bool (G,). Do not modify the result."""
         group_mask = self._mask_by_selector.get(selector, np.zeros(0, bool))
         if len(group_mask) < len(self._labels_by_group):
-            group_mask = self._mask_by_selector[selector] = np.append(
-                group_mask, self._match_groups_from(selector, len(group_mask))
-            )
+            new_matches = self._match_groups_from(selector, len(group_mask))
+            group_mask = self._mask_by_selector[selector] = np.append(group_mask, new_matches)
         return group_mask
 
     def in_namespaces(self, accepts_namespace: Callable[[str], bool]) -> Mask:

@@ -51,23 +51,16 @@ class NodeLabels:
         """Return a copy with new labels on some rows, reusing cached results that involve no changed key."""
         labels = list(self._labels_by_row)
         changed_keys: set[str] = set()
-        for row, new_labels in labels_by_row.items():
-            changed_keys |= {
-                label_key
-                for label_key in labels[row].keys() | new_labels.keys()
-                if labels[row].get(label_key) != new_labels.get(label_key)
-            }
-            labels[row] = new_labels
+        for row, new in labels_by_row.items():
+            old = labels[row]
+            changed_keys.update(key for key in old.keys() | new.keys() if old.get(key) != new.get(key))
+            labels[row] = new
         patched_labels = NodeLabels(self._node_names, labels)
         patched_labels._column_by_label_key = {
-            label_key: column
-            for label_key, column in self._column_by_label_key.items()
-            if label_key not in changed_keys
+            key: column for key, column in self._column_by_label_key.items() if key not in changed_keys
         }
         patched_labels._requirement_masks = {
-            requirement: mask
-            for requirement, mask in self._requirement_masks.items()
-            if requirement.key not in changed_keys
+            each: mask for each, mask in self._requirement_masks.items() if each.key not in changed_keys
         }
         patched_labels._term_masks = {
             term: mask
@@ -91,9 +84,8 @@ class NodeLabels:
         node_mask = self._requirement_masks.get(requirement)
         if node_mask is None:
             column = self.column(requirement.key)
-            node_mask = self._requirement_masks[requirement] = requirement_mask(
-                requirement, column.codes, column.code_of
-            )
+            node_mask = requirement_mask(requirement, column.codes, column.code_of)
+            self._requirement_masks[requirement] = node_mask
         return node_mask
 
     def match_terms(self, terms: Sequence[NodeTerm]) -> Mask:

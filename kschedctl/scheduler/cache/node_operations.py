@@ -80,9 +80,8 @@ class NodeOperations:
         old_table, old_zones, old_present = self.nodes, self.nodes.zones, self.present
         self.nodes = old_table.patched({old_table.row_of[node.name]: node for node in nodes})
         if reorder and self.nodes.zones is not old_zones:
-            self.present = PresentNodes.from_mask(
-                old_present.mask, np.array(old_table.insertion_order), self.nodes.zones
-            )
+            insertion_order = np.array(old_table.insertion_order)
+            self.present = PresentNodes.from_mask(old_present.mask, insertion_order, self.nodes.zones)
 
         def undo() -> None:
             self.nodes, self.present = old_table, old_present

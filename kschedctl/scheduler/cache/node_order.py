@@ -42,12 +42,7 @@ def snapshot_order(labels: Sequence[Mapping[str, str]]) -> list[int]:
 
 def _round_robin(zones: Collection[Sequence[T]]) -> list[T]:
     max_zone_size = max(map(len, zones), default=0)
-    return [
-        nodes[position_in_zone]
-        for position_in_zone in range(max_zone_size)
-        for nodes in zones
-        if position_in_zone < len(nodes)
-    ]
+    return [nodes[position] for position in range(max_zone_size) for nodes in zones if position < len(nodes)]
 
 
 class NodeTree:

@@ -89,9 +89,7 @@ class NodeTable:
 
         The scheduler keeps the size that it saw first for as long as any node has the image.
         """
-        keeps_images = np.fromiter(
-            (_has_node_with_same_images(new_table, node) for node in self.objects), bool, self.count
-        )
+        keeps_images = np.array([_has_node_with_same_images(new_table, node) for node in self.objects], bool)
         image_names = set(self._image_sizes)
         for row in np.flatnonzero(~keeps_images).tolist():
             image_names.update(name for image in self.objects[row].status.images for name in image.names)
@@ -126,15 +124,12 @@ class NodeTable:
             patched_table.unschedulable = self.unschedulable.copy()
             patched_table.unschedulable[list(nodes)] = [node.spec.unschedulable for node in nodes.values()]
         if field_differs(lambda node: node.status.allocatable):
-            patched_table.allowed_pods, patched_table._allocatable = (
-                self.allowed_pods.copy(),
-                self.allocatable.copy(),
-            )
+            patched_table.allowed_pods = self.allowed_pods.copy()
+            patched_table._allocatable = self.allocatable.copy()
             patched_table._read_allocatable(list(nodes))
         if field_differs(lambda node: node.metadata.labels):
-            patched_table.label_columns = self.label_columns.patched(
-                {row: node.metadata.labels for row, node in nodes.items()}
-            )
+            labels_by_row = {row: node.metadata.labels for row, node in nodes.items()}
+            patched_table.label_columns = self.label_columns.patched(labels_by_row)
         if field_differs(lambda node: zone_key(node.metadata.labels)):
             vars(patched_table).pop("zones", None)
         if field_differs(lambda node: node.spec.taints):
@@ -154,9 +149,8 @@ class NodeTable:
         return np.array([row for row in rows if self.objects[row] is not other_table.objects[row]], np.int64)
 
     def _fill_allocatable(self, previous_table: NodeTable | None) -> None:
-        row_by_node_id = (
-            {} if previous_table is None else {id(node): row for row, node in enumerate(previous_table.objects)}
-        )
+        previous_nodes = () if previous_table is None else previous_table.objects
+        row_by_node_id = {id(node): row for row, node in enumerate(previous_nodes)}
         previous_rows = np.fromiter((row_by_node_id.get(id(node), -1) for node in self.objects), np.int64, self.count)
         if previous_table is not None:
             self._allocatable = np.pad(previous_table.allocatable, ((0, 1), (0, 0)))[previous_rows]
@@ -166,10 +160,8 @@ class NodeTable:
     def _read_allocatable(self, rows: Sequence[int]) -> None:
         """Parse `status.allocatable` for these rows."""
         allocatable_by_node = [node_allocatable(self.objects[row], self._resource_index) for row in rows]
-        self.allowed_pods[rows] = [allocatable_amounts.pop("pods", 0) for allocatable_amounts in allocatable_by_node]
-        allocatable_vectors = [
-            self._resource_index.vector(allocatable_amounts) for allocatable_amounts in allocatable_by_node
-        ]
+        self.allowed_pods[rows] = [amounts.pop("pods", 0) for amounts in allocatable_by_node]
+        allocatable_vectors = [self._resource_index.vector(amounts) for amounts in allocatable_by_node]
         self._allocatable = pad_columns(self._allocatable, len(self._resource_index))
         for row, vector in zip(rows, allocatable_vectors, strict=True):
             self._allocatable[row, : len(vector)] = vector
@@ -253,9 +245,7 @@ class NodeTable:
 def node_allocatable(node: Node, resources: ResourceIndex | None = None) -> dict[str, int]:
     """Return a node's allocatable resources: millicores for cpu, whole units otherwise."""
     to_units = to_resource_units if resources is None else resources.units
-    return {
-        name: to_units(name, parse_quantity(raw_quantity)) for name, raw_quantity in node.status.allocatable.items()
-    }
+    return {name: to_units(name, parse_quantity(amount)) for name, amount in node.status.allocatable.items()}
 
 
 def _has_node_with_same_images(table: NodeTable, node: Node) -> bool:

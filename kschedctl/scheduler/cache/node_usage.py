@@ -15,7 +15,7 @@ from kschedctl.scheduler.cache.pod_table import PodTable
 from kschedctl.scheduler.cache.resource_index import pad_columns
 
 _DIRECT_READ_DIVISOR: Final = 16
-"""`pod_ids_on` reads the per-node lists directly for fewer than 1/_FEW of the rows."""
+"""`pod_ids_on` reads the per-node lists directly for fewer than one in this many rows."""
 
 
 class NodeUsage:
@@ -39,12 +39,11 @@ class NodeUsage:
         self.non_zero = np.zeros((node_count, 2), np.int64)
         np.add.at(self.non_zero, row, pods.classes.non_zero[pod_class])
         self.pod_count = np.bincount(row, minlength=node_count).astype(np.int64)
-        pod_ids_by_node, end_offsets = (assigned_pod_ids[np.argsort(row, kind="stable")], np.cumsum(self.pod_count))
-        pods.place[pod_ids_by_node] = np.arange(len(pod_ids_by_node)) - np.repeat(
-            end_offsets - self.pod_count, self.pod_count
-        )
+        pod_ids = assigned_pod_ids[np.argsort(row, kind="stable")]
+        end_offsets = np.cumsum(self.pod_count)
+        pods.place[pod_ids] = np.arange(len(pod_ids)) - np.repeat(end_offsets - self.pod_count, self.pod_count)
         self.pods: list[list[int]] = [
-            pod_ids_by_node[start:end].tolist() for start, end in pairwise([0, *end_offsets.tolist()])
+            pod_ids[start:end].tolist() for start, end in pairwise([0, *end_offsets.tolist()])
         ]
         self._all_pod_ids: npt.NDArray[np.int64] | None = None
         for node in range(node_count) if pods.classes.resources.may_saturate else ():
@@ -108,9 +107,7 @@ class NodeUsage:
             first_id: The id of the first copy. The others follow consecutively.
         """
         node_pods, copy_count = self.pods[row], copies_per_pod * len(pods)
-        self._pod_table.place[first_id : first_id + copy_count] = np.arange(
-            len(node_pods), len(node_pods) + copy_count
-        )
+        self._pod_table.place[first_id : first_id + copy_count] = len(node_pods) + np.arange(copy_count)
         node_pods.extend(range(first_id, first_id + copy_count))
         for pod in pods:
             self._update_totals(pod, row, copies_per_pod)

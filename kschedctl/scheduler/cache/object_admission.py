@@ -56,25 +56,20 @@ class NewObjectAdmitter:
         if not (quotas or limit_ranges):
             return None
         object_usage = self._usage_in(pod.namespace)
-        new_objects = {
-            id(api_object): api_object
-            for api_object in self._required_objects(pod)
-            if api_object and object_usage.get(type(api_object), api_object.name) is None
-        }
+        required = filter(None, self._required_objects(pod))
+        new_objects = {id(obj): obj for obj in required if object_usage.get(type(obj), obj.name) is None}
         if (rejection := self.rejection(pod.namespace, list(new_objects.values()), quotas, context)) is None:
-            for api_object in new_objects.values():
-                self._record_usage(object_usage, type(api_object), api_object.name, api_object)
+            for obj in new_objects.values():
+                self._record_usage(object_usage, type(obj), obj.name, obj)
         return rejection
 
     def rejection(
         self, namespace: str, objects: Sequence[TopLevel], quotas: Sequence[ResourceQuota], context: AdmissionContext
     ) -> ObjectRejection | None:
         """Return why the API server rejects one of some new objects, without counting them."""
-        for api_object, limit_range in product(objects, context.limit_ranges.get(namespace, ())):
-            if isinstance(api_object, PersistentVolumeClaim) and (
-                limit_problem := pvc_limit_range_problem(api_object, [limit_range])
-            ):
-                rejection_text = f"a PVC that a LimitRange rejects ({limit_problem})"
+        for obj, limit_range in product(objects, context.limit_ranges.get(namespace, ())):
+            if isinstance(obj, PersistentVolumeClaim) and (problem := pvc_limit_range_problem(obj, [limit_range])):
+                rejection_text = f"a PVC that a LimitRange rejects ({problem})"
                 return ObjectRejection(rejection_text, by_quota=False, name=limit_range.name)
         for quota in quotas if objects else ():
             if quota_message := self._usage_in(namespace).exceeded_quota_message([quota], objects):
@@ -90,17 +85,12 @@ class NewObjectAdmitter:
         """Stop counting the ephemeral volumes of a pod that is gone."""
         for volume in pod.spec.volumes:
             if volume.ephemeral is not None:
-                self._record_usage(
-                    self._usage_in(pod.namespace), PersistentVolumeClaim, f"{pod.name}-{volume.name}", None
-                )
+                claim_name = f"{pod.name}-{volume.name}"
+                self._record_usage(self._usage_in(pod.namespace), PersistentVolumeClaim, claim_name, None)
 
-    def _record_usage(
-        self, object_usage: ObjectUsage, kind: type[TopLevel], name: str, api_object: TopLevel | None
-    ) -> None:
-        self._cluster.journal.record(
-            partial(object_usage.put, kind, name, object_usage.get(kind, name)), visible_to_plugins=False
-        )
-        object_usage.put(kind, name, api_object)
+    def _record_usage(self, usage: ObjectUsage, kind: type[TopLevel], name: str, obj: TopLevel | None) -> None:
+        self._cluster.journal.record(partial(usage.put, kind, name, usage.get(kind, name)), visible_to_plugins=False)
+        usage.put(kind, name, obj)
 
     def _required_objects(self, pod: AdmittedPod) -> Iterator[TopLevel | None]:
         find_object, owner = self._cluster.objects.find, pod.metadata.controller

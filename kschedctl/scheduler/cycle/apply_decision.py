@@ -15,7 +15,7 @@ from kschedctl.scheduler.cycle.schedule_one import Scheduler
 from kschedctl.scheduler.cycle.unknown_nodes import unknown_node_error
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.scheduler.framework.plugin import MISSING_STATE, AnyPlugin
-from kschedctl.scheduler.framework.runtime import state_or_missing
+from kschedctl.scheduler.framework.runtime import Framework, PreFilterPhase, state_or_missing
 from kschedctl.scheduler.framework.status import Code, Status
 
 MAX_PERMIT_WAIT_SECONDS: Final = 900.0
@@ -54,25 +54,27 @@ def run_pre_bind_plugins(decision: Decision) -> Status | None:
 PluginMethod = Callable[[PodRecord, Any, ClusterState, int], Status | None]
 
 
-def _run_plugins(
-    decision: Decision, extension_point: ExtensionPoint, get_method: Callable[[AnyPlugin], PluginMethod]
-) -> Status | None:
-    """Run the plugins of an extension point until one rejects the pod."""
+def _plugin_context(decision: Decision) -> tuple[Framework, PreFilterPhase, int]:
+    """Return the profile, the PreFilter result and the selected row, which every scheduled decision has."""
     framework, pre_filter_phase = decision.framework, decision.pre_filter_phase
     assert decision.selected is not None
     assert framework is not None
     assert pre_filter_phase is not None
+    return framework, pre_filter_phase, decision.selected
+
+
+def _run_plugins(
+    decision: Decision, extension_point: ExtensionPoint, get_method: Callable[[AnyPlugin], PluginMethod]
+) -> Status | None:
+    """Run the plugins of an extension point until one rejects the pod."""
+    framework, pre_filter_phase, row = _plugin_context(decision)
     for plugin in framework.plugins_at(extension_point):
         if plugin.name in pre_filter_phase.skipped:
             continue
-        plugin_state = state_or_missing(pre_filter_phase, plugin.name)
-        missing_state_error = plugin.spec.filter_state_missing if plugin_state is MISSING_STATE else None
-        rejection = (
-            get_method(plugin)(decision.pod, plugin_state, decision.cluster, decision.selected)
-            if missing_state_error is None
-            else Status(Code.ERROR, (missing_state_error,))
-        )
-        if rejection is not None:
+        state = state_or_missing(pre_filter_phase, plugin.name)
+        if state is MISSING_STATE and (error := plugin.spec.filter_state_missing) is not None:
+            return _plugin_failure_status(extension_point, plugin.name, Status(Code.ERROR, (error,)))
+        if (rejection := get_method(plugin)(decision.pod, state, decision.cluster, row)) is not None:
             return _plugin_failure_status(extension_point, plugin.name, rejection)
     return None
 
@@ -107,50 +109,37 @@ def run_permit_plugins(
     decision: Decision, waiting_pods: Callable[[str], Sequence[PodRecord]] = lambda _: ()
 ) -> PermitOutcome:
     """Run Permit for a reserved pod. `waiting_pods` returns the pods that are waiting on a given plugin."""
-    framework, pre_filter_phase = decision.framework, decision.pre_filter_phase
-    assert decision.selected is not None
-    assert framework is not None
-    assert pre_filter_phase is not None
-    permit_outcome = PermitOutcome()
+    framework, pre_filter_phase, row = _plugin_context(decision)
+    outcome = PermitOutcome()
     for plugin in framework.plugins_at(ExtensionPoint.PERMIT):
         plugin_state = pre_filter_phase.states.get(plugin.name)
-        permit_result = plugin.permit(
-            decision.pod, plugin_state, decision.cluster, decision.selected, waiting_pods(plugin.name)
-        )
-        permit_outcome.allowed_pods += [(plugin.name, pod) for pod in permit_result.lets_go]
-        permit_outcome.pods_to_activate += permit_result.activates
-        permit_outcome.rejected_pods += [(plugin.name, pod) for pod in permit_result.turns_away]
-        if permit_result.status is not None:
-            permit_outcome.status = _plugin_failure_status(ExtensionPoint.PERMIT, plugin.name, permit_result.status)
+        result = plugin.permit(decision.pod, plugin_state, decision.cluster, row, waiting_pods(plugin.name))
+        outcome.allowed_pods += [(plugin.name, pod) for pod in result.lets_go]
+        outcome.pods_to_activate += result.activates
+        outcome.rejected_pods += [(plugin.name, pod) for pod in result.turns_away]
+        if result.status is not None:
+            outcome.status = _plugin_failure_status(ExtensionPoint.PERMIT, plugin.name, result.status)
             break
-        if permit_result.wait is not None:
-            permit_outcome.waits[plugin.name] = PermitWait(
-                min(permit_result.wait, MAX_PERMIT_WAIT_SECONDS), permit_result.gives_up_with, permit_result.reason
-            )
-    return permit_outcome
+        if result.wait is not None:
+            seconds = min(result.wait, MAX_PERMIT_WAIT_SECONDS)
+            outcome.waits[plugin.name] = PermitWait(seconds, result.gives_up_with, result.reason)
+    return outcome
 
 
 def unreserve_and_forget(decision: Decision) -> None:
     """Run Unreserve for a pod that waited at Permit, and remove it from its node. Later changes remain."""
-    cluster = decision.cluster
-    framework = decision.framework
-    pre_filter_phase = decision.pre_filter_phase
-    pod = decision.pod
-    assert decision.selected is not None
-    assert framework is not None
-    assert pre_filter_phase is not None
+    cluster, pod = decision.cluster, decision.pod
+    framework, pre_filter_phase, row = _plugin_context(decision)
     for plugin in reversed(framework.plugins_at(ExtensionPoint.RESERVE)):
         if plugin.name not in pre_filter_phase.skipped:
-            plugin.unreserve(pod, pre_filter_phase.states.get(plugin.name), cluster, decision.selected)
+            plugin.unreserve(pod, pre_filter_phase.states.get(plugin.name), cluster, row)
     if cluster.pods.node[pod.id] >= 0:
         cluster.remove(pod.id, for_good=False)
 
 
 def reserve_on_unknown_node(decision: Decision) -> Status | None:
     """Return the status of the first Reserve plugin that fails on an unknown node from an extender, if any."""
-    framework, pre_filter_phase = decision.framework, decision.pre_filter_phase
-    assert framework is not None
-    assert pre_filter_phase is not None
+    framework, pre_filter_phase, _ = _plugin_context(decision)
     for plugin in framework.plugins_at(ExtensionPoint.RESERVE):
         if plugin.name not in pre_filter_phase.skipped:
             rejection = plugin.reserve_unfiltered(decision.pod, pre_filter_phase.states.get(plugin.name))

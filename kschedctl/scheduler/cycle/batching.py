@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 
 import msgspec
 import numpy as np
@@ -141,8 +141,8 @@ class OpportunisticBatch(Struct):
         batch_state = self._state_by_profile.get(framework.profile.scheduler_name)
         if (
             batch_state is None
-            or batch_state.batch is None
-            or not len(batch_state.batch.heap)
+            or not batch_state.batch
+            or not batch_state.batch.heap
             or cycle != batch_state.last_cycle + 1
         ):
             return ""
@@ -170,9 +170,8 @@ class OpportunisticBatch(Struct):
         if not self.enabled or decision.outcome is not Outcome.SCHEDULED or decision.framework is None:
             return
         chosen_node = decision.selected_node or ""
-        batch_state = self._state_by_profile.setdefault(
-            decision.framework.profile.scheduler_name, _ProfileBatchState()
-        )
+        scheduler_name = decision.framework.profile.scheduler_name
+        batch_state = self._state_by_profile.setdefault(scheduler_name, _ProfileBatchState())
         batch_state.last_cycle, batch_state.last_chosen_node = cycle, chosen_node
         if node_hint and node_hint == chosen_node:
             self.hinted_pod_count += 1
@@ -188,9 +187,7 @@ def _batch_of_remaining_nodes(decision: Decision, signature: bytes) -> _Batch | 
     node_names = [decision.cluster.nodes.names[row] for row in scores.feasible.tolist()]
     heap = NodeHeap(zip(scores.totals.tolist(), range(len(node_names)), strict=True))
     heap.pop()
-    return _Batch(
-        signature, heap, node_names, {score_column.plugin: score_column.raw for score_column in scores.columns}
-    )
+    return _Batch(signature, heap, node_names, {column.plugin: column.raw for column in scores.columns})
 
 
 def _rescore_last_node(
@@ -205,9 +202,7 @@ def _rescore_last_node(
     if None in row_list:
         return False
     rows = np.array(row_list, np.int64)
-    old_scores: Mapping[str, Ints] = {
-        plugin: raw_plugin_scores[heap_indexes] for plugin, raw_plugin_scores in batch.raw_scores.items()
-    }
+    old_scores = {plugin: raw_scores[heap_indexes] for plugin, raw_scores in batch.raw_scores.items()}
     scores = run_score_plugins(framework, pod, cluster, rows, cached_scores=old_scores)
     if scores.error is not None:
         return False

@@ -213,11 +213,10 @@ class Decision(Struct, frozen=True):
         if self.extender_result is None:
             return None
         node_name = self.cluster.nodes.names[row]
+        if node_name in self.extender_result.statuses:
+            return self.extender_result.statuses[node_name]
         extender_url = self.extender_result.silently_dropped.get(node_name)
-        dropped_status = (
-            None if extender_url is None else Status(Code.UNRESOLVABLE, (REASON_DROPPED_BY_EXTENDER,), extender_url)
-        )
-        return self.extender_result.statuses.get(node_name, dropped_status)
+        return None if extender_url is None else Status(Code.UNRESOLVABLE, (REASON_DROPPED_BY_EXTENDER,), extender_url)
 
     def row_failures(self, row: int) -> tuple[Status, ...]:
         """Return every plugin that rejects a node, in profile order."""
@@ -232,43 +231,33 @@ class Decision(Struct, frozen=True):
     def row_details(self, row: int) -> tuple[Detail, ...]:
         """Return the objects and numbers behind every rejection of a node."""
         self.raise_if_stale()
-        if (
-            self.filters is None
-            or self.framework is None
-            or self.pre_filter_phase is None
-            or self.extender_rejection(row)
-        ):
+        phase = self.pre_filter_phase
+        if self.filters is None or self.framework is None or phase is None or self.extender_rejection(row):
             return ()
-        return self.filters.row_details(row, self.pre_filter_phase.states)
+        return self.filters.row_details(row, phase.states)
 
     def advice(self) -> str | None:
         """Return the rejecting plugin's suggested fix for a PreFilter rejection, if it has one."""
         self.raise_if_stale()
         if self.pre_filter is None or self.framework is None:
             return None
-        rejecting_plugins = (
-            pre_filter_plugin
-            for pre_filter_plugin in self.framework.plugins_at(ExtensionPoint.PRE_FILTER)
-            if pre_filter_plugin.name == self.pre_filter.plugin
-        )
-        return next((plugin.advice(self.pod, self.cluster) for plugin in rejecting_plugins), None)
+        for plugin in self.framework.plugins_at(ExtensionPoint.PRE_FILTER):
+            if plugin.name == self.pre_filter.plugin:
+                return plugin.advice(self.pod, self.cluster)
+        return None
 
     def plugin_tables(self) -> tuple[Background, ...]:
         """Return the data behind the plugins' results, for reports. Empty if filters did not run."""
         self.raise_if_stale()
-        if self.filters is None or self.framework is None or self.pre_filter_phase is None:
+        framework, phase = self.framework, self.pre_filter_phase
+        if self.filters is None or framework is None or phase is None:
             return ()
         scored_rows = None if self.scores is None else self.scores.feasible
         if scored_rows is not None:
             scored_rows = scored_rows[scored_rows < self.cluster.nodes.count]
-        extension_points = (ExtensionPoint.FILTER, ExtensionPoint.SCORE)
-        plugins = dict.fromkeys(
-            plugin for extension_point in extension_points for plugin in self.framework.plugins_at(extension_point)
-        )
+        plugins = (*framework.plugins_at(ExtensionPoint.FILTER), *framework.plugins_at(ExtensionPoint.SCORE))
         background_tables: list[Background] = []
-        for plugin in plugins:
-            plugin_state = (
-                None if plugin.name in self.pre_filter_phase.skipped else self.pre_filter_phase.states.get(plugin.name)
-            )
+        for plugin in dict.fromkeys(plugins):
+            plugin_state = None if plugin.name in phase.skipped else phase.states.get(plugin.name)
             background_tables += plugin.background(self.pod, self.cluster, plugin_state, scored_rows)
         return tuple(background_tables)

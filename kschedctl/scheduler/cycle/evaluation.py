@@ -77,49 +77,33 @@ def evaluate_filters(
             their states from the whole cluster.
         pre_filter_phase: The PreFilter result, if it has already run.
     """
-    pre_filter_phase = pre_filter_phase or framework.run_pre_filter_plugins(pod, cluster)
-    score_nodes, node_count = partial(run_score_plugins, framework), cluster.nodes.count
+    phase = pre_filter_phase or framework.run_pre_filter_plugins(pod, cluster)
+    score, node_count = partial(run_score_plugins, framework), cluster.nodes.count
     if scope is not None and nominated_row not in scope:
         nominated_row = None
-    if pre_filter_phase.status is not None:
+    if phase.status is not None:
         no_rows = np.zeros(0, np.int64)
-        return Evaluation(
-            pre_filter_phase, no_rows, np.zeros(node_count, bool), score_nodes, nominated_row, scope=scope
-        )
-    search_order = rows_allowed_by_pre_filter(pre_filter_phase, cluster)
+        return Evaluation(phase, no_rows, np.zeros(node_count, bool), score, nominated_row, scope=scope)
+    search_order = rows_allowed_by_pre_filter(phase, cluster)
     if scope is not None:
         search_order = search_order[np.isin(search_order, scope)]
     considered_mask = np.zeros(node_count, bool)
     considered_mask[search_order] = True
     if nominated_row is not None:
         considered_mask[nominated_row] = True
-    filter_phase = framework.run_filter_plugins_with_nominated_pods(
-        pod, pre_filter_phase, Rows(cluster), row_mask=considered_mask, run_all=run_all
+    filters = framework.run_filter_plugins_with_nominated_pods(
+        pod, phase, Rows(cluster), row_mask=considered_mask, run_all=run_all
     )
-    absent_status = _absent_nodes_status(pre_filter_phase, filter_phase, nominated_row)
-    return Evaluation(
-        pre_filter_phase,
-        search_order,
-        filter_phase.feasible,
-        score_nodes,
-        nominated_row,
-        absent_status,
-        filter_phase,
-        scope,
-    )
+    absent_status = _absent_nodes_status(phase, filters, nominated_row)
+    return Evaluation(phase, search_order, filters.feasible, score, nominated_row, absent_status, filters, scope)
 
 
-def _absent_nodes_status(
-    pre_filter_phase: PreFilterPhase, filter_phase: FilterPhase, nominated_row: int | None
-) -> Status | None:
+def _absent_nodes_status(phase: PreFilterPhase, filters: FilterPhase, nominated_row: int | None) -> Status | None:
     """Return the status of nodes excluded by PreFilter. It also names the nominated node's rejector."""
-    if pre_filter_phase.nodes is None:
+    if phase.nodes is None:
         return None
-    if nominated_row is not None:
-        nominated_status = filter_phase.row_status(nominated_row)
-        if (
-            nominated_status is not None and nominated_status.code is not Code.ERROR
-        ):  # upstream only logs an error here
-            pre_filter_phase.narrowed_by.add(nominated_status.plugin)
-    status_text = f"node(s) didn't satisfy plugin(s) [{' '.join(sorted(pre_filter_phase.narrowed_by))}]"
+    nominated_status = None if nominated_row is None else filters.row_status(nominated_row)
+    if nominated_status is not None and nominated_status.code is not Code.ERROR:  # upstream only logs an error here
+        phase.narrowed_by.add(nominated_status.plugin)
+    status_text = f"node(s) didn't satisfy plugin(s) [{' '.join(sorted(phase.narrowed_by))}]"
     return Status(Code.UNRESOLVABLE, (status_text,))

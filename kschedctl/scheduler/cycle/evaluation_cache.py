@@ -143,13 +143,9 @@ class TemplateEvaluation(Struct):
     def static_filter_mask(self) -> Mask | bool:
         """Bool (N,) or True for all: the nodes that pass the node-only filters."""
         node_filter_mask, taint_filter_mask = self.scores.static.passes, self.taint_results.passes
-        return (
-            taint_filter_mask
-            if node_filter_mask is True
-            else node_filter_mask
-            if taint_filter_mask is True
-            else node_filter_mask & taint_filter_mask
-        )
+        if node_filter_mask is True:
+            return taint_filter_mask
+        return node_filter_mask if taint_filter_mask is True else node_filter_mask & taint_filter_mask
 
     @property
     def pod_scores(self) -> list[tuple[AnyPlugin, int]]:
@@ -184,10 +180,8 @@ class TemplateEvaluation(Struct):
             # Any out-of-tree plugin may read taints.
             if self.nodes.generation is not cluster.nodes.generation or not framework.has_only_in_tree_plugins:
                 return False
-            self.nodes, self.taint_results = (
-                cluster.nodes,
-                self.shared_results.taint_results(framework, scores.pod, cluster),
-            )
+            self.nodes = cluster.nodes
+            self.taint_results = self.shared_results.taint_results(framework, scores.pod, cluster)
             self.phase = replace(self.phase, states=self.phase.states | self.taint_results.states)
             self._feasible_nodes = self._best_nodes_cache = None
         if self.present is not cluster.present:
@@ -226,27 +220,21 @@ class TemplateEvaluation(Struct):
         class_index, template_count = pod.pod_class.index, cluster.pods.classes.templates_with_affinity
         active_plugins = self._active_plugins_by_class.get(class_index)
         if active_plugins is None or active_plugins.affinity_template_count != template_count:
-            active_plugins = self._active_plugins_by_class[class_index] = _ActivePodPlugins(
-                self.pod_filters, self.pod_scores, template_count
-            )
+            active_plugins = _ActivePodPlugins(self.pod_filters, self.pod_scores, template_count)
+            self._active_plugins_by_class[class_index] = active_plugins
         return active_plugins
 
     def _cached_feasible_nodes(self, cluster: ClusterState) -> _FeasibleNodes:
         """Return the nodes that pass the cached filters, as the same object until they change."""
         self.row_results.catch_up(cluster)
-        if self._feasible_nodes is None or self._feasible_valid_for != (
-            self.row_results.passes_version,
-            cluster.present,
-        ):
-            mask = (
-                self.row_results.passes.copy()
-                if (static_mask := self.static_filter_mask) is True
-                else self.row_results.passes & static_mask
-            )
+        valid_for = (self.row_results.passes_version, cluster.present)
+        if self._feasible_nodes is None or self._feasible_valid_for != valid_for:
+            static_mask = self.static_filter_mask
+            mask = self.row_results.passes.copy() if static_mask is True else self.row_results.passes & static_mask
             if not cluster.present.has_all_rows:
                 mask &= cluster.present.mask
             self._feasible_nodes = _FeasibleNodes.from_mask(mask, self.search_order)
-            self._feasible_valid_for = (self.row_results.passes_version, cluster.present)
+            self._feasible_valid_for = valid_for
         return self._feasible_nodes
 
     def _run_pod_filters(
@@ -302,11 +290,8 @@ class TemplateEvaluation(Struct):
         )
         if best_nodes is None or not active_plugins.scores:
             return best_nodes
-        is_scored_by_pods = any(
-            not plugin_result.skip
-            for _, _, plugin_result in active_plugins.run_pre_scores(pod, cluster, best_nodes.feasible)
-        )
-        return None if is_scored_by_pods else best_nodes
+        pre_scores = active_plugins.run_pre_scores(pod, cluster, best_nodes.feasible)
+        return best_nodes if all(result.skip for _, _, result in pre_scores) else None
 
     def score(self, pod: PodRecord, cluster: ClusterState, feasible: Ints) -> ScorePhase:
         """Return total scores for the feasible nodes, int64 (F,), without the per-plugin breakdown."""
@@ -334,9 +319,7 @@ class EvaluationCache:
     """One cluster's cached evaluations, keyed by profile and pod template."""
 
     def __init__(self) -> None:
-        self._evaluation_by_template: BoundedCache[tuple[str, int], TemplateEvaluation | None] = BoundedCache(
-            _MAX_CACHE_BYTES
-        )
+        self._evaluation_by_template = BoundedCache[tuple[str, int], TemplateEvaluation | None](_MAX_CACHE_BYTES)
         self._shared_results = SharedResults()
         self._skewed_classes: dict[tuple[Framework, int], tuple[list[SpreadConstraint], list[object]]] = {}
         """For each class that spreading keeps off all its nodes, the constraints and what they read."""
@@ -346,12 +329,8 @@ class EvaluationCache:
         self, framework: Framework, pod: PodRecord, cluster: ClusterState
     ) -> Evaluation | PreFilterPhase | None:
         """Like `evaluate`, but return the PreFilter result of an unschedulable pod if it is cached."""
-        template_evaluation = self._get_entry(framework, pod, cluster)
-        return (
-            None
-            if template_evaluation is None or template_evaluation.needs_full_evaluation
-            else template_evaluation.lookup(pod, cluster)
-        )
+        entry = self._get_entry(framework, pod, cluster)
+        return None if entry is None or entry.needs_full_evaluation else entry.lookup(pod, cluster)
 
     def evaluate_pinned(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> Evaluation | None:
         """Like `evaluate`, for DaemonSet pods. Each names its own node, so they share an unpinned pod's entry."""
@@ -362,9 +341,8 @@ class EvaluationCache:
         if self._unpinned_specs.get(owner) != spec:  # a class knows its spec by identity
             self._unpinned_specs[owner] = spec
         unpinned = replace(pod.pod, spec=self._unpinned_specs[owner])
-        entry = self._get_entry(
-            framework, PodRecord(pod.id, unpinned, cluster.pods.classes.classify(unpinned)), cluster
-        )
+        unpinned_record = PodRecord(pod.id, unpinned, cluster.pods.classes.classify(unpinned))
+        entry = self._get_entry(framework, unpinned_record, cluster)
         evaluation = None if entry is None or entry.phase.nodes is not None else entry.evaluate(pod, cluster)
         if evaluation is None or not evaluation.feasible_mask[row]:
             return None
@@ -397,14 +375,10 @@ class EvaluationCache:
         if pod.pod.node_name:
             return None
         template_key = (framework.profile.scheduler_name, pod.pod_class.template)
-        template_evaluation = self._evaluation_by_template.get(template_key)
-        is_current = (
-            template_key in self._evaluation_by_template
-            if template_evaluation is None
-            else template_evaluation.catch_up(cluster)
-        )
+        entry = self._evaluation_by_template.get(template_key)
+        is_current = template_key in self._evaluation_by_template if entry is None else entry.catch_up(cluster)
         if is_current:
-            return template_evaluation
+            return entry
         new_entry = self.build_entry(framework, pod, cluster)
         self._evaluation_by_template.put(template_key, new_entry, 0 if new_entry is None else new_entry.nbytes)
         return new_entry
@@ -415,14 +389,11 @@ class EvaluationCache:
         if phase.status is not None:
             return None
         filters = [
-            filter_plugin
-            for filter_plugin in framework.plugins_at(ExtensionPoint.FILTER)
-            if filter_plugin.name not in phase.skipped or filter_plugin.spec.reads is Reads.PODS
+            plugin
+            for plugin in framework.plugins_at(ExtensionPoint.FILTER)
+            if plugin.name not in phase.skipped or plugin.spec.reads is Reads.PODS
         ]
-        if any(
-            filter_plugin.spec.reads is Reads.ANYTHING or not framework.can_run_filter(filter_plugin)
-            for filter_plugin in filters
-        ):
+        if any(plugin.spec.reads is Reads.ANYTHING or not framework.can_run_filter(plugin) for plugin in filters):
             return None
         scores = group_score_plugins(framework, phase, pod, cluster)
         if scores is None:
@@ -432,18 +403,16 @@ class EvaluationCache:
                 scores.static.add_filter(plugin, framework.filter_state(plugin, pod, phase, cluster), Rows(cluster))
         taint_results = self._shared_results.taint_results(framework, pod, cluster)
         row_filters = [
-            (filter_plugin, framework.filter_state(filter_plugin, pod, phase, cluster))
-            for filter_plugin in filters
-            if filter_plugin.spec.reads in (Reads.USAGE, Reads.ROW)
+            (plugin, framework.filter_state(plugin, pod, phase, cluster))
+            for plugin in filters
+            if plugin.spec.reads in (Reads.USAGE, Reads.ROW)
         ]
-        pod_filters = [filter_plugin for filter_plugin in filters if filter_plugin.spec.reads is Reads.PODS]
-        plugin_states = (
-            phase.states | taint_results.states | dict.fromkeys(filter_plugin.name for filter_plugin in pod_filters)
-        )
+        pod_filters = [plugin for plugin in filters if plugin.spec.reads is Reads.PODS]
+        plugin_states = phase.states | taint_results.states | dict.fromkeys(plugin.name for plugin in pod_filters)
         active_filters = [plugin for plugin in pod_filters if plugin.name not in phase.skipped_for_good]
-        active_plugins = _ActivePodPlugins(
-            active_filters, scores.by_pods, cluster.pods.classes.templates_with_affinity
-        )
+        template_count = cluster.pods.classes.templates_with_affinity
+        active_plugins = _ActivePodPlugins(active_filters, scores.by_pods, template_count)
+        node_results = (scores.static, scores.by_node_count, taint_results)
         return TemplateEvaluation(
             _active_plugins_by_class={pod.pod_class.index: active_plugins},
             framework=framework,
@@ -457,9 +426,7 @@ class EvaluationCache:
             scores=scores,
             pod_filters=pod_filters,
             shared_results=self._shared_results,
-            needs_full_evaluation=scores.static.needs_full_evaluation
-            or scores.by_node_count.needs_full_evaluation
-            or taint_results.needs_full_evaluation,
+            needs_full_evaluation=any(results.needs_full_evaluation for results in node_results),
         )
 
 

@@ -34,33 +34,29 @@ class FailureCache:
 
     def find_by_class(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> Decision | None:
         """Return the failed decision of a pod in the same class, if it is still valid."""
-        if self._cluster_revision != cluster.journal.revision or not self._failed_decisions:
+        if not self._has_failures_for(pod, cluster):
             return None
-        return self._failed_decisions.get(_class_key(framework, pod)) if _is_interchangeable(pod, cluster) else None
+        return self._failed_decisions.get(_class_key(framework, pod))
+
+    def _has_failures_for(self, pod: PodRecord, cluster: ClusterState) -> bool:
+        is_current = self._cluster_revision == cluster.journal.revision
+        return is_current and bool(self._failed_decisions) and _is_interchangeable(pod, cluster)
 
     def find_by_filter_state(
         self, framework: Framework, pod: PodRecord, pre_filter_phase: PreFilterPhase, cluster: ClusterState
     ) -> Decision | None:
         """Return the failed decision of a pod with the same PreFilter states, if it is still valid."""
-        if (
-            self._cluster_revision != cluster.journal.revision
-            or not self._failed_decisions
-            or not _is_interchangeable(pod, cluster)
-        ):
+        if not self._has_failures_for(pod, cluster):
             return None
         filter_state_key = _filter_state_key(framework, pod, pre_filter_phase, cluster)
         return None if filter_state_key is None else self._failed_decisions.get(filter_state_key)
 
     def store(self, framework: Framework, decision: Decision) -> None:
         """Cache a failed decision, unless it preempts pods or cannot be shared."""
-        has_nominated_node = decision.preemption is not None and decision.preemption.nominated is not None
         pod, cluster = decision.pod, decision.cluster
-        if (
-            decision.outcome is Outcome.SCHEDULED
-            or has_nominated_node
-            or not framework.can_reuse_failures
-            or not _is_interchangeable(pod, cluster)
-        ):
+        if decision.outcome is Outcome.SCHEDULED or decision.nominated_by_preemption:
+            return
+        if not framework.can_reuse_failures or not _is_interchangeable(pod, cluster):
             return
         if self._cluster_revision != cluster.journal.revision:
             self._cluster_revision = cluster.journal.revision

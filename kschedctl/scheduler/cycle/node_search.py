@@ -76,23 +76,19 @@ def find_nodes_that_pass_filters(
         stops_at_target: Stop on finding exactly `target_count` feasible nodes instead.
         node_ranks: int64 (N,). If given, visit lower ranks first, and stop after the first rank with a feasible node.
     """
-    start_offset = start_index % len(search_order) if len(search_order) else 0
-    visited_rows = (
-        np.concatenate((search_order[start_offset:], search_order[:start_offset])) if start_offset else search_order
-    )
+    offset = start_index % len(search_order) if len(search_order) else 0
+    visited_rows = np.concatenate((search_order[offset:], search_order[:offset])) if offset else search_order
     if node_ranks is not None and feasible_mask[visited_rows].any():
-        visited_rows = visited_rows[
-            node_ranks[visited_rows] <= node_ranks[visited_rows[feasible_mask[visited_rows]]].min()
-        ]
+        best_rank = node_ranks[visited_rows[feasible_mask[visited_rows]]].min()
+        visited_rows = visited_rows[node_ranks[visited_rows] <= best_rank]
         visited_rows = visited_rows[np.argsort(node_ranks[visited_rows], kind="stable")]
     is_feasible = feasible_mask[visited_rows]
     if target_count is not None:
         feasible_counts = np.cumsum(is_feasible)
-        stop_positions = (
-            np.flatnonzero(feasible_counts >= target_count) + 1
-            if stops_at_target
-            else np.flatnonzero(feasible_counts > target_count)
-        )
+        if stops_at_target:
+            stop_positions = np.flatnonzero(feasible_counts >= target_count) + 1
+        else:
+            stop_positions = np.flatnonzero(feasible_counts > target_count)
         if len(stop_positions):
             # Upstream drops a surplus node without a status and does not count it as examined.
             visited_rows, is_feasible = visited_rows[: stop_positions[0]], is_feasible[: stop_positions[0]]

@@ -5,7 +5,9 @@ Every decision takes this path, whether its plugin results are fresh or reused f
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -40,11 +42,7 @@ if TYPE_CHECKING:
 
 
 def score_extender_nodes(
-    framework: Framework,
-    pod: PodRecord,
-    cluster: ClusterState,
-    feasible_rows: npt.NDArray[np.int64],
-    nodes: Sequence[Node],
+    framework: Framework, pod: PodRecord, cluster: ClusterState, feasible_rows: Ints, nodes: Sequence[Node]
 ) -> ScorePhase:
     """Score the Node objects from an extender's response. kube-scheduler treats them as having no pods.
 
@@ -135,11 +133,9 @@ class _Cycle(Struct, frozen=True):
             node_search = node_search.without(_silently_dropped_rows(node_search, extender_result, self.cluster))
         if len(extender_result.feasible):
             return self._select_host(node_search, extender_result)
-        return (
-            self._unschedulable_decision(node_search, extender_result)
-            if cached_failure is None
-            else cached_failure.updated(pod=self.pod)
-        )
+        if cached_failure is not None:
+            return cached_failure.updated(pod=self.pod)
+        return self._unschedulable_decision(node_search, extender_result)
 
     def _select_cached_best(self, best_nodes: BestNodes) -> Decision:
         """Select the cached best node. The search covers all nodes, so its start index does not move."""
@@ -171,10 +167,10 @@ class _Cycle(Struct, frozen=True):
         nominated_statuses: Mapping[str, Status] = {}
         if nominated_fits and self.policy.stops_at_nominated_node:
             nominated_only = np.array([nominated_row])
-            extender_filter_result = self._find_nodes_that_pass_extenders(nominated_only)
-            if extender_filter_result.error is None and len(extender_filter_result.feasible):
-                return NodeSearch(nominated_only, nominated_only), extender_filter_result
-            nominated_statuses = extender_filter_result.statuses  # upstream only logs an error here
+            extender_result = self._find_nodes_that_pass_extenders(nominated_only)
+            if extender_result.error is None and len(extender_result.feasible):
+                return NodeSearch(nominated_only, nominated_only), extender_result
+            nominated_statuses = extender_result.statuses  # upstream only logs an error here
         target_count = self.policy.target(self.framework, len(evaluation.search_order))
         node_search = find_nodes_that_pass_filters(
             evaluation.search_order,
@@ -196,40 +192,34 @@ class _Cycle(Struct, frozen=True):
                 and nominated_row not in node_search.examined
             ):
                 node_search = NodeSearch(np.append(node_search.examined, nominated_row), node_search.feasible)
-        reexamined_rows = [
-            status_row
-            for status_row in map(self.cluster.row_of, nominated_statuses)
-            if status_row is None or evaluation.feasible_mask[status_row]
-        ]
+        status_rows = map(self.cluster.row_of, nominated_statuses)
+        reexamined_rows = [row for row in status_rows if row is None or evaluation.feasible_mask[row]]
         self.cluster.advance_start(len(node_search.examined) + len(reexamined_rows), self._node_count)
         if error is not None:
             return node_search, ExtenderFilterResult(node_search.feasible, error=error)
-        extender_filter_result = self._find_nodes_that_pass_extenders(node_search.feasible)
-        return node_search, structs.replace(
-            extender_filter_result, statuses={**nominated_statuses, **extender_filter_result.statuses}
-        ) if nominated_statuses else extender_filter_result
+        result = self._find_nodes_that_pass_extenders(node_search.feasible)
+        if nominated_statuses:
+            result = structs.replace(result, statuses={**nominated_statuses, **result.statuses})
+        return node_search, result
 
     def _prioritize_nodes(self, extender_result: ExtenderFilterResult) -> ScorePhase:
-        if extender_result.returned_nodes is None:
-            scores = self.evaluation.score(self.pod, self.cluster, extender_result.feasible)
+        feasible_rows, returned_nodes = extender_result.feasible, extender_result.returned_nodes
+        if returned_nodes is None:
+            scores = self.evaluation.score(self.pod, self.cluster, feasible_rows)
         else:
-            scores = score_extender_nodes(
-                self.framework, self.pod, self.cluster, extender_result.feasible, extender_result.returned_nodes
-            )
+            scores = score_extender_nodes(self.framework, self.pod, self.cluster, feasible_rows, returned_nodes)
         extenders = self.policy.extenders
         if scores.error is not None or not extenders.interested_clients(self.pod.pod):
             return scores
-        nodes = extender_result.returned_nodes or [
-            self.cluster.nodes.objects[row] for row in extender_result.feasible.tolist()
-        ]
+        nodes = returned_nodes or [self.cluster.nodes.objects[row] for row in feasible_rows.tolist()]
         return scores.with_columns(extenders.prioritize(self.pod, nodes))
 
-    def _select_host(self, node_search: NodeSearch, extender_filter_result: ExtenderFilterResult) -> Decision:
-        evaluation, feasible_rows = self.evaluation, extender_filter_result.feasible
+    def _select_host(self, node_search: NodeSearch, extender_result: ExtenderFilterResult) -> Decision:
+        evaluation, feasible_rows = self.evaluation, extender_result.feasible
         scores: ScorePhase | None = None
         # Upstream skips scoring if only one node is feasible.
         if len(feasible_rows) > 1 or self.policy.options.score_single:
-            scores = self._prioritize_nodes(extender_filter_result)
+            scores = self._prioritize_nodes(extender_result)
         error = None if scores is None else scores.error
         uses_nominated = evaluation.nominated is not None and evaluation.nominated in feasible_rows
         if error is not None and (not uses_nominated or self.policy.options.score_single):
@@ -242,11 +232,9 @@ class _Cycle(Struct, frozen=True):
         elif best_positions is None:
             selected_row = int(feasible_rows[0])
         else:
-            node_names = (
-                [*self.cluster.nodes.names, *extender_filter_result.unknown_nodes]
-                if extender_filter_result.unknown_nodes
-                else self.cluster.nodes.names
-            )
+            node_names = self.cluster.nodes.names
+            if extender_result.unknown_nodes:
+                node_names = [*node_names, *extender_result.unknown_nodes]
             selected_row = self.policy.choose(self.pod, best_positions, feasible_rows, node_names)
         tied_rows = np.array([selected_row]) if best_positions is None else feasible_rows[best_positions]
         return Decision(
@@ -261,7 +249,7 @@ class _Cycle(Struct, frozen=True):
             tied=tied_rows,
             selected=selected_row,
             evaluated=len(node_search.examined),
-            extender_result=extender_filter_result if self.policy.extenders.is_enabled else None,
+            extender_result=extender_result if self.policy.extenders.is_enabled else None,
         )
 
     def _examined_mask(self, examined_rows: Ints) -> Mask | None:
@@ -272,37 +260,29 @@ class _Cycle(Struct, frozen=True):
         mask[examined_rows] = True
         return mask
 
-    def _unschedulable_decision(
-        self, node_search: NodeSearch, extender_filter_result: ExtenderFilterResult
-    ) -> Decision:
+    def _unschedulable_decision(self, node_search: NodeSearch, extender_result: ExtenderFilterResult) -> Decision:
         pre_filter_phase = self.evaluation.phase
         filter_phase = self.evaluation.filters
-        total_node_count = self._node_count
-        if self.framework.is_resize(self.pod):
-            total_node_count = 1
+        total_node_count = 1 if self.framework.is_resize(self.pod) else self._node_count
         examined_mask = self._examined_mask(node_search.examined)
         default_status = pre_filter_phase.status or self.evaluation.absent_nodes_status
-        status_codes = np.full(
-            self.cluster.nodes.count, Code.UNRESOLVABLE if default_status is None else default_status.code, np.uint8
-        )
-        reason_counts: dict[str, int] = {}
+        default_code = Code.UNRESOLVABLE if default_status is None else default_status.code
+        status_codes = np.full(self.cluster.nodes.count, default_code, np.uint8)
+        reason_counts: Counter[str] = Counter()
         reported_count = len(node_search.examined)
         if filter_phase is not None and examined_mask is not None:
             has_plugin_status = examined_mask.copy()
-            for node, status in extender_filter_result.statuses.items():
+            for node, status in extender_result.statuses.items():
                 row = self.cluster.row_of(node)
                 reported_count += row is None or not examined_mask[row]
-                for reason_text in status.reasons:
-                    reason_counts[reason_text] = reason_counts.get(reason_text, 0) + 1
+                reason_counts.update(status.reasons)
                 if row is not None:
                     has_plugin_status[row], status_codes[row] = False, status.code
             status_codes[has_plugin_status] = filter_phase.codes[has_plugin_status]
-            for reason_text, node_count in filter_phase.reason_counts(has_plugin_status).items():
-                reason_counts[reason_text] = reason_counts.get(reason_text, 0) + node_count
+            reason_counts.update(filter_phase.reason_counts(has_plugin_status))
         unreported_count = total_node_count - reported_count
         if self.evaluation.absent_nodes_status is not None and unreported_count:
-            reason_text = self.evaluation.absent_nodes_status.message
-            reason_counts[reason_text] = reason_counts.get(reason_text, 0) + unreported_count
+            reason_counts[self.evaluation.absent_nodes_status.message] += unreported_count
         post_filter_result = self._run_post_filter(status_codes)
         pre_filter_message = "" if pre_filter_phase.status is None else pre_filter_phase.status.message
         return Decision(
@@ -313,14 +293,14 @@ class _Cycle(Struct, frozen=True):
             framework=self.framework,
             evaluation=self.evaluation,
             examined=examined_mask,
-            feasible=extender_filter_result.feasible,
+            feasible=extender_result.feasible,
             evaluated=len(node_search.examined),
             event=fit_error_message(
                 total_node_count, reason_counts, pre_filter=pre_filter_message, post_filter=post_filter_result.message
             ),
             preemption=post_filter_result.preemption,
             keeps_nomination=post_filter_result.keeps_nomination,
-            extender_result=extender_filter_result if self.policy.extenders.is_enabled else None,
+            extender_result=extender_result if self.policy.extenders.is_enabled else None,
         )
 
     def _run_post_filter(self, status_codes: npt.NDArray[np.uint8]) -> PostFilterResult:
@@ -334,18 +314,9 @@ class _Cycle(Struct, frozen=True):
         def try_preemption() -> PreemptionResult:
             if skip_message := self.post_filter.skip_preemption_message:
                 return PreemptionResult(eligible=False, message=skip_message)
-            candidate_limits = self.policy.candidate_limits(framework, pod)
-            extenders = self.policy.extenders
-            return self.policy.preempt(
-                framework,
-                pre_filter_phase,
-                pod,
-                cluster,
-                status_codes,
-                nominated_node,
-                candidate_limits=candidate_limits,
-                extenders=extenders,
-            )
+            limits = self.policy.candidate_limits(framework, pod)
+            preempt = partial(self.policy.preempt, candidate_limits=limits, extenders=self.policy.extenders)
+            return preempt(framework, pre_filter_phase, pod, cluster, status_codes, nominated_node)
 
         return run_post_filter_plugins(framework, pre_filter_phase, pod, cluster, try_preemption)
 
@@ -354,11 +325,9 @@ def _silently_dropped_rows(
     node_search: NodeSearch, extender_result: ExtenderFilterResult, cluster: ClusterState
 ) -> Ints:
     """Return the rows that an extender dropped without giving a reason, int64 (k,)."""
-    dropped_rows = node_search.feasible[~np.isin(node_search.feasible, extender_result.feasible)]
+    dropped_rows = node_search.feasible[~np.isin(node_search.feasible, extender_result.feasible)].tolist()
     node_names = cluster.nodes.names
-    return np.array(
-        [row for row in dropped_rows.tolist() if node_names[row] not in extender_result.statuses], np.int64
-    )
+    return np.array([row for row in dropped_rows if node_names[row] not in extender_result.statuses], np.int64)
 
 
 def _truncate_at_error(node_search: NodeSearch, filter_phase: FilterPhase) -> tuple[NodeSearch, str | None]:
@@ -369,6 +338,5 @@ def _truncate_at_error(node_search: NodeSearch, filter_phase: FilterPhase) -> tu
     if not len(error_positions):
         return node_search, None
     first_error = int(error_positions[0])
-    return NodeSearch(node_search.examined[:first_error], node_search.feasible), filter_phase.row_error(
-        int(node_search.examined[first_error])
-    ) or ""
+    error = filter_phase.row_error(int(node_search.examined[first_error])) or ""
+    return NodeSearch(node_search.examined[:first_error], node_search.feasible), error

@@ -258,10 +258,8 @@ def _spread_scores(fit: Fit, feasible: Ints) -> Ints:
         if rule.constraint.topology_key == HOSTNAME:
             counts, codes, domain_count = np.bincount(rows, minlength=len(fit.mask)), feasible, len(feasible)
         else:
-            counts, codes = (
-                np.bincount(domains.counted.take(rows), minlength=domains.size),
-                domains.codes.take(feasible),
-            )
+            counts = np.bincount(domains.counted.take(rows), minlength=domains.size)
+            codes = domains.codes.take(feasible)
             domain_count = int(np.count_nonzero(np.bincount(codes)))
         scores = (counts * log(domain_count + 2) + float(rule.constraint.max_skew - 1)).take(codes)
         raw = scores if raw is None else raw + scores

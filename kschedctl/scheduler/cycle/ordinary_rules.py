@@ -21,7 +21,7 @@ from kschedctl.scheduler.cache.pod_demand import PodDemand
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
-from kschedctl.scheduler.framework.extension_points import ExtensionPoint
+from kschedctl.scheduler.framework.extension_points import FILTER_AND_SCORE
 from kschedctl.scheduler.framework.runtime import Framework
 from kschedctl.scheduler.plugins.existing_affinity_terms import ExistingTerms, TermType
 from kschedctl.scheduler.plugins.image_locality import ImageLocality
@@ -41,9 +41,6 @@ _MODELED_PLUGINS: Final = (
     PodTopologySpread,
     InterPodAffinity,
     ImageLocality,
-)
-_NODE_POINTS: Final = frozenset(
-    {ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER, ExtensionPoint.PRE_SCORE, ExtensionPoint.SCORE}
 )
 
 
@@ -114,7 +111,7 @@ def is_modeled_profile(framework: Framework) -> bool:
         and all(
             framework.has_plugin(name := plugin.spec.name)
             and type(framework.plugin(name)) is plugin
-            and all(framework.runs_plugin_at(name, point) for point in plugin.spec.points & _NODE_POINTS)
+            and all(framework.runs_plugin_at(name, point) for point in plugin.spec.points & FILTER_AND_SCORE)
             for plugin in _MODELED_PLUGINS
         )
         and not framework.plugin(InterPodAffinity.spec.name).context.args.ignore_preferred_terms_of_existing_pods
@@ -210,9 +207,7 @@ class RuleBook:
         if any(result.status is not None or result.reads_devices for result in results.values()):
             return None
         weight = self._framework.profile.weight
-        scorers = [
-            (plugin, weight(plugin.name), result.state) for plugin, result in results.items() if not result.skip
-        ]
+        scorers = [(each, weight(each.name), result.state) for each, result in results.items() if not result.skip]
         return ResourceFormula.for_plugins([(fit, fit.pre_filter(pod, cluster).state)], scorers)
 
     def _update(self, rules: PodRules, pod: PodRecord, cluster: ClusterState) -> bool:
@@ -223,10 +218,8 @@ class RuleBook:
                 rules.soft = self._spread_rules(pod, cluster, SCHEDULE_ANYWAY)
             except SelectorError:
                 return False
-            if any(
-                each.pods.selector.matches_everything or each.constraint.max_skew < 1
-                for each in rules.hard + rules.soft
-            ):
+            spreads = rules.hard + rules.soft
+            if any(each.pods.selector.matches_everything or each.constraint.max_skew < 1 for each in spreads):
                 rules.objects = None
                 return False
         if (namespace := cluster.objects.find(Namespace, pod.namespace)) is not rules.namespace:
@@ -237,16 +230,11 @@ class RuleBook:
     def _spread_rules(self, pod: PodRecord, cluster: ClusterState, when_unsatisfiable: str) -> list[SpreadRule]:
         is_optional = self._constraints.system_defaults and not pod.pod.spec.topology_spread_constraints
         constraints, selectors = self._constraints.applicable_constraints(pod, cluster, when_unsatisfiable)
-        is_hard = when_unsatisfiable == DO_NOT_SCHEDULE
-        return [
-            SpreadRule(
-                constraint,
-                self._select(selector, (pod.namespace,)),
-                int(is_hard and selector.matches(pod.pod.labels)),
-                is_optional,
-            )
-            for constraint, selector in zip(constraints, selectors, strict=True)
-        ]
+        rules = []
+        for constraint, selector in zip(constraints, selectors, strict=True):
+            self_match = int(when_unsatisfiable == DO_NOT_SCHEDULE and selector.matches(pod.pod.labels))
+            rules.append(SpreadRule(constraint, self._select(selector, (pod.namespace,)), self_match, is_optional))
+        return rules
 
     def _select(self, selector: Selector, namespaces: Collection[str]) -> SelectedClasses:
         if (selected := self._selected.get(key := (selector, *namespaces))) is None:

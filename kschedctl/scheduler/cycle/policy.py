@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 from enum import StrEnum
+from functools import partial
 
 from msgspec import Struct
 
@@ -64,21 +65,20 @@ class SchedulingPolicy(Struct, frozen=True):
         # With nothing to rank or filter nodes further, upstream stops at the first feasible one.
         if not framework.plugins_at(ExtensionPoint.SCORE) and not self.extenders.choose:
             return 1
-        profile_percentage = framework.profile.percentage_of_nodes_to_score
-        global_percentage = self.configuration.percentage_of_nodes_to_score
-        return num_feasible_nodes_to_find(
-            node_count, global_percentage if profile_percentage is None else profile_percentage
-        )
+        percentage = framework.profile.percentage_of_nodes_to_score
+        if percentage is None:
+            percentage = self.configuration.percentage_of_nodes_to_score
+        return num_feasible_nodes_to_find(node_count, percentage)
+
+    def _ties_are_random(self, pod: PodRecord) -> bool:
+        return self.configuration.version.facts.ties_are_random or bool(self.extenders.interested_clients(pod.pod))
 
     def can_use_best_nodes_cache(self, pod: PodRecord) -> bool:
         """Return whether `BestNodes` applies: all nodes are searched and only search position breaks ties."""
-        ties_are_random = self.configuration.version.facts.ties_are_random or self.extenders.interested_clients(
-            pod.pod
-        )
         return (
             self.options.sampling is Sampling.OFF
             and self.options.tie_break is TieBreak.UPSTREAM
-            and not ties_are_random
+            and not self._ties_are_random(pod)
             and not self.options.score_single
             and not self.extenders.is_enabled
         )
@@ -92,19 +92,9 @@ class SchedulingPolicy(Struct, frozen=True):
             feasible_rows: int64 (F,), rows in the order of the search.
             node_names: Node names by row.
         """
-        tie_break_rule = self.options.tie_break
-        ties_are_random = self.configuration.version.facts.ties_are_random or self.extenders.interested_clients(
-            pod.pod
-        )
-
-        def make_rng() -> random.Random:
-            return seeded_rng(self.options.seed, RandomPurpose.NODE, pod)
-
-        return int(
-            feasible_rows[
-                break_tie(tied_positions, feasible_rows, node_names, tie_break_rule, bool(ties_are_random), make_rng)
-            ]
-        )
+        make_rng = partial(seeded_rng, self.options.seed, RandomPurpose.NODE, pod)
+        rule, are_random = self.options.tie_break, self._ties_are_random(pod)
+        return int(feasible_rows[break_tie(tied_positions, feasible_rows, node_names, rule, are_random, make_rng)])
 
     def candidate_limits(self, framework: Framework, pod: PodRecord) -> CandidateLimits | None:
         """Return kube-scheduler's limits on preemption candidates, or None to try every node."""

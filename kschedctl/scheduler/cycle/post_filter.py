@@ -59,21 +59,17 @@ def run_post_filter_plugins(
     """Run the PostFilter plugins in order; `preempt` is called when it is DefaultPreemption's turn."""
     plugin_names = framework.profile.plugins(ExtensionPoint.POST_FILTER)
     if framework.is_resize(pod):
-        plugin_names = tuple(
-            plugin_name for plugin_name in plugin_names if framework.plugin(plugin_name).spec.judges_deferred_pods
-        )
+        plugin_names = tuple(name for name in plugin_names if framework.plugin(name).spec.judges_deferred_pods)
     reasons: list[str] = []
-    preemption_result: PreemptionResult | None = None
+    result: PreemptionResult | None = None
     for plugin_name in plugin_names:
         if plugin_name == PREEMPTION_PLUGIN:
-            preemption_result = preempt()
-            if preemption_result.nominated is not None:
-                return PostFilterResult(
-                    _preemption_success_message(framework, pod, preemption_result, cluster), preemption_result
-                )
-            reasons.append(f"{PREEMPTION_PREFIX}{preemption_result.message}")
-            if preemption_result.error:
-                return PostFilterResult(reasons[-1], preemption_result, keeps_nomination=True)
+            result = preempt()
+            if result.nominated is not None:
+                return PostFilterResult(_preemption_success_message(framework, pod, result, cluster), result)
+            reasons.append(f"{PREEMPTION_PREFIX}{result.message}")
+            if result.error:
+                return PostFilterResult(reasons[-1], result, keeps_nomination=True)
             continue
         status = framework.plugin(plugin_name).post_filter(pod, state_or_missing(phase, plugin_name), cluster)
         if status is None:
@@ -81,23 +77,19 @@ def run_post_filter_plugins(
         # Upstream tries the next plugin only after plain Unschedulable.
         if status.code is not Code.UNSCHEDULABLE:
             empty_result = PreemptionResult(eligible=True) if PREEMPTION_PLUGIN in plugin_names else None
-            return PostFilterResult(status.message, preemption_result or empty_result, keeps_nomination=True)
+            return PostFilterResult(status.message, result or empty_result, keeps_nomination=True)
         reasons += status.reasons
-    ran_preemption = (
-        preemption_result is not None and preemption_result.eligible and not preemption_result.keeps_nomination
-    )
-    return PostFilterResult(
-        ", ".join(reasons), preemption_result, keeps_nomination=bool(plugin_names) and not ran_preemption
-    )
+    ran_preemption = result is not None and result.eligible and not result.keeps_nomination
+    return PostFilterResult(", ".join(reasons), result, keeps_nomination=bool(plugin_names) and not ran_preemption)
 
 
 def _preemption_success_message(
-    framework: Framework, pod: PodRecord, preemption_result: PreemptionResult, cluster: ClusterState
+    framework: Framework, pod: PodRecord, result: PreemptionResult, cluster: ClusterState
 ) -> str:
     """Return the event text for a successful preemption. Of several tied nodes, it names the first."""
-    if not framework.version.facts.preemption_is_told or preemption_result.nominated is None:
+    if not framework.version.facts.preemption_is_told or result.nominated is None:
         return ""
-    node = cluster.nodes.names[preemption_result.nominated]
-    victims = preemption_result.candidates[preemption_result.nominated].victims
+    node = cluster.nodes.names[result.nominated]
+    victims = result.candidates[result.nominated].victims
     found_text = "potential victims for pod resize" if framework.is_resize(pod) else "a potential placement for pod"
     return f"{PREEMPTION_PREFIX}found {found_text} on node {node}, preempting {len(victims)} victims"

@@ -136,9 +136,8 @@ class RowResults(Struct, eq=False):
         resource_table = None if formula is None else ResourceTable.for_cluster(cluster)
         if formula is not None and resource_table is not None and len(changed_rows) <= _MAX_SCALAR_UPDATES:
             for row in changed_rows:
-                row_passes, self.total_by_row[row] = formula.evaluate(
-                    resource_table.terms[:, row].tolist(), SCALAR_OPS
-                )
+                terms = resource_table.terms[:, row].tolist()
+                row_passes, self.total_by_row[row] = formula.evaluate(terms, SCALAR_OPS)
                 if row_passes != self.passes.item(row):
                     self.passes[row] = row_passes
                     self.passes_version += 1
@@ -205,11 +204,8 @@ class _ResultsByUsageClass:
             new_results = evaluate_rows(usage_classes.synthetic_rows(len(passing_mask)))
             passing_mask = np.append(passing_mask, new_results[0])
             total_scores = np.append(total_scores, new_results[1])
-            self._results.put(
-                evaluate_rows,
-                (passing_mask, total_scores),
-                passing_mask.nbytes + total_scores.nbytes + cluster.nodes.rows.nbytes,
-            )
+            size = passing_mask.nbytes + total_scores.nbytes + cluster.nodes.rows.nbytes
+            self._results.put(evaluate_rows, (passing_mask, total_scores), size)
             self._miss_count += 1
         else:
             self._miss_count = max(self._miss_count - self._MISSES_PER_HIT, -self._PAUSE_LOOKUPS)

@@ -138,11 +138,9 @@ class Scheduler:
             self._cached_cluster, self._evaluation_cache, self._failure_cache = cluster, None, FailureCache()
             self._ordinary_pods = {}
         is_cacheable = post_filter is RUN_POST_FILTER
-        same_class_failure = self._failure_cache.find_by_class(framework, pod, cluster) if is_cacheable else None
-        if same_class_failure is not None and same_class_failure.evaluation is not None:
-            return finish_cycle(
-                self._policy, framework, pod, cluster, same_class_failure.evaluation, same_class_failure
-            )
+        failure = self._failure_cache.find_by_class(framework, pod, cluster) if is_cacheable else None
+        if failure is not None and failure.evaluation is not None:
+            return finish_cycle(self._policy, framework, pod, cluster, failure.evaluation, failure)
         equivalent_failure: Decision | None = None
         evaluation: Evaluation | PreFilterPhase | None = None
         if (ordinary := self._ordinary(framework, cluster)) and (fit := ordinary.fit(pod)):
@@ -150,16 +148,14 @@ class Scheduler:
                 return decision
         elif not (self._runs_all_filters or self.options.score_single):
             cache = self._evaluations
-            evaluation = (cache.evaluate_pinned if is_daemon_set_pod(pod.pod) else cache.lookup)(
-                framework, pod, cluster
-            )
+            lookup = cache.evaluate_pinned if is_daemon_set_pod(pod.pod) else cache.lookup
+            evaluation = lookup(framework, pod, cluster)
         if not isinstance(evaluation, Evaluation):
             pre_filter_phase = evaluation or framework.run_pre_filter_plugins(pod, cluster)
-            equivalent_failure = (
-                self._failure_cache.find_by_filter_state(framework, pod, pre_filter_phase, cluster)
-                if is_cacheable
-                else None
-            )
+            if is_cacheable:
+                equivalent_failure = self._failure_cache.find_by_filter_state(
+                    framework, pod, pre_filter_phase, cluster
+                )
             evaluation = None if equivalent_failure is None else equivalent_failure.evaluation
             if evaluation is None:
                 evaluation = evaluate_filters(
@@ -214,16 +210,15 @@ class Scheduler:
             return Decision(pod, cluster, Outcome.UNSCHEDULABLE, framework=framework, event=ERR_NO_NODES_AVAILABLE)
         nominated = cluster.row_of(cluster.node_to_try_first(pod))
         evaluation = evaluate_filters(framework, pod, cluster, nominated, run_all=self._runs_all_filters, scope=scope)
-        return fail_if_unknown_node(
-            finish_cycle(self._policy, framework, pod, cluster, evaluation, post_filter=post_filter, ranks=ranks)
+        decision = finish_cycle(
+            self._policy, framework, pod, cluster, evaluation, post_filter=post_filter, ranks=ranks
         )
+        return fail_if_unknown_node(decision)
 
     @property
     def _evaluations(self) -> EvaluationCache:
         if self._evaluation_cache is None:
-            from kschedctl.scheduler.cycle.evaluation_cache import (
-                EvaluationCache,  # `explain` does not need it
-            )
+            from kschedctl.scheduler.cycle.evaluation_cache import EvaluationCache  # `explain` does not need it
 
             self._evaluation_cache = EvaluationCache()
         return self._evaluation_cache

@@ -42,11 +42,8 @@ def group_score_plugins(
     """Group the Score plugins by how they are cached. Return None if one cannot be cached."""
     score_groups, rows = ScoreGroups(pod), Rows(cluster)
     pre_scorers, scorers = (framework.plugins_at(ExtensionPoint.PRE_SCORE), framework.plugins_at(ExtensionPoint.SCORE))
-    if any(
-        pre_score_plugin.pre_score(pod, cluster, rows.index).status is not None
-        for pre_score_plugin in pre_scorers
-        if pre_score_plugin not in scorers
-    ):
+    only_pre_scorers = (plugin for plugin in pre_scorers if plugin not in scorers)
+    if any(plugin.pre_score(pod, cluster, rows.index).status is not None for plugin in only_pre_scorers):
         return None
     for plugin in scorers:
         weight, plugin_reads = framework.profile.weight(plugin.name), plugin.spec.reads
@@ -65,9 +62,8 @@ def group_score_plugins(
         if plugin_reads in (Reads.USAGE, Reads.ROW):
             score_groups.by_row.append((plugin, weight, pre_score_result.state))
         elif plugin_reads is Reads.NODES or plugin.name in phase.skipped:
-            (score_groups.by_node_count if pre_score_result.counts_nodes else score_groups.static).add_score(
-                plugin, weight, pre_score_result.state, rows
-            )
+            results = score_groups.by_node_count if pre_score_result.counts_nodes else score_groups.static
+            results.add_score(plugin, weight, pre_score_result.state, rows)
         else:
             return None
     return score_groups

@@ -30,9 +30,7 @@ class SharedResults:
         self._best_nodes: BoundedCache[Hashable, BestNodesCache] = BoundedCache(_MAX_CACHE_BYTES)
         self._live_best_nodes: WeakValueDictionary[Hashable, BestNodesCache] = WeakValueDictionary()
         """Also those that `_best_nodes` has dropped but a template still uses. Sharing them costs no memory."""
-        self._taint_results: BoundedCache[Hashable, tuple[NodeTable, StaticNodeResults]] = BoundedCache(
-            _MAX_CACHE_BYTES
-        )
+        self._taint_results = BoundedCache[Hashable, tuple[NodeTable, StaticNodeResults]](_MAX_CACHE_BYTES)
 
     def taint_results(self, framework: Framework, pod: PodRecord, cluster: ClusterState) -> StaticNodeResults:
         """Return the results of the taint plugins for a pod's tolerations."""
@@ -65,15 +63,10 @@ class SharedResults:
     ) -> BestNodesCache:
         """Return the leaders for these scores."""
         static_scores = np.zeros_like(row_results.total) + static_total
-        cache_key = (
-            row_results,
-            static_scores.tobytes(),
-            *((plugin, weight, plugin_raw_scores.tobytes()) for plugin, weight, plugin_raw_scores in raw_scores),
-        )
-        cached_best_nodes = self._best_nodes.get(cache_key) or self._live_best_nodes.get(cache_key)
-        if cached_best_nodes is None:
-            cached_best_nodes = self._live_best_nodes[cache_key] = BestNodesCache(
-                row_results, static_scores, raw_scores
-            )
-            self._best_nodes.put(cache_key, cached_best_nodes, cached_best_nodes.nbytes)
-        return cached_best_nodes
+        raw_score_keys = [(plugin, weight, scores.tobytes()) for plugin, weight, scores in raw_scores]
+        cache_key = (row_results, static_scores.tobytes(), *raw_score_keys)
+        best_nodes = self._best_nodes.get(cache_key) or self._live_best_nodes.get(cache_key)
+        if best_nodes is None:
+            best_nodes = self._live_best_nodes[cache_key] = BestNodesCache(row_results, static_scores, raw_scores)
+            self._best_nodes.put(cache_key, best_nodes, best_nodes.nbytes)
+        return best_nodes

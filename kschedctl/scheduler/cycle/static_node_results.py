@@ -39,11 +39,7 @@ class StaticNodeResults(Struct):
     @classmethod
     def from_taint_plugins(cls, framework: Framework, pod: PodRecord, cluster: ClusterState) -> StaticNodeResults:
         """Run the plugins that compare tolerations with taints."""
-        scorers = (
-            score_plugin
-            for score_plugin in framework.plugins_at(ExtensionPoint.SCORE)
-            if score_plugin.spec.reads_only_taints
-        )
+        scorers = (plugin for plugin in framework.plugins_at(ExtensionPoint.SCORE) if plugin.spec.reads_only_taints)
         static_results = cls.from_score_plugins(scorers, framework, pod, cluster)
         for plugin in framework.plugins_at(ExtensionPoint.FILTER):
             if plugin.spec.reads_only_taints:

@@ -60,8 +60,6 @@ def break_tie(
     if tie_break_rule is TieBreak.UPSTREAM and not ties_are_random:
         return heap_winner(tied_positions, len(feasible_rows))
     positions_by_name = sorted(tied_positions.tolist(), key=lambda position: node_names[int(feasible_rows[position])])
-    return int(
-        make_rng().choice(positions_by_name)
-        if tie_break_rule is TieBreak.RANDOM and positions_by_name[1:]
-        else positions_by_name[0]
-    )
+    if tie_break_rule is TieBreak.RANDOM and len(positions_by_name) > 1:
+        return int(make_rng().choice(positions_by_name))
+    return int(positions_by_name[0])

@@ -42,9 +42,8 @@ class DryRunChanges:
         ).spec
         after = admission.admit_existing(dry_run.returned).spec
         self._before, self._after = _document(before), _document(after)
-        self._labels = {
-            k: v for k, v in dry_run.returned.metadata.labels.items() if k not in dry_run.sent.metadata.labels
-        }
+        sent_labels = dry_run.sent.metadata.labels
+        self._labels = {k: v for k, v in dry_run.returned.metadata.labels.items() if k not in sent_labels}
         self._last_merge: tuple[PodSpec, PodSpec] | None = None
         known = containers_by_name(before)
         changes = [

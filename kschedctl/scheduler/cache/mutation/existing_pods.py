@@ -34,33 +34,27 @@ class ExistingPodIndex:
     @cached_property
     def store(self) -> ObjectStore:
         """Everything except nodes and pods."""
-        return ObjectStore(
-            api_object for api_object in self._objects if type(api_object) is not Pod and type(api_object) is not Node
-        )
+        return ObjectStore(obj for obj in self._objects if type(obj) is not Pod and type(obj) is not Node)
 
     @cached_property
     def scheduler_names(self) -> frozenset[str]:
         """The scheduler names that pods got although their templates name no scheduler."""
         namespaces = {
-            namespace_name
-            for namespace_name, pods in self._pods_by_namespace.items()
+            namespace
+            for namespace, pods in self._pods_by_namespace.items()
             if any(p.spec.scheduler_name in PLATFORM_BY_SCHEDULER for p in pods)
         }
-        return frozenset(
-            sample.scheduler_name for namespace_name in namespaces for sample in self.samples_in(namespace_name)
-        )
+        return frozenset(sample.scheduler_name for namespace in namespaces for sample in self.samples_in(namespace))
 
     def sample_for(self, owners: Sequence[WorkloadKey]) -> WorkloadSample | None:
         """Return the sample of the nearest owner that has pods."""
         controllers = self._controllers_in(owners[0].namespace)
-        return next(
-            (self._workload_sample(workload_key) for workload_key in owners if workload_key in controllers), None
-        )
+        return next((self._workload_sample(key) for key in owners if key in controllers), None)
 
     def samples_in(self, namespace: str) -> Iterator[WorkloadSample]:
         """Yield a sample for each top-level workload of a namespace, by name."""
-        for workload_key in sorted(self._controllers_in(namespace)):
-            if (sample := self._workload_sample(workload_key)).owners[-1] == workload_key:
+        for key in sorted(self._controllers_in(namespace)):
+            if (sample := self._workload_sample(key)).owners[-1] == key:
                 yield sample
 
     @cached_property
@@ -79,28 +73,24 @@ class ExistingPodIndex:
                 pod_groups[pod.metadata.owner_references].append(pod)
             pods_by_workload = self._pods_by_controller[namespace] = {}
             for pods in pod_groups.values():
-                for workload_key in owner_chain(pods[0], self.store):
-                    if workload_key.kind not in ("Pod", "Node"):
-                        pods_by_workload.setdefault(workload_key, []).append(pods)
+                for key in owner_chain(pods[0], self.store):
+                    if key.kind not in ("Pod", "Node"):
+                        pods_by_workload.setdefault(key, []).append(pods)
         return self._pods_by_controller[namespace]
 
-    def _workload_sample(self, workload_key: WorkloadKey) -> WorkloadSample:
-        if workload_key not in self._sample_by_workload:
-            pod_groups = self._pods_by_controller[workload_key.namespace][workload_key]
-            pods = max(
-                (sorted(pods, key=_recency_key, reverse=True) for pods in pod_groups), key=lambda p: _recency_key(p[0])
-            )
+    def _workload_sample(self, key: WorkloadKey) -> WorkloadSample:
+        if key not in self._sample_by_workload:
+            pod_groups = self._pods_by_controller[key.namespace][key]
+            sorted_groups = (sorted(pods, key=_recency_key, reverse=True) for pods in pod_groups)
+            pods = max(sorted_groups, key=lambda group: _recency_key(group[0]))
             owners = owner_chain(pods[0], self.store)
             workload = next(filter(None, (_find_workload(owner, self.store) for owner in owners)), None)
             template = None
-            if (
-                workload is not None
-                and not isinstance(workload, CronJob)
-                and (current_pods := _pods_of_current_template(workload, pods))
-            ):
+            current_pods = _pods_of_current_template(workload, pods) if workload else []
+            if current_pods and workload and not isinstance(workload, CronJob):
                 pods, template = current_pods, workload.spec.template.spec
-            self._sample_by_workload[workload_key] = WorkloadSample(pods, template, owners, self.store)
-        return self._sample_by_workload[workload_key]
+            self._sample_by_workload[key] = WorkloadSample(pods, template, owners, self.store)
+        return self._sample_by_workload[key]
 
 
 def owner_chain(pod: Pod, store: ObjectStore) -> tuple[WorkloadKey, ...]:
@@ -115,12 +105,9 @@ def root_owner(pod: AdmittedPod | Pod, store: ObjectStore) -> WorkloadKey:
     return owner_chain(Pod(metadata=pod.metadata), store)[-1]
 
 
-def _find_workload(workload_key: WorkloadKey, store: ObjectStore) -> Workload | None:
-    return (
-        store.find(_WORKLOAD_TYPES[workload_key.kind], workload_key.name, workload_key.namespace)
-        if workload_key.kind in _WORKLOAD_TYPES
-        else None
-    )
+def _find_workload(key: WorkloadKey, store: ObjectStore) -> Workload | None:
+    kind = _WORKLOAD_TYPES.get(key.kind)
+    return store.find(kind, key.name, key.namespace) if kind else None
 
 
 def _recency_key(pod: Pod) -> tuple[bool, str, str]:
@@ -139,17 +126,16 @@ def _pods_of_current_template(workload: Workload, pods: list[Pod]) -> list[Pod]:
         case DaemonSet() if GENERATION_ANNOTATION in workload.metadata.annotations:
             revision_label, current_revision = (GENERATION_LABEL, workload.metadata.annotations[GENERATION_ANNOTATION])
         case StatefulSet() | DaemonSet() if (
-            update_strategy := workload.spec.update_strategy
-        ) and update_strategy.type == "OnDelete":
+            strategy := workload.spec.update_strategy
+        ) and strategy.type == "OnDelete":
             return []
         case StatefulSet() | DaemonSet() | Deployment() if not _image_names(template) <= _image_names(pods[0].spec):
             return []
     pods = [pod for pod in pods if pod.metadata.labels.get(revision_label) == current_revision]
     # Admission adds containers but does not remove them.
-    is_complete = (
-        pods and template.containers and containers_by_name(template).keys() <= containers_by_name(pods[0].spec).keys()
-    )
-    return pods if is_complete else []
+    if pods and template.containers and containers_by_name(template).keys() <= containers_by_name(pods[0].spec).keys():
+        return pods
+    return []
 
 
 def _image_names(spec: PodSpec) -> set[str]:

@@ -19,10 +19,7 @@ def hard_constraints(spec: PodSpec, *, is_pinned: bool) -> frozenset[HardConstra
 
     `is_pinned` ignores the match on the node name that the DaemonSet controller adds.
     """
-    return frozenset(
-        (constraint_name, json.encode(constraint_value, order="sorted"))
-        for constraint_name, constraint_value in _iter_constraints(spec, is_pinned)
-    )
+    return frozenset((name, json.encode(value, order="sorted")) for name, value in _iter_constraints(spec, is_pinned))
 
 
 def _iter_constraints(spec: PodSpec, is_pinned: bool) -> Iterator[tuple[str, object]]:
@@ -33,21 +30,13 @@ def _iter_constraints(spec: PodSpec, is_pinned: bool) -> Iterator[tuple[str, obj
             terms = tuple(replace(term, match_fields=()) for term in terms if term.match_expressions)
         if terms:
             yield "required node affinity", terms
-    for constraint_name, pod_affinity in (
-        ("affinity", affinity.pod_affinity),
-        ("anti-affinity", affinity.pod_anti_affinity),
-    ):
+    for name, pod_affinity in (("affinity", affinity.pod_affinity), ("anti-affinity", affinity.pod_anti_affinity)):
         for term in pod_affinity.required if pod_affinity else ():
-            yield (
-                f"required pod {constraint_name}",
-                _without_label_key_requirements(term, term.match_label_keys + term.mismatch_label_keys),
-            )
-    for spread_constraint in spec.topology_spread_constraints:
-        if spread_constraint.when_unsatisfiable == "DoNotSchedule":
-            yield (
-                "a hard topology spread constraint",
-                _without_label_key_requirements(spread_constraint, spread_constraint.match_label_keys),
-            )
+            label_keys = term.match_label_keys + term.mismatch_label_keys
+            yield f"required pod {name}", _without_label_key_requirements(term, label_keys)
+    for spread in spec.topology_spread_constraints:
+        if spread.when_unsatisfiable == "DoNotSchedule":
+            yield "a hard topology spread constraint", _without_label_key_requirements(spread, spread.match_label_keys)
     if spec.priority_class_name:
         yield f"PriorityClass {spec.priority_class_name}", None
     for volume in spec.volumes:
@@ -61,7 +50,5 @@ def _without_label_key_requirements(
     """Remove the selector requirements that the API server derives from label keys."""
     if term.label_selector is None:
         return term
-    explicit_expressions = tuple(
-        expression for expression in term.label_selector.match_expressions if expression.key not in label_keys
-    )
-    return replace(term, label_selector=replace(term.label_selector, match_expressions=explicit_expressions))
+    expressions = tuple(each for each in term.label_selector.match_expressions if each.key not in label_keys)
+    return replace(term, label_selector=replace(term.label_selector, match_expressions=expressions))

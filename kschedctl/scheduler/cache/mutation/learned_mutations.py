@@ -65,32 +65,20 @@ class MutationLearner:
             _note_changes(draft, sample, [*change_descriptions, *_add_constraints(draft, sample, additions)])
             _warn_about_constraints(draft, sample, additions)
         for injector in missing_injectors(draft, namespace):
-            if peer_samples := self._injected_peers(pod.namespace, injector):
-                peer_sample = min(
-                    peer_samples,
-                    key=lambda peer_sample: len(
-                        injector.overrides(peer_sample.pod, peer_sample.namespace).keys()
-                        - injector.overrides(pod, namespace).keys()
-                    ),
-                )
-                _note_changes(
-                    draft, peer_sample, list(_add_containers(draft, namespace, peer_sample, injector.containers))
-                )
+            if peers := self._injected_peers(pod.namespace, injector):
+                own_keys = injector.overrides(pod, namespace).keys()
+                peer = min(peers, key=lambda each: len(injector.overrides(each.pod, each.namespace).keys() - own_keys))
+                _note_changes(draft, peer, list(_add_containers(draft, namespace, peer, injector.containers)))
 
     def _common_additions(self, pod: Pod, namespace: ObjectMeta) -> tuple[WorkloadSample | None, AdmissionAdditions]:
         """Return what every workload in the namespace with the same injection settings received."""
         injection_settings = _injection_settings(pod, namespace)
         if (cache_key := (pod.namespace, injection_settings)) not in self._common_additions_cache:
             first_peer, common_additions = None, AdmissionAdditions()
-            for peer_sample in self._existing_pods.samples_in(pod.namespace):
-                if (
-                    peer_sample.template is not None
-                    and _injection_settings(peer_sample.pod, peer_sample.namespace) == injection_settings
-                ):
-                    first_peer, common_additions = (
-                        first_peer or peer_sample,
-                        common_additions & peer_sample.additions if first_peer else peer_sample.additions,
-                    )
+            for peer in self._existing_pods.samples_in(pod.namespace):
+                if peer.template is not None and _injection_settings(peer.pod, peer.namespace) == injection_settings:
+                    common_additions = common_additions & peer.additions if first_peer else peer.additions
+                    first_peer = first_peer or peer
                     if common_additions == AdmissionAdditions():
                         break
             self._common_additions_cache[cache_key] = first_peer, common_additions
@@ -98,9 +86,9 @@ class MutationLearner:
 
     def _injected_peers(self, namespace: str, injector: Injector) -> list[WorkloadSample]:
         if (cache_key := (namespace, injector.containers[0])) not in self._injected_peers_cache:
-            peer_samples = self._existing_pods.samples_in(namespace)
+            peers = self._existing_pods.samples_in(namespace)
             self._injected_peers_cache[cache_key] = [
-                peer_sample for peer_sample in peer_samples if cache_key[1] in peer_sample.additions.containers
+                peer for peer in peers if cache_key[1] in peer.additions.containers
             ]
         return self._injected_peers_cache[cache_key]
 
@@ -135,41 +123,26 @@ def _add_containers(
     draft: PodDraft, namespace: ObjectMeta, sample: WorkloadSample, container_names: Collection[str]
 ) -> Iterator[str]:
     existing_containers = containers_by_name(draft.spec)
-    added_containers = {
-        container_name: _container_with_overrides(draft, namespace, sample, container_name)
-        for container_name in containers_by_name(sample.pod.spec)
-        if container_name in container_names and container_name not in existing_containers
+    added = {
+        name: _container_with_overrides(draft, namespace, sample, name)
+        for name in containers_by_name(sample.pod.spec)
+        if name in container_names and name not in existing_containers
     }
-    if added_containers:
-        draft.spec = _with_containers(draft.spec, sample.pod.spec, added_containers)
-    return (
-        f"{container_name} ({format_requests(container_requests(container))})"
-        for container_name, container in added_containers.items()
-    )
+    if added:
+        draft.spec = _with_containers(draft.spec, sample.pod.spec, added)
+    return (f"{name} ({format_requests(container_requests(container))})" for name, container in added.items())
 
 
-def _with_containers(spec: PodSpec, sample_spec: PodSpec, added_containers: dict[str, Container]) -> PodSpec:
+def _with_containers(spec: PodSpec, sample_spec: PodSpec, added: dict[str, Container]) -> PodSpec:
     """Keep the source's init container order, because a native sidecar adds to the init containers after it."""
-    init_container_names = [c.name for c in sample_spec.init_containers]
-    declared_containers = containers_by_name(spec)
-    split_index = next(
-        (index for index, container_name in enumerate(init_container_names) if container_name in declared_containers),
-        len(init_container_names),
-    )
-    leading_init_containers, trailing_init_containers = (
-        [added_containers[container_name] for container_name in name_slice if container_name in added_containers]
-        for name_slice in (init_container_names[:split_index], init_container_names[split_index:])
-    )
-    regular_containers = (
-        container
-        for container_name, container in added_containers.items()
-        if container_name not in init_container_names
-    )
-    return replace(
-        spec,
-        init_containers=(*leading_init_containers, *spec.init_containers, *trailing_init_containers),
-        containers=(*spec.containers, *regular_containers),
-    )
+    init_names = [container.name for container in sample_spec.init_containers]
+    declared = containers_by_name(spec)
+    split_index = next((index for index, name in enumerate(init_names) if name in declared), len(init_names))
+    leading = [added[name] for name in init_names[:split_index] if name in added]
+    trailing = [added[name] for name in init_names[split_index:] if name in added]
+    regular = [container for name, container in added.items() if name not in init_names]
+    init_containers = (*leading, *spec.init_containers, *trailing)
+    return replace(spec, init_containers=init_containers, containers=(*spec.containers, *regular))
 
 
 def _container_with_overrides(
@@ -202,10 +175,8 @@ def _container_with_overrides(
             container = _with_limit(container, resource, overrides[limit_key], request_key in overrides)
         for side, key in (("request", request_key), ("limit", limit_key)):
             if key in sample_overrides and key not in overrides and not drops_defaults:
-                warn(
-                    f"the default {resource} {side} of {container_name} is unknown, "
-                    f"because pod {sample.pod.name} sets {key}"
-                )
+                setting = f"{resource} {side} of {container_name}"
+                warn(f"the default {setting} is unknown, because pod {sample.pod.name} sets {key}")
     return container
 
 
@@ -232,18 +203,14 @@ def _set_requests(draft: PodDraft, sample: WorkloadSample, vpa_managed: Collecti
         if all(parse_quantity(value) == new_request for value in changed_request.actual):
             continue
         # One pod with a lower request is too little evidence to free capacity.
-        is_consistent = len(changed_request.actual) == 1 and (
-            len(sample.replicas) > 1 or new_request < parse_quantity(highest_request)
-        )
+        is_proven = len(sample.replicas) > 1 or new_request < parse_quantity(highest_request)
+        is_consistent = len(changed_request.actual) == 1 and is_proven
         if is_consistent and new_request == changed_request.declared:
             draft.replace_container(with_request(container, resource, highest_request))
             yield f"{resource} {format_quantity(resource, highest_request)} for container {container_name}"
         else:
-            actual_range_text = " to ".join(
-                dict.fromkeys(
-                    format_quantity(resource, value) for value in (changed_request.actual[0], highest_request)
-                )
-            )
+            bounds = (format_quantity(resource, value) for value in (changed_request.actual[0], highest_request))
+            actual_range_text = " to ".join(dict.fromkeys(bounds))
             draft.warn(
                 f"container {container_name} requests {resource} {actual_range_text} in "
                 f"existing pods but {format_quantity(resource, changed_request.declared)} in "
@@ -253,11 +220,7 @@ def _set_requests(draft: PodDraft, sample: WorkloadSample, vpa_managed: Collecti
 
 def _add_constraints(draft: PodDraft, sample: WorkloadSample, additions: AdmissionAdditions) -> Iterator[str]:
     spec = draft.spec
-    tolerations = [
-        sample_toleration
-        for sample_toleration in sample.pod.spec.tolerations
-        if sample_toleration in additions.tolerations
-    ]
+    tolerations = [toleration for toleration in sample.pod.spec.tolerations if toleration in additions.tolerations]
     tolerations += extended_resource_tolerations(spec) if additions.tolerates_extended_resources else ()
     for toleration in tolerations:
         if toleration not in spec.tolerations:
@@ -268,11 +231,8 @@ def _add_constraints(draft: PodDraft, sample: WorkloadSample, additions: Admissi
             spec = replace(spec, node_selector=selector | {label_key: label_value})
             yield f"nodeSelector {label_key}={label_value}"
     scheduler_name = additions.scheduler_name
-    if (
-        scheduler_name
-        and uses_default_scheduler(spec)
-        and not (scheduler_name == FARGATE_SCHEDULER and is_daemon_set_pod(draft.pod))
-    ):
+    is_fargate_daemon = scheduler_name == FARGATE_SCHEDULER and is_daemon_set_pod(draft.pod)
+    if scheduler_name and uses_default_scheduler(spec) and not is_fargate_daemon:
         spec = replace(spec, scheduler_name=scheduler_name)
         yield f"schedulerName {scheduler_name}"
     draft.spec = spec
@@ -281,12 +241,8 @@ def _add_constraints(draft: PodDraft, sample: WorkloadSample, additions: Admissi
 def _warn_about_constraints(draft: PodDraft, sample: WorkloadSample, additions: AdmissionAdditions) -> None:
     if not additions.constraints:
         return
-    missing_constraints = sample.injected_constraints - hard_constraints(
-        draft.spec, is_pinned=is_daemon_set_pod(draft.pod)
-    )
-    if constraint_names := sorted(
-        additions.constraints.intersection(constraint_name for constraint_name, _ in missing_constraints)
-    ):
+    missing = sample.injected_constraints - hard_constraints(draft.spec, is_pinned=is_daemon_set_pod(draft.pod))
+    if constraint_names := sorted(additions.constraints.intersection(name for name, _ in missing)):
         draft.warn(
             f"a webhook probably added {', '.join(constraint_names)} to pod {sample.pod.name}; "
             "to simulate that for new pods, add the same to the manifest"
@@ -297,6 +253,5 @@ def _note_changes(draft: PodDraft, sample: WorkloadSample, change_descriptions: 
     if change_descriptions:
         draft.note(
             f"added {', '.join(change_descriptions)}, learned from pod {sample.pod.name}. "
-            "The template lacks this, so a webhook "
-            "probably injects it. The requests in this report include it"
+            "The template lacks this, so a webhook probably injects it. The requests in this report include it"
         )

@@ -87,9 +87,8 @@ class PodMutator:
             # Notes name a pod without a controller, so equivalent pods share only a result that has none.
             if self._unmutated_pods[0] != (admission_inputs := (store, admission, profiles)):
                 self._unmutated_pods = admission_inputs, set()
-            if (
-                bare_pod_key := encode((replace(pod.metadata, name=""), without_manifest(pod.spec)))
-            ) in self._unmutated_pods[1]:
+            bare_pod_key = encode((replace(pod.metadata, name=""), without_manifest(pod.spec)))
+            if bare_pod_key in self._unmutated_pods[1]:
                 return admission.admit_candidate(pod)
         # Replicas are created one after another and differ only in name.
         metadata = replace(pod.metadata, name="") if pod.metadata.owner_references else pod.metadata
@@ -162,11 +161,7 @@ class PodMutator:
             own_sample = self._existing_pods.sample_for(owners)
             # Requests that an earlier VPA set end with that VPA.
             vpas = filter(None, (vpa, _find_vpa(owners, self._loaded_vpas) if own_sample else None))
-            vpa_managed = {
-                (container_name, resource)
-                for active_vpa in vpas
-                for container_name, resource, _ in recommendations(active_vpa)
-            }
+            vpa_managed = {(name, resource) for each in vpas for name, resource, _ in recommendations(each)}
             self._mutation_learner.apply(draft, own_sample, namespace, vpa_managed)
             if (
                 self.platform == GKE
@@ -176,13 +171,11 @@ class PodMutator:
             ):
                 draft.spec = replace(draft.spec, scheduler_name=GKE_BIN_PACKING)
                 draft.note(f"added schedulerName {GKE_BIN_PACKING}, as on the cluster's other pods")
-        uncounted_reason = (
+        reason = (
             "the namespace has no injected pod to learn from" if self._learns_mutations else "learning is turned off"
         )
         for injector in missing_injectors(draft, namespace):
-            draft.warn(
-                f"{injector.name} injects {injector.containers[0]}, which is not counted because {uncounted_reason}"
-            )
+            draft.warn(f"{injector.name} injects {injector.containers[0]}, which is not counted because {reason}")
         if self._request_policy is not None:
             self._request_policy.check(draft, self._existing_pods.sample_for(owners))
 

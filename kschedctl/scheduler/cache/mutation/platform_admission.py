@@ -37,23 +37,19 @@ def detect_platform(objects: Sequence[TopLevel], version: str = "") -> Platform:
         return platform_by_version
     platform_by_label = {label: platform for platform in PLATFORMS.values() for label in platform.node_labels}
     platform_by_scheduler = UNDETECTED
-    for api_object in objects:
-        if type(api_object) is Pod:
-            if api_object.spec.scheduler_name in PLATFORM_BY_SCHEDULER:  # weaker evidence: a manifest can name any
-                platform_by_scheduler = PLATFORM_BY_SCHEDULER[api_object.spec.scheduler_name]
-        elif type(api_object) is Node and (labels := platform_by_label.keys() & api_object.metadata.labels.keys()):
+    for obj in objects:
+        if type(obj) is Pod:
+            if obj.spec.scheduler_name in PLATFORM_BY_SCHEDULER:  # weaker evidence: a manifest can name any
+                platform_by_scheduler = PLATFORM_BY_SCHEDULER[obj.spec.scheduler_name]
+        elif type(obj) is Node and (labels := platform_by_label.keys() & obj.metadata.labels.keys()):
             return platform_by_label[min(labels)]
-        elif type(api_object) is OpenShiftScheduler or (
-            type(api_object) is Namespace and api_object.name == "openshift-kube-scheduler"
-        ):
+        elif type(obj) is OpenShiftScheduler or (type(obj) is Namespace and obj.name == "openshift-kube-scheduler"):
             return OPENSHIFT
-        elif type(api_object) is AksScheduler:
+        elif type(obj) is AksScheduler:
             return AKS
     # Karpenter's nodes have none of the labels.
     kubelet_versions = (
-        api_object.status.node_info.kubelet_version
-        for api_object in objects
-        if type(api_object) is Node and api_object.status.node_info
+        obj.status.node_info.kubelet_version for obj in objects if type(obj) is Node and obj.status.node_info
     )
     return _platform_from_version(next(kubelet_versions, "")) or platform_by_scheduler
 
@@ -65,11 +61,7 @@ def _platform_from_version(version: str) -> Platform | None:
 def tolerate_extended_resources(draft: PodDraft, platform: Platform) -> None:
     """Follow the ExtendedResourceToleration admission plugin."""
     tolerations = draft.spec.tolerations
-    if added_tolerations := [
-        extended_toleration
-        for extended_toleration in extended_resource_tolerations(draft.spec)
-        if extended_toleration not in tolerations
-    ]:
+    if added_tolerations := [each for each in extended_resource_tolerations(draft.spec) if each not in tolerations]:
         draft.spec = replace(draft.spec, tolerations=(*tolerations, *added_tolerations))
         toleration_keys = ", ".join(toleration.key for toleration in added_tolerations)
         draft.note(f"added a toleration for {toleration_keys} (ExtendedResourceToleration on {platform.name})")
@@ -82,15 +74,11 @@ def merge_namespace_selector(
     annotations = applied_namespace(draft.pod, store, loaded_store).annotations
     selector_text = annotations.get(platform.selector_annotation, _default_selector(platform, store))
     namespace_selector, pod_selector = selector_labels(selector_text), draft.spec.node_selector or {}
-    if any(
-        pod_selector.get(label_key, label_value) != label_value
-        for label_key, label_value in namespace_selector.items()
-    ):
+    if any(pod_selector.get(key, value) != value for key, value in namespace_selector.items()):
         scope_noun = "project" if platform == OPENSHIFT else "namespace"
         message = f"pod node label selector conflicts with its {scope_noun} node label selector"
-        return AdmissionRejection(
-            (FieldProblem("spec.nodeSelector", message, f"The {scope_noun} requires {selector_text}."),)
-        )
+        hint = f"The {scope_noun} requires {selector_text}."
+        return AdmissionRejection((FieldProblem("spec.nodeSelector", message, hint),))
     if not namespace_selector.keys() <= pod_selector.keys():
         draft.spec = replace(draft.spec, node_selector=pod_selector | namespace_selector)
         is_own = platform.selector_annotation in annotations

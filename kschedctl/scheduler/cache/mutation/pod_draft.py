@@ -41,17 +41,9 @@ class PodDraft(Struct):
 
     def replace_container(self, container: Container) -> None:
         """Replace the container or init container of the same name."""
-        self.spec = replace(
-            self.spec,
-            containers=tuple(
-                container if current_container.name == container.name else current_container
-                for current_container in self.spec.containers
-            ),
-            init_containers=tuple(
-                container if current_container.name == container.name else current_container
-                for current_container in self.spec.init_containers
-            ),
-        )
+        containers = tuple(container if old.name == container.name else old for old in self.spec.containers)
+        init_containers = tuple(container if old.name == container.name else old for old in self.spec.init_containers)
+        self.spec = replace(self.spec, containers=containers, init_containers=init_containers)
 
 
 def containers_by_name(spec: PodSpec) -> dict[str, Container]:
@@ -70,18 +62,11 @@ def with_request(container: Container, resource: str, amount: RawQuantity) -> Co
     must_be_equal = is_extended_resource(resource) or resource.startswith(HUGEPAGES_PREFIX)
     if must_be_equal or parse_quantity(limits.get(resource, amount)) < parse_quantity(amount):
         limits = limits | {resource: amount}
-    return replace(
-        container, resources=replace(resources, requests=resources.requests | {resource: amount}, limits=limits)
-    )
+    requests = resources.requests | {resource: amount}
+    return replace(container, resources=replace(resources, requests=requests, limits=limits))
 
 
 def format_requests(requests: Mapping[str, RawQuantity]) -> str:
     """Format requests as `cpu 100m, memory 128Mi`."""
-    return (
-        ", ".join(
-            f"{resource_name} {format_quantity(resource_name, requests[resource_name])}"
-            for resource_name in (CPU, MEMORY)
-            if resource_name in requests
-        )
-        or "no requests"
-    )
+    amounts = [f"{name} {format_quantity(name, requests[name])}" for name in (CPU, MEMORY) if name in requests]
+    return ", ".join(amounts) or "no requests"

@@ -52,8 +52,7 @@ _SAFEGUARDS: Final = RequestPolicy("AKS Deployment Safeguards", {CPU: "100m", ME
 def detect_request_policy(objects: Sequence[TopLevel], platform: Platform) -> RequestPolicy | None:
     """Return the policy that the cluster's objects show, if any."""
     if platform == GKE and (
-        _has_node(objects, "gk3-")
-        or any(AUTOPILOT_ANNOTATION in api_object.metadata.annotations for api_object in objects)
+        _has_node(objects, "gk3-") or any(AUTOPILOT_ANNOTATION in obj.metadata.annotations for obj in objects)
     ):
         return _AUTOPILOT
     # AKS Automatic, which has hosted system nodes, enforces the safeguards.
@@ -63,25 +62,21 @@ def detect_request_policy(objects: Sequence[TopLevel], platform: Platform) -> Re
 
 
 def _has_node(objects: Sequence[TopLevel], name_prefix: str) -> bool:
-    return any(type(api_object) is Node and api_object.name.startswith(name_prefix) for api_object in objects)
+    return any(type(obj) is Node and obj.name.startswith(name_prefix) for obj in objects)
 
 
 def _has_deployment_safeguards(objects: Sequence[TopLevel]) -> bool:
     """Look for the Azure Policy add-on and a mutated workload. The add-on alone is common and only audits."""
-    workloads = [api_object for api_object in objects if isinstance(api_object, Deployment | StatefulSet)]
-    return any(api_object.full_name == "kube-system/azure-policy" for api_object in workloads) and any(
-        _has_safeguard_spread(api_object.spec.template.spec)
-        for api_object in workloads
-        if api_object.namespace != "kube-system"
+    workloads = [obj for obj in objects if isinstance(obj, Deployment | StatefulSet)]
+    return any(obj.full_name == "kube-system/azure-policy" for obj in workloads) and any(
+        _has_safeguard_spread(obj.spec.template.spec) for obj in workloads if obj.namespace != "kube-system"
     )
 
 
 def _has_safeguard_spread(spec: PodSpec) -> bool:
     anti_affinity = spec.affinity.pod_anti_affinity if spec.affinity else None
-    anti_affinity_terms = [
-        (weighted_term.pod_affinity_term.topology_key, weighted_term.weight)
-        for weighted_term in (anti_affinity.preferred if anti_affinity else ())
-    ]
+    preferred = anti_affinity.preferred if anti_affinity else ()
+    anti_affinity_terms = [(term.pod_affinity_term.topology_key, term.weight) for term in preferred]
     spread_constraints = [
         (constraint.topology_key, constraint.max_skew, constraint.when_unsatisfiable)
         for constraint in spec.topology_spread_constraints
@@ -91,8 +86,5 @@ def _has_safeguard_spread(spec: PodSpec) -> bool:
 
 def _sizing_key(spec: PodSpec) -> object:
     """Return the requests, and the fields that select Autopilot's minimums."""
-    requests = {
-        container_name: parse_quantities(container_requests(container))
-        for container_name, container in containers_by_name(spec).items()
-    }
+    requests = {name: parse_quantities(container_requests(each)) for name, each in containers_by_name(spec).items()}
     return requests, spec.node_selector or {}, bool(spec.affinity and spec.affinity.pod_anti_affinity)

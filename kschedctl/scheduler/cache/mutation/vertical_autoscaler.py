@@ -27,10 +27,8 @@ def vpas_by_target(store: ObjectStore, loaded_store: ObjectStore) -> dict[Worklo
     for vpa in sorted(vpas, key=lambda vpa: (vpa.metadata.creation_timestamp or "~", vpa.name)):
         if not _is_off(vpa) or _has_startup_boost(vpa):  # as in GetMatchingVPA
             live_vpa = loaded_store.find(VerticalPodAutoscaler, vpa.name, vpa.namespace) or vpa
-            target_ref = vpa.spec.target_ref
-            active_vpas.setdefault(
-                WorkloadKey(target_ref.kind, vpa.namespace, target_ref.name), replace(vpa, status=live_vpa.status)
-            )
+            target = WorkloadKey(vpa.spec.target_ref.kind, vpa.namespace, vpa.spec.target_ref.name)
+            active_vpas.setdefault(target, replace(vpa, status=live_vpa.status))
     return active_vpas
 
 
@@ -51,42 +49,24 @@ def recommendations(vpa: VerticalPodAutoscaler) -> Iterator[tuple[str, str, RawQ
             if policy.mode != "Off" and resource in controlled_resources:
                 at_least_minimum = max(amount, policy.min_allowed.get(resource, amount), key=parse_quantity)
                 max_allowed = policy.max_allowed.get(resource, "0")  # as in maybeCapToMax, zero means no maximum
-                yield (
-                    recommendation.container_name,
-                    resource,
-                    max_allowed
-                    if ZERO < parse_quantity(max_allowed) < parse_quantity(at_least_minimum)
-                    else at_least_minimum,
-                )
+                is_capped = ZERO < parse_quantity(max_allowed) < parse_quantity(at_least_minimum)
+                yield recommendation.container_name, resource, max_allowed if is_capped else at_least_minimum
 
 
 def apply_vpa(draft: PodDraft, vpa: VerticalPodAutoscaler, limit_ranges: Sequence[LimitRange]) -> None:
     """Set the recommended requests. The webhook sees the pod after API and LimitRange defaults."""
-    original_containers = {
-        c.name: c for c in apply_limit_ranges(default_pod_spec(draft.spec), limit_ranges).containers
-    }
-    limit_items = [
-        limit_item for limits in limit_ranges for limit_item in limits.spec.limits if limit_item.type == "Container"
-    ]
-    resized_containers = dict(original_containers)
-    for container_name, resource, amount in recommendations(vpa):
-        if container_name not in resized_containers:
+    original = {each.name: each for each in apply_limit_ranges(default_pod_spec(draft.spec), limit_ranges).containers}
+    limit_items = [item for limits in limit_ranges for item in limits.spec.limits if item.type == "Container"]
+    resized = dict(original)
+    for name, resource, amount in recommendations(vpa):
+        if name not in resized:
             continue
         # A fix for an existing pod must not depend on that pod being recreated with lower requests.
-        current_request = resized_containers[container_name].resources.requests.get(resource, "0")
+        current_request = resized[name].resources.requests.get(resource, "0")
         if not draft.pod.metadata.creation_timestamp or parse_quantity(current_request) < parse_quantity(amount):
-            resized_containers[container_name] = _resize_container(
-                resized_containers[container_name],
-                resource,
-                amount,
-                _container_policy(vpa, container_name),
-                limit_items,
-            )
-    changed_containers = [
-        container
-        for container_name, container in resized_containers.items()
-        if container != original_containers[container_name]
-    ]
+            policy = _container_policy(vpa, name)
+            resized[name] = _resize_container(resized[name], resource, amount, policy, limit_items)
+    changed_containers = [container for name, container in resized.items() if container != original[name]]
     for container in changed_containers:
         draft.replace_container(container)
     if changed_containers:
@@ -107,19 +87,15 @@ def pending_increases(pod: Pod, vpa: VerticalPodAutoscaler, limit_ranges: Sequen
         return
     draft = PodDraft(pod, "", pod.spec)
     apply_vpa(draft, vpa, limit_ranges)
-    lower_bounds = {
-        recommendation.container_name: recommendation.lower_bound
-        for recommendation in vpa.status.recommendation.container_recommendations
-    }
+    recommended = vpa.status.recommendation.container_recommendations
+    lower_bounds = {each.container_name: each.lower_bound for each in recommended}
     for old_container, new_container in zip(pod.spec.containers, draft.spec.containers, strict=True):
         for resource, amount in new_container.resources.requests.items():
-            current_request = parse_quantity(container_requests(old_container).get(resource, "0")).nano
-            target_request = parse_quantity(amount).nano
+            current = parse_quantity(container_requests(old_container).get(resource, "0")).nano
+            target = parse_quantity(amount).nano
             lower_bound = lower_bounds.get(old_container.name, {}).get(resource)
-            is_below_lower_bound = lower_bound is not None and current_request < parse_quantity(lower_bound).nano
-            if current_request < target_request and (
-                is_below_lower_bound or current_request * 11 <= target_request * 10
-            ):
+            is_below_lower_bound = lower_bound is not None and current < parse_quantity(lower_bound).nano
+            if current < target and (is_below_lower_bound or current * 11 <= target * 10):
                 yield is_below_lower_bound or lower_bound is None
 
 
@@ -137,10 +113,7 @@ def _resize_container(
 ) -> Container:
     """Set a request within the LimitRanges. The limit keeps its ratio to it, or caps it under RequestsOnly."""
     resources = container.resources
-    amount = max(
-        [amount, *(limit_item.min[resource] for limit_item in limit_items if resource in limit_item.min)],
-        key=parse_quantity,
-    )
+    amount = max([amount, *(item.min[resource] for item in limit_items if resource in item.min)], key=parse_quantity)
     limits = dict(resources.limits)
     if resource in limits and policy.controlled_values == "RequestsOnly":
         amount = min(amount, limits[resource], key=parse_quantity)
@@ -148,17 +121,13 @@ def _resize_container(
         unit_suffix = "m" if resource == CPU else ""
         limit = max(_to_resource_units(resource, limits[resource]), 1)
         request = _to_resource_units(resource, resources.requests.get(resource, "0")) or limit
-        request_caps = (
-            _to_resource_units(resource, limit_item.max[resource]) * request // limit
-            for limit_item in limit_items
-            if resource in limit_item.max
-        )
+        max_limits = (item.max[resource] for item in limit_items if resource in item.max)
+        request_caps = (_to_resource_units(resource, max_limit) * request // limit for max_limit in max_limits)
         amount = min([amount, *(f"{request_cap}{unit_suffix}" for request_cap in request_caps)], key=parse_quantity)
         if _to_resource_units(resource, amount) != request:
             limits[resource] = f"{_to_resource_units(resource, amount) * limit // request}{unit_suffix}"
-    return replace(
-        container, resources=replace(resources, requests=resources.requests | {resource: amount}, limits=limits)
-    )
+    requests = resources.requests | {resource: amount}
+    return replace(container, resources=replace(resources, requests=requests, limits=limits))
 
 
 def _to_resource_units(resource: str, amount: RawQuantity) -> int:

@@ -97,14 +97,10 @@ class WorkloadSample:
     @property
     def scheduler_name(self) -> str:
         """The scheduler that admission chose instead of the default one, or an empty string."""
-        pod_scheduler_name = self.pod.spec.scheduler_name
+        name = self.pod.spec.scheduler_name
         if self.template is None:
-            return pod_scheduler_name if pod_scheduler_name in PLATFORM_BY_SCHEDULER else ""
-        return (
-            pod_scheduler_name
-            if uses_default_scheduler(self.template) and pod_scheduler_name != DEFAULT_SCHEDULER
-            else ""
-        )
+            return name if name in PLATFORM_BY_SCHEDULER else ""
+        return name if uses_default_scheduler(self.template) and name != DEFAULT_SCHEDULER else ""
 
     @cached_property
     def additions(self) -> AdmissionAdditions:
@@ -126,11 +122,7 @@ class WorkloadSample:
         return AdmissionAdditions(
             container_names.difference(containers_by_name(template)),
             added_tolerations - extended_tolerations,
-            frozenset(
-                selector_label
-                for selector_label in (spec.node_selector or {}).items()
-                if selector_label[0] not in declared_keys
-            ),
+            frozenset((key, value) for key, value in (spec.node_selector or {}).items() if key not in declared_keys),
             self.scheduler_name,
             bool(extended_tolerations),
             frozenset(name for name, _ in self.injected_constraints),
@@ -147,13 +139,10 @@ class WorkloadSample:
         # Fargate sets a class too, but its pods never compete for a node.
         if is_default or spec.scheduler_name == FARGATE_SCHEDULER:
             spec = replace(spec, priority_class_name="")
-        if owner.kind == "StatefulSet" and (
-            stateful_set := self._store.find(StatefulSet, owner.name, owner.namespace)
-        ):
-            generated_claims = {claim.name for claim in stateful_set.spec.volume_claim_templates}
-            spec = replace(
-                spec, volumes=tuple(volume for volume in spec.volumes if volume.name not in generated_claims)
-            )
+        stateful_set = self._store.find(StatefulSet, owner.name, owner.namespace)
+        if owner.kind == "StatefulSet" and stateful_set:
+            generated = {claim.name for claim in stateful_set.spec.volume_claim_templates}
+            spec = replace(spec, volumes=tuple(volume for volume in spec.volumes if volume.name not in generated))
         declared_constraints = hard_constraints(self.template, is_pinned=is_pinned)
         return hard_constraints(spec, is_pinned=is_pinned) - declared_constraints
 
@@ -162,11 +151,7 @@ class WorkloadSample:
         """The requests of the template's containers that differ in the pods, other than LimitRange defaults."""
         if self.template is None:
             return []
-        limit_ranges = [
-            limit_range
-            for limit_range in self._store.all(LimitRange).values()
-            if limit_range.namespace == self.pod.namespace
-        ]
+        limit_ranges = [each for each in self._store.all(LimitRange).values() if each.namespace == self.pod.namespace]
         defaulted_containers = containers_by_name(apply_limit_ranges(self.template, limit_ranges))
         replicas = [containers_by_name(p.spec) for p in self.replicas if p is self.pod or not p.is_terminal]
         return [
@@ -192,15 +177,12 @@ def _changed_requests(container: Container, replicas: Sequence[Container]) -> It
     declared_requests = container_requests(container)
     actual_requests = [container_requests(replica) for replica in replicas]
     for resource in sorted({name for requests in actual_requests for name in requests}):
-        raw_by_quantity = {
-            parse_quantity(raw_quantity): raw_quantity
-            for raw_quantity in dict.fromkeys(requests.get(resource, "0") for requests in actual_requests)
-        }
+        raw_values = dict.fromkeys(requests.get(resource, "0") for requests in actual_requests)
+        raw_by_quantity = {parse_quantity(raw): raw for raw in raw_values}
         declared_amount = parse_quantity(declared_requests[resource]) if resource in declared_requests else ZERO
         if raw_by_quantity.keys() != {declared_amount}:
-            yield ChangedRequest(
-                container.name, resource, declared_amount, tuple(raw_by_quantity[v] for v in sorted(raw_by_quantity))
-            )
+            actual = tuple(raw_by_quantity[quantity] for quantity in sorted(raw_by_quantity))
+            yield ChangedRequest(container.name, resource, declared_amount, actual)
 
 
 def namespace_metadata(pod: Pod, store: ObjectStore) -> ObjectMeta:
@@ -210,12 +192,8 @@ def namespace_metadata(pod: Pod, store: ObjectStore) -> ObjectMeta:
 
 def applied_namespace(pod: Pod, store: ObjectStore, loaded_store: ObjectStore) -> ObjectMeta:
     """Like `namespace_metadata`, but keep the live labels and annotations that a manifest omits, as an apply does."""
-    live_metadata, applied_metadata = namespace_metadata(pod, loaded_store), namespace_metadata(pod, store)
-    return replace(
-        applied_metadata,
-        labels=live_metadata.labels | applied_metadata.labels,
-        annotations=live_metadata.annotations | applied_metadata.annotations,
-    )
+    live, applied = namespace_metadata(pod, loaded_store), namespace_metadata(pod, store)
+    return replace(applied, labels=live.labels | applied.labels, annotations=live.annotations | applied.annotations)
 
 
 def uses_default_scheduler(spec: PodSpec) -> bool:
