@@ -39,17 +39,11 @@ def proxy_for(server: SplitResult, proxy_url: str, environment: Mapping[str, str
     if proxy_url:
         return parse_url(proxy_url, "proxy-url", _PROXY_SCHEMES)
     proxy_variable = f"{server.scheme.upper()}_PROXY"
-    proxy, no_proxy = (
-        environment.get(variable_name) or environment.get(variable_name.lower(), "")
-        for variable_name in (proxy_variable, "NO_PROXY")
-    )
+    proxy = environment.get(proxy_variable) or environment.get(proxy_variable.lower(), "")
+    no_proxy = environment.get("NO_PROXY") or environment.get("no_proxy", "")
     host, port = server.hostname or "", server.port or (443 if server.scheme == "https" else 80)
-    bypass_entries = ["127.0.0.0/8", "::1", *no_proxy.lower().split(",")]
-    if (
-        not proxy
-        or host == "localhost"
-        or any(_matches_no_proxy(no_proxy_entry.strip(), host, port) for no_proxy_entry in bypass_entries)
-    ):
+    bypassed = ["127.0.0.0/8", "::1", *no_proxy.lower().split(",")]
+    if not proxy or host == "localhost" or any(_matches_no_proxy(entry.strip(), host, port) for entry in bypassed):
         return None
     return parse_url(proxy, proxy_variable, _PROXY_SCHEMES)
 

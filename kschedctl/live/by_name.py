@@ -50,6 +50,7 @@ def get_leases(reader: RetryingReader) -> tuple[Listing, MissingKind | None]:
 def _get_all(reader: RetryingReader, kind: Kind, paths: list[str]) -> tuple[list[dict[str, Any]], MissingKind | None]:
     raw_objects: list[dict[str, Any]] = []
     missing_kind = None
+    expected_type = (kind.api_versions[0], kind.kind)
     for path in paths:
         try:
             response = reader.get(path, {}, optional=True)
@@ -58,10 +59,7 @@ def _get_all(reader: RetryingReader, kind: Kind, paths: list[str]) -> tuple[list
             return raw_objects, missing_kinds.unavailable(kind, str(error))
         if response.status == 403:
             missing_kind = missing_kinds.forbidden(kind, decode_status(response.body).message)
-        elif isinstance(raw_object, dict) and (raw_object.get("apiVersion"), raw_object.get("kind")) == (
-            kind.api_versions[0],
-            kind.kind,
-        ):
+        elif isinstance(raw_object, dict) and (raw_object.get("apiVersion"), raw_object.get("kind")) == expected_type:
             raw_objects.append(raw_object)
         elif response.status != 404:
             missing_kind = missing_kinds.unavailable(kind, f"unexpected response with status {response.status}")
@@ -69,13 +67,11 @@ def _get_all(reader: RetryingReader, kind: Kind, paths: list[str]) -> tuple[list
 
 
 def _config_map_paths(objects: Iterable[TopLevel]) -> list[str]:
-    autoscaler_commands = [obj.kschedctl_autoscaler for obj in objects if isinstance(obj, Deployment)]
-    default_flags = AutoscalerFlags()
-    return sorted(
-        {
-            f"/api/v1/namespaces/{flags.namespace}/configmaps/{config_map_name}"
-            for flags in [default_flags.with_flags(command.flags)[0] for command in autoscaler_commands if command]
-            or [default_flags]
-            for config_map_name in (flags.status_config_map_name, PRIORITY_CONFIG_MAP)
-        }
-    )
+    commands = [obj.kschedctl_autoscaler for obj in objects if isinstance(obj, Deployment)]
+    all_flags = [AutoscalerFlags().with_flags(command.flags)[0] for command in commands if command]
+    paths = {
+        f"/api/v1/namespaces/{flags.namespace}/configmaps/{name}"
+        for flags in all_flags or [AutoscalerFlags()]
+        for name in (flags.status_config_map_name, PRIORITY_CONFIG_MAP)
+    }
+    return sorted(paths)

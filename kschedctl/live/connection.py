@@ -83,15 +83,8 @@ class Connection:
 
     def _authorization(self) -> str:
         with self._lock:  # the client renews an expiring token here
-            auth_settings = self._client.configuration.auth_settings().values()
-            header = next(
-                (
-                    str(auth_setting["value"])
-                    for auth_setting in auth_settings
-                    if auth_setting["in"] == "header" and auth_setting["value"]
-                ),
-                "",
-            )
+            settings = self._client.configuration.auth_settings().values()
+            header = next((str(each["value"]) for each in settings if each["in"] == "header" and each["value"]), "")
             self._secret_mask.add(header.split(" ", 1)[-1])
         return header
 
@@ -174,10 +167,8 @@ class Connection:
             response.close()  # a connection with unread data cannot be reused
             raise
         response.release_conn()
-        content = bytes(body)
-        return Response(
-            response.status, response.headers, content if response.status in (200, 201) else self.masked(content)
-        )
+        content = bytes(body) if response.status in (200, 201) else self.masked(bytes(body))
+        return Response(response.status, response.headers, content)
 
 
 class _KubeconfigConnection(Connection):

@@ -91,10 +91,8 @@ class ApiServer:
             clears_nomination: Whether binding clears `status.nominatedNodeName`.
             failing_bindings: The keys of pods whose first binding fails.
         """
-        self.pods = {
-            pod_record.full_name: pod_record.pod
-            for pod_record in (cluster.pods.records if initial_pods is None else initial_pods)
-        }
+        pod_records = cluster.pods.records if initial_pods is None else initial_pods
+        self.pods = {pod_record.full_name: pod_record.pod for pod_record in pod_records}
         self._cluster = cluster
         self.objects: ObjectStore = cluster.objects
         self.watch_events: deque[WatchEvent] = deque()
@@ -172,9 +170,9 @@ class ApiServer:
         if pod_key in self._failing_bindings:
             self._failing_bindings.remove(pod_key)
             return False
-        nominated_node = "" if self._clears_nomination else pod.status.nominated_node_name
+        nominated = "" if self._clears_nomination else pod.status.nominated_node_name
         status = replace(
-            pod.status, phase="Running", start_time=self._clock.timestamp(), nominated_node_name=nominated_node
+            pod.status, phase="Running", start_time=self._clock.timestamp(), nominated_node_name=nominated
         )
         row = self._cluster.nodes.row_of.get(node)
         metadata = pod.metadata if row is None else self._cluster.bound_metadata(pod.metadata, row)
@@ -192,12 +190,10 @@ class ApiServer:
     def mark_resize_evaluated(self, pod_key: str) -> None:
         """Add the condition that says that a pod's deferred resize fits."""
         pod = self.pods[pod_key]
-        condition = Condition(
-            RESIZE_EVALUATED, "True", RESIZE_EVALUATED_REASON, observed_generation=pod.metadata.generation
-        )
-        self.put_pod(
-            replace(pod, status=replace(pod.status, conditions=_with_condition(pod.status.conditions, condition)))
-        )
+        generation = pod.metadata.generation
+        condition = Condition(RESIZE_EVALUATED, "True", RESIZE_EVALUATED_REASON, observed_generation=generation)
+        conditions = _with_condition(pod.status.conditions, condition)
+        self.put_pod(replace(pod, status=replace(pod.status, conditions=conditions)))
 
     def evict(self, pod_key: str) -> None:
         """Preempt a pod: add the DisruptionTarget condition, then delete it."""

@@ -75,9 +75,8 @@ class AttemptRunner:
         self._on_decision = on_decision
         self._groups = groups
         configuration, gates = scheduler.configuration, scheduler.configuration.gates
-        self._batching = OpportunisticBatch(
-            configuration.version.facts, gates.enabled("OpportunisticBatching") and not configuration.extenders
-        )
+        is_batching = gates.enabled("OpportunisticBatching") and not configuration.extenders
+        self._batching = OpportunisticBatch(configuration.version.facts, is_batching)
         self._cycle_count = 0
         self.waiting_pods = WaitingPods()
         self._async_preemption = gates.enabled("SchedulerAsyncPreemption")
@@ -181,13 +180,9 @@ class AttemptRunner:
         if member.nomination is not None:
             self._cache.nominate(pod_record, member.nomination)
         rejecting_plugins = NO_PLUGINS if member.attempt is None else member.attempt.decision.unschedulable_plugins
-        self._log_event(
-            EventType.FAILED,
-            pod.key,
-            message=member.message,
-            plugins=() if member.error else sorted(rejecting_plugins or {GANG_PLUGIN}),
-            queue=subqueue.value if subqueue is not None else "",
-        )
+        plugins = () if member.error else sorted(rejecting_plugins or {GANG_PLUGIN})
+        queue = subqueue.value if subqueue else ""
+        self._log_event(EventType.FAILED, pod.key, message=member.message, plugins=plugins, queue=queue)
         if member.nomination is not None:
             self._write_nomination(pod_record, member.nomination)
 
@@ -198,11 +193,8 @@ class AttemptRunner:
             self._write_nomination(nominee, "")
         for member in decision.members():
             attempt = member.attempt
-            if attempt is None or not attempt.preempts or attempt.placed_row is None:
-                continue
-            for nominated_id in list(cluster.nominations.get(cluster.nodes.names[attempt.placed_row], ())):
-                if cluster.pods.records[nominated_id].priority < member.pod.priority:
-                    self._write_nomination(cluster.pods.records[nominated_id], "")
+            if attempt is not None and attempt.preempts and attempt.placed_row is not None:
+                self._clear_lower_nominations(cluster.nodes.names[attempt.placed_row], member.pod.priority)
         skips_terminating = self._scheduler.configuration.version.facts.terminating_victims_are_left_alone
         for victim in decision.victims:
             pod_record, row = cluster.pods.records[victim], int(cluster.pods.node[victim])
@@ -210,6 +202,12 @@ class AttemptRunner:
                 continue
             preemptor = f"group {decision.root.full_name}"
             self._evict(pod_record, cluster.nodes.names[row], preemptor)
+
+    def _clear_lower_nominations(self, node: str, priority: int) -> None:
+        cluster = self._cache.cluster
+        for nominated_id in list(cluster.nominations.get(node, ())):
+            if (pod_record := cluster.pods.records[nominated_id]).priority < priority:
+                self._write_nomination(pod_record, "")
 
     def _evict(self, victim: PodRecord, node: str, preemptor: str) -> None:
         self.track_running_pod(victim)
@@ -293,9 +291,8 @@ class AttemptRunner:
         """Requeue the pods that may fit now that an assumed pod has left its node."""
         self._cache.touch(node)
         assumed_pod = PodRecord(pod.record.id, replace(pod.record.pod, node_name=node), pod.record.pod_class)
-        self._queue.move_all_to_active_or_backoff_queue(
-            self._event_factory.event(Resource.ASSIGNED_POD, Action.DELETE, assumed_pod)
-        )
+        event = self._event_factory.event(Resource.ASSIGNED_POD, Action.DELETE, assumed_pod)
+        self._queue.move_all_to_active_or_backoff_queue(event)
 
     # Pods waiting on Permit
 
@@ -304,10 +301,8 @@ class AttemptRunner:
         timed_out_pods = self.waiting_pods.pop_timed_out(now)
         for waiting_pod in timed_out_pods:
             _, timeout, plugin = waiting_pod.earliest_deadline
-            timeout_text = (
-                f"rejected due to timeout after waiting {Duration(round(timeout * _NANOSECONDS_PER_SECOND))} "
-                f"at plugin {plugin}"
-            )
+            duration = Duration(round(timeout * _NANOSECONDS_PER_SECOND))
+            timeout_text = f"rejected due to timeout after waiting {duration} at plugin {plugin}"
             self._reject_waiting_pod(waiting_pod, Status(Code.UNSCHEDULABLE, (timeout_text,), plugin))
         return bool(timed_out_pods)
 
@@ -339,9 +334,8 @@ class AttemptRunner:
             write_claims(changed_claims(pod.record, self._cache.cluster, self._api), self._api)
         if decision.nominated_by_preemption:
             self._preempt(decision)
-        self._handle_scheduling_failure(
-            pod, decision.event, decision.unschedulable_plugins, nomination_after_failure(decision)
-        )
+        nomination = nomination_after_failure(decision)
+        self._handle_scheduling_failure(pod, decision.event, decision.unschedulable_plugins, nomination)
 
     def _preempt(self, decision: Decision) -> None:
         """Evict the victims, and clear lower-priority nominations on the node."""
@@ -349,23 +343,17 @@ class AttemptRunner:
         assert preemption is not None
         assert preemption.nominated is not None
         node = cluster.nodes.names[preemption.nominated]
-        victims = [
-            cluster.pods.records[victim_id] for victim_id in preemption.candidates[preemption.nominated].victims
-        ]
+        victims = [cluster.pods.records[victim] for victim in preemption.candidates[preemption.nominated].victims]
         skips_terminating = self._scheduler.configuration.version.facts.terminating_victims_are_left_alone
         to_evict = [victim for victim in victims if not (skips_terminating and victim.pod.is_terminating)]
         if to_evict or not self._async_preemption:
-            for nominated_id in list(cluster.nominations.get(node, ())):
-                pod_record = cluster.pods.records[nominated_id]
-                if pod_record.priority < decision.pod.priority:
-                    self._write_nomination(pod_record, "")
+            self._clear_lower_nominations(node, decision.pod.priority)
         for victim in to_evict:
             if victim.id in self.waiting_pods:
-                self._reject_waiting_pod(
-                    self.waiting_pods.remove(victim.id), Status(Code.UNSCHEDULABLE, ("preempted",))
-                )
-                continue
-            self._evict(victim, node, decision.pod.full_name)
+                status = Status(Code.UNSCHEDULABLE, ("preempted",))
+                self._reject_waiting_pod(self.waiting_pods.remove(victim.id), status)
+            else:
+                self._evict(victim, node, decision.pod.full_name)
 
     def _handle_scheduling_failure(
         self, pod: QueuedPod, message: str, rejecting_plugins: frozenset[str], nomination: str | None
@@ -384,13 +372,8 @@ class AttemptRunner:
             nomination = None
         else:
             self._cache.nominate(pod_record, pod_record.pod.nominated_node_name if nomination is None else nomination)
-        self._log_event(
-            EventType.FAILED,
-            pod.key,
-            message=message,
-            plugins=sorted(rejecting_plugins),
-            queue=subqueue.value if subqueue is not None else "",
-        )
+        queue = subqueue.value if subqueue else ""
+        self._log_event(EventType.FAILED, pod.key, message=message, plugins=sorted(rejecting_plugins), queue=queue)
         if nomination is not None:
             self._write_nomination(pod_record, nomination)
 

@@ -36,12 +36,9 @@ class Backoff(Struct, frozen=True):
         if failure_count == 0 or self.max_seconds == 0:
             return 0
         doublings = failure_count - 1
-        backoff_seconds = (
-            self.max_seconds
-            if self.initial_seconds > self.max_seconds >> doublings
-            else self.initial_seconds << doublings
-        )
-        return backoff_seconds * SECOND
+        if self.initial_seconds > self.max_seconds >> doublings:
+            return self.max_seconds * SECOND
+        return (self.initial_seconds << doublings) * SECOND
 
     def expiry(self, failed_at: int, failure_count: int) -> int:
         """Return when the backoff ends, or -1 if there is none."""

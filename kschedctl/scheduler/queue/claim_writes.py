@@ -48,9 +48,6 @@ def write_claims(claim_changes: list[ClaimChange], api: ApiServer) -> None:
 def unreserve_claims(claim_changes: list[ClaimChange], api: ApiServer) -> None:
     """Remove a pod's reservations after a failed binding. The devices stay allocated."""
     for old_claim, new_claim in claim_changes:
-        if old_claim is None or new_claim is None:
-            continue
-        unreserved_claim = replace(
-            new_claim, status=replace(new_claim.status, reserved_for=old_claim.status.reserved_for)
-        )
-        api.put_object(unreserved_claim, new_claim)
+        if old_claim is not None and new_claim is not None:
+            status = replace(new_claim.status, reserved_for=old_claim.status.reserved_for)
+            api.put_object(replace(new_claim, status=status), new_claim)

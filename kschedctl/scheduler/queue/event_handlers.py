@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.dra import ResourceClaim
-from kschedctl.objects.meta import Condition, TopLevel
+from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup
 from kschedctl.objects.quantity import Quantity, parse_quantity
@@ -24,22 +24,17 @@ RESIZE_ADDED = "AssignedPodResize"
 def node_scheduling_properties_change(old_node: Node, new_node: Node) -> list[Action]:
     """Return the actions of a node update, in the order in which the queue receives them."""
     was_uncordoned = old_node.spec.unschedulable and not new_node.spec.unschedulable
+    has_new_preemption_policy = old_node.spec.pod_preemption_policy != new_node.spec.pod_preemption_policy
     change_checks = [
         # Upstream reports an uncordon as a taint change.
         (Action.UPDATE_NODE_TAINT, was_uncordoned),
         (Action.UPDATE_NODE_ALLOCATABLE, _allocatable(old_node) != _allocatable(new_node)),
         (Action.UPDATE_NODE_LABEL, old_node.metadata.labels != new_node.metadata.labels),
         (Action.UPDATE_NODE_TAINT, old_node.spec.taints != new_node.spec.taints),
-        (
-            Action.UPDATE_NODE_CONDITION,
-            _condition_statuses(old_node.status.conditions) != _condition_statuses(new_node.status.conditions),
-        ),
+        (Action.UPDATE_NODE_CONDITION, _condition_statuses(old_node) != _condition_statuses(new_node)),
         (Action.UPDATE_NODE_ANNOTATION, old_node.metadata.annotations != new_node.metadata.annotations),
         (Action.UPDATE_NODE_DECLARED_FEATURE, old_node.status.declared_features != new_node.status.declared_features),
-        (
-            Action.UPDATE_NODE_PREEMPTION_POLICY,
-            old_node.spec.pod_preemption_policy != new_node.spec.pod_preemption_policy,
-        ),
+        (Action.UPDATE_NODE_PREEMPTION_POLICY, has_new_preemption_policy),
     ]
     return [action for action, has_changed in change_checks if has_changed]
 
@@ -48,20 +43,18 @@ def _allocatable(node: Node) -> dict[str, Quantity]:
     return {name: parse_quantity(raw_quantity) for name, raw_quantity in node.status.allocatable.items()}
 
 
-def _condition_statuses(conditions: tuple[Condition, ...]) -> dict[str, str]:
-    return {condition.type: condition.status for condition in conditions}
+def _condition_statuses(node: Node) -> dict[str, str]:
+    return {condition.type: condition.status for condition in node.status.conditions}
 
 
 def pod_scheduling_properties_change(old_record: PodRecord, new_record: PodRecord) -> list[Action]:
     """Return the actions of a pod update in delivery order, or a generic update if none applies."""
     old_pod, new_pod = old_record.pod, new_record.pod
+    was_ungated = bool(old_pod.spec.scheduling_gates) and not new_pod.spec.scheduling_gates
     change_checks = [
         (Action.UPDATE_POD_LABEL, old_pod.labels != new_pod.labels),
         (Action.UPDATE_POD_SCALE_DOWN, _is_scale_down(old_record, new_record)),
-        (
-            Action.UPDATE_POD_SCHEDULING_GATES_ELIMINATED,
-            bool(old_pod.spec.scheduling_gates) and not new_pod.spec.scheduling_gates,
-        ),
+        (Action.UPDATE_POD_SCHEDULING_GATES_ELIMINATED, was_ungated),
         # Upstream compares only the number of tolerations.
         (Action.UPDATE_POD_TOLERATION, len(old_pod.spec.tolerations) != len(new_pod.spec.tolerations)),
         (Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM, _claim_statuses(old_record) != _claim_statuses(new_record)),
@@ -140,7 +133,7 @@ class EventHandlers:
         if self._responsible_for_pod(pod.pod):
             if self._gated_are_nominated:
                 self._cache.nominate(pod, pod.pod.nominated_node_name)
-            self._queue.add(pod, self._pod_add_event_name)
+            self._queue.add(pod, self._event_factory.name(Resource.UNSCHEDULED_POD, Action.ADD))
             if self._groups is not None:
                 self._groups.retry_gated_members(self._queue, pod)
 
@@ -153,24 +146,22 @@ class EventHandlers:
         elif old_record is None or not old_record.pod.awaits_resize_evaluation:
             self._queue.add(pod, RESIZE_ADDED)
         else:
-            events = [
-                self._event_factory.event(Resource.TARGET_POD, action, old_record, pod)
-                for action in pod_scheduling_properties_change(old_record, pod)
-            ]
-            self._queue.update(pod, events, self._event_factory.name(Resource.UNSCHEDULED_POD, Action.UPDATE))
+            self._update_in_queue(old_record, pod)
+
+    def _update_in_queue(self, old_record: PodRecord, new_record: PodRecord) -> None:
+        actions = pod_scheduling_properties_change(old_record, new_record)
+        events = [self._event_factory.event(Resource.TARGET_POD, action, old_record, new_record) for action in actions]
+        self._queue.update(new_record, events, self._event_factory.name(Resource.UNSCHEDULED_POD, Action.UPDATE))
+
+    def _requeue_for(self, resource: Resource, action: Action, old: object, new: object) -> None:
+        self._queue.move_all_to_active_or_backoff_queue(self._event_factory.event(resource, action, old, new))
 
     def start(self, pod: PodRecord) -> None:
         """Add a pod to the node in its `spec.nodeName`."""
         cluster = self._cache.cluster
         self._cache.records[pod.full_name] = pod
         cluster.assume(pod.id, cluster.nodes.row_of[pod.pod.node_name])
-        self._queue.move_all_to_active_or_backoff_queue(
-            self._event_factory.event(Resource.ASSIGNED_POD, Action.ADD, new_object=pod)
-        )
-
-    @property
-    def _pod_add_event_name(self) -> str:
-        return self._event_factory.name(Resource.UNSCHEDULED_POD, Action.ADD)
+        self._requeue_for(Resource.ASSIGNED_POD, Action.ADD, None, pod)
 
     def _responsible_for_pod(self, pod: AdmittedPod) -> bool:
         return pod.spec.scheduler_name in self._scheduler_names
@@ -183,9 +174,7 @@ class EventHandlers:
             old_record = self._cache.records[new_pod.full_name]
             pod_record = self._cache.update_assigned(new_pod)
             for action in pod_scheduling_properties_change(old_record, pod_record):
-                self._queue.move_all_to_active_or_backoff_queue(
-                    self._event_factory.event(Resource.ASSIGNED_POD, action, old_record, pod_record)
-                )
+                self._requeue_for(Resource.ASSIGNED_POD, action, old_record, pod_record)
             self.queue_resize(pod_record, old_record)
         elif new_pod.node_name:
             self._handle_bound_pod(old_pod, new_pod)
@@ -198,9 +187,7 @@ class EventHandlers:
         pod_record = self._cache.records[deleted_pod.full_name]
         if deleted_pod.node_name:
             self._cache.remove_assigned(deleted_pod.full_name)
-            self._queue.move_all_to_active_or_backoff_queue(
-                self._event_factory.event(Resource.ASSIGNED_POD, Action.DELETE, pod_record)
-            )
+            self._requeue_for(Resource.ASSIGNED_POD, Action.DELETE, pod_record, None)
             self._queue.delete(deleted_pod.full_name)
             return
         if self._cache.is_assumed(deleted_pod.full_name):
@@ -214,9 +201,7 @@ class EventHandlers:
         old_record = self._cache.records.get(new_pod.full_name)
         pod_record = self._cache.add_assigned(new_pod)
         if self._queue.needs_events:
-            self._queue.move_all_to_active_or_backoff_queue(
-                self._event_factory.event(Resource.ASSIGNED_POD, Action.ADD, new_object=pod_record)
-            )
+            self._requeue_for(Resource.ASSIGNED_POD, Action.ADD, None, pod_record)
         self._queue.delete(new_pod.full_name)
         if old_pod is None:
             self.queue_resize(pod_record)
@@ -230,12 +215,7 @@ class EventHandlers:
         pod_record = self._cache.put_unassigned(new_pod)
         if not self._responsible_for_pod(new_pod):
             return
-        events = [
-            self._event_factory.event(Resource.TARGET_POD, action, old_record, pod_record)
-            for action in pod_scheduling_properties_change(old_record, pod_record)
-        ]
-        add_event_name = self._event_factory.event(Resource.UNSCHEDULED_POD, Action.UPDATE).name
-        self._queue.update(pod_record, events, add_event_name)
+        self._update_in_queue(old_record, pod_record)
         if self._groups is not None:
             self._groups.retry_gated_members(self._queue, pod_record)
         if old_pod.nominated_node_name and old_pod.nominated_node_name != new_pod.nominated_node_name:
@@ -243,9 +223,8 @@ class EventHandlers:
 
     def _requeue_after_nomination_cleared(self, pod: PodRecord) -> None:
         """Requeue the pods of equal or lower priority that a cleared nomination may have blocked."""
-        self._queue.move_all_to_active_or_backoff_queue(
-            self._event_factory.event(Resource.ASSIGNED_POD, Action.DELETE, pod), priority_at_most(pod.priority)
-        )
+        event = self._event_factory.event(Resource.ASSIGNED_POD, Action.DELETE, pod)
+        self._queue.move_all_to_active_or_backoff_queue(event, priority_at_most(pod.priority))
 
     def _handle_node_event(self, old_node: Node | None, new_node: Node | None) -> None:
         if new_node is None:
@@ -256,23 +235,18 @@ class EventHandlers:
         self.requeue(old_node, self._cache.put_node(new_node))
 
     def _handle_object_event(self, old_object: TopLevel | None, new_object: TopLevel | None) -> None:
-        self._cache.set_objects(
-            self._api.objects, is_own_write=_is_own_claim_write(self._cache, old_object, new_object)
-        )
+        is_own_write = _is_own_claim_write(self._cache, old_object, new_object)
+        self._cache.set_objects(self._api.objects, is_own_write=is_own_write)
         self.requeue(old_object, new_object)
 
     def requeue(self, old_object: TopLevel | None, new_object: TopLevel | None) -> None:
         """Requeue the pods that a change to a node or another object may make schedulable."""
         if isinstance(old_object, Node) and isinstance(new_object, Node):
             for action in node_scheduling_properties_change(old_object, new_object):
-                self._queue.move_all_to_active_or_backoff_queue(
-                    self._event_factory.event(Resource.NODE, action, old_object, new_object)
-                )
+                self._requeue_for(Resource.NODE, action, old_object, new_object)
         elif isinstance(old_object or new_object, Node):
-            self._queue.move_all_to_active_or_backoff_queue(
-                self._event_factory.event(
-                    Resource.NODE, Action.DELETE if new_object is None else Action.ADD, old_object, new_object
-                )
+            self._requeue_for(
+                Resource.NODE, Action.DELETE if new_object is None else Action.ADD, old_object, new_object
             )
         elif (event := self._event_factory.event_for_object(old_object, new_object)) is not None:
             self._queue.move_all_to_active_or_backoff_queue(event)
@@ -292,8 +266,6 @@ def _is_own_claim_write(cache: SchedulerCache, old_object: TopLevel | None, new_
     from kschedctl.scheduler.dra.cluster_devices import ClusterDevices  # needed only with DRA
 
     claims = ClusterDevices.for_cluster(cache.cluster).claims()
-    return (
-        any(claim is new_object for claim in claims)
-        if new_object is not None
-        else all(cached_claim is not old_object for cached_claim in claims)
-    )
+    if new_object is None:
+        return all(claim is not old_object for claim in claims)
+    return any(claim is new_object for claim in claims)

@@ -83,9 +83,8 @@ class EventLog(Struct):
     def record(self, event: RunEvent, *, is_new_pod: bool = False) -> None:
         """Add an event to the current step. `is_new_pod` marks a pod's first entry into the queue."""
         if self.record_events:
-            self._step_events.append(
-                (_RANK_NEW if is_new_pod else _RANK_BY_TYPE.get(event.event_type, _RANK_DECISION), event)
-            )
+            rank = _RANK_NEW if is_new_pod else _RANK_BY_TYPE.get(event.event_type, _RANK_DECISION)
+            self._step_events.append((rank, event))
         if self.on_event is not None:
             self.on_event(event)
 
@@ -96,12 +95,6 @@ class EventLog(Struct):
         if len(self._step_events) == 1:
             self.events.append(self._step_events.pop()[1])
             return
-        ordered_events = sorted(
-            self._step_events,
-            key=lambda ranked_event: (
-                ranked_event[0],
-                ranked_event[1].pod if ranked_event[0] in _RANKS_SORTED_BY_POD else "",
-            ),
-        )
-        self.events += [event for _, event in ordered_events]
+        self._step_events.sort(key=lambda entry: (entry[0], entry[1].pod if entry[0] in _RANKS_SORTED_BY_POD else ""))
+        self.events += [event for _, event in self._step_events]
         self._step_events.clear()

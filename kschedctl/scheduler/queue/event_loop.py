@@ -169,9 +169,8 @@ class SchedulerRun:
         )
         if options.indexed_pods is None:
             self._forget_nominations()
-            self.enqueue_pending(
-                _sorted_by_key(cluster.pods.records) if options.initial_queue is None else options.initial_queue
-            )
+            pods = options.initial_queue
+            self.enqueue_pending(sorted(cluster.pods.records, key=lambda pod: pod.full_name) if pods is None else pods)
 
     def _forget_nominations(self) -> None:
         """Clear all nominations. Each is restored when its pod enters the queue."""
@@ -277,25 +276,18 @@ class SchedulerRun:
     def _next_event_time(self, until: float | None) -> float | None:
         """Return the time of the next event, or None if there is none up to `until`."""
         now = self.clock.seconds
-        upcoming_times = [timed_change_entry[0] for timed_change_entry in self._timed_changes[:1]] + [
-            upcoming_end.end_time for upcoming_end in self.api.terminations[:1]
-        ]
-        permit_deadline = self._attempt_runner.waiting_pods.next_deadline(has_no_end_time=until is None)
-        next_time = min(
-            upcoming_times if permit_deadline is None else [*upcoming_times, permit_deadline], default=math.inf
-        )
+        upcoming_times = [at for at, _, _ in self._timed_changes[:1]]
+        upcoming_times += [termination.end_time for termination in self.api.terminations[:1]]
+        if (deadline := self._attempt_runner.waiting_pods.next_deadline(has_no_end_time=until is None)) is not None:
+            upcoming_times.append(deadline)
+        next_time = min(upcoming_times, default=math.inf)
         if self.queue.backoff_count and (until is not None or next_time < math.inf):
             next_time = min(next_time, math.floor(now) + 1)
         if self.queue.unschedulable_count and until is not None:
-            next_time = min(
-                next_time, (math.floor(now / _UNSCHEDULABLE_FLUSH_SECONDS) + 1) * _UNSCHEDULABLE_FLUSH_SECONDS
-            )
-        if (
-            next_time == math.inf
-            and until is None
-            and (upcoming_end := self.queue.next_group_retry_time()) is not None
-        ):
-            next_time = max(math.ceil(upcoming_end / SECOND), math.floor(now) + 1)
+            next_flush = (math.floor(now / _UNSCHEDULABLE_FLUSH_SECONDS) + 1) * _UNSCHEDULABLE_FLUSH_SECONDS
+            next_time = min(next_time, next_flush)
+        if next_time == math.inf and until is None and (retry_time := self.queue.next_group_retry_time()) is not None:
+            next_time = max(math.ceil(retry_time / SECOND), math.floor(now) + 1)
         return None if next_time == math.inf or (until is not None and next_time > until) else next_time
 
     def _flush_queues(self, event_time: float) -> None:
@@ -317,9 +309,8 @@ class SchedulerRun:
                 raise _endless_scheduling_error(attempts_by_pod, self.clock.seconds)
             self._attempt_runner.schedule_one(pod)
             self._deliver_until_quiet()
-        if self.api.preemptions_by_controller.total() > MAX_EVICTIONS + MAX_EVICTIONS_PER_POD * (
-            len(self.api.pods) + self._unindexed_pod_count
-        ):
+        pod_count = len(self.api.pods) + self._unindexed_pod_count
+        if self.api.preemptions_by_controller.total() > MAX_EVICTIONS + MAX_EVICTIONS_PER_POD * pod_count:
             raise _endless_preemption_error(self.api.preemptions_by_controller, self.clock.seconds)
         if self._on_idle is not None:
             self._on_idle()
@@ -403,26 +394,15 @@ class SchedulerRun:
             self.event_log.record(RunEvent(self.clock.seconds, EventType.GATED, pod.key, plugins=(pod.gating_plugin,)))
 
 
-def _sorted_by_key(pods: Iterable[PodRecord]) -> list[PodRecord]:
-    return sorted(pods, key=lambda pod_record: pod_record.full_name)
-
-
-def _endless_preemption_error(evictions_by_controller: Counter[str], seconds: float) -> EndlessError:
+def _endless_preemption_error(evictions: Counter[str], seconds: float) -> EndlessError:
     most_frequent = ", ".join(
-        f"pods of {controller} ({repeat_count} times)"
-        for controller, repeat_count in evictions_by_controller.most_common(3)
+        f"pods of {controller} ({count} times)" for controller, count in evictions.most_common(3)
     )
-    return EndlessError(
-        f"preemption does not converge after {seconds:g} s; most often preempted: {most_frequent}",
-        hint=_PREEMPTION_LOOP_HINT,
-    )
+    message = f"preemption does not converge after {seconds:g} s; most often preempted: {most_frequent}"
+    return EndlessError(message, hint=_PREEMPTION_LOOP_HINT)
 
 
-def _endless_scheduling_error(attempts_by_pod: Mapping[str, int], seconds: float) -> EndlessError:
-    most_frequent = ", ".join(
-        f"{pod_key} ({repeat_count} times)" for pod_key, repeat_count in Counter(attempts_by_pod).most_common(3)
-    )
-    return EndlessError(
-        f"scheduling does not converge after {seconds:g} s; most often attempted: {most_frequent}",
-        hint=_PREEMPTION_LOOP_HINT,
-    )
+def _endless_scheduling_error(attempts: Mapping[str, int], seconds: float) -> EndlessError:
+    most_frequent = ", ".join(f"{pod_key} ({count} times)" for pod_key, count in Counter(attempts).most_common(3))
+    message = f"scheduling does not converge after {seconds:g} s; most often attempted: {most_frequent}"
+    return EndlessError(message, hint=_PREEMPTION_LOOP_HINT)

@@ -37,9 +37,7 @@ class ImageStates:
         new_images = () if new_node is None else _image_names(new_node)
         for image in dict.fromkeys((*old_images, *new_images)):
             image_spread = node_table.reported_images.get(image)
-            nodes_with_image = (
-                [] if image_spread is None else [node_table.names[node_row] for node_row in image_spread.rows.tolist()]
-            )
+            nodes_with_image = [node_table.names[each] for each in image_spread.rows.tolist()] if image_spread else []
             other_nodes = [node_name for node_name in nodes_with_image if node_name != name]
             if image_spread is None or not other_nodes:
                 self._size_by_image[image] = None
@@ -84,11 +82,8 @@ class ImageStates:
             stale_counts = self._stale_node_counts.get(image)
             counts = None
             if stale_counts:
-                node_counts = (
-                    stale_counts.get(node_table.names[row], len(image_spread.rows))
-                    for row in image_spread.rows.tolist()
-                )
-                counts = np.fromiter(node_counts, np.int64)
+                names = (node_table.names[row] for row in image_spread.rows.tolist())
+                counts = np.fromiter((stale_counts.get(name, len(image_spread.rows)) for name in names), np.int64)
             if stale_counts or image_size != image_spread.size:
                 stale_spreads[image] = ImageSpread(image_spread.rows, image_spread.sizes, image_size, counts)
         return stale_spreads

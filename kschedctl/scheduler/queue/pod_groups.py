@@ -48,12 +48,9 @@ class PodGroupTracker:
 
     def has_missing_group(self, pod: PodRecord) -> bool:
         """Return whether a pod stays out of the queue because its group or an ancestor is missing."""
-        group_key = pod_group_key(pod)
-        return (
-            self.queues_groups_as_one
-            and group_key is not None
-            and missing_ancestor(self._cluster, group_key) is not None
-        )
+        if not self.queues_groups_as_one or (group_key := pod_group_key(pod)) is None:
+            return False
+        return missing_ancestor(self._cluster, group_key) is not None
 
     def other_members(self, pod: PodRecord) -> Iterator[PodRecord]:
         """Yield the other known pods that are attempted together with a pod."""
@@ -109,17 +106,16 @@ class PodGroupTracker:
         assert group_key is not None
         if self.queues_groups_as_one:
             root = group_and_ancestors(self._cluster, group_key)[-1]
-            ordered_pods = sorted(
+            members = sorted(
                 pods, key=lambda pod: (-pod.record.priority, -pod.attempts, pod.timestamp, pod.record.name)
             )
-            group = build_group_hierarchy(root, [pod.record for pod in ordered_pods], self._cluster)
+            group = build_group_hierarchy(root, [pod.record for pod in members], self._cluster)
             decision = group_cycle.schedule_pod_group(context, group)
         else:
             pod_group = self._cluster.objects.find(PodGroup, group_key[1], group_key[0])
             members = sorted(pods, key=lambda pod: (-pod.record.priority, pod.initial_attempt_timestamp))
-            decision = member_cycle.schedule_pod_group(
-                context, QueuedGroup(group_key, pod_group, tuple(pod.record for pod in members))
-            )
+            group = QueuedGroup(group_key, pod_group, tuple(pod.record for pod in members))
+            decision = member_cycle.schedule_pod_group(context, group)
         for verdict in decision.verdicts:
             self.messages[verdict.group.key] = verdict.message
             if verdict.condition is not None:

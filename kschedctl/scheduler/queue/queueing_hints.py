@@ -50,9 +50,7 @@ class PluginQueueingHints:
         self._objects = cluster.objects
         self._has_resizes = False
         self._profiles_reading_nomination = {
-            name
-            for name, profile_framework in frameworks.items()
-            if profile_framework.version.facts.shrunk_nominated_node_requeues
+            name for name, framework in frameworks.items() if framework.version.facts.shrunk_nominated_node_requeues
         }
         self._hint_caches: dict[Hashable, HintCache] = {}
         self._profiles_sharing_hints = {name for name, framework in frameworks.items() if framework.can_reuse_failures}
@@ -96,9 +94,8 @@ class PluginQueueingHints:
             return False
         if not pod_table.classes.has_priority_below(pod_record.priority):
             return True
-        return not (
-            (pod_table.classes.priority < pod_record.priority)[pod_table.pod_class] & (pod_table.node >= 0)
-        ).any()
+        has_lower_priority = (pod_table.classes.priority < pod_record.priority)[pod_table.pod_class]
+        return not (has_lower_priority & (pod_table.node >= 0)).any()
 
     def _is_on_cordoned_node(self, event: ClusterEvent) -> bool:
         row = self._cluster.nodes.row_of.get((event.new or event.old).pod.node_name)
@@ -140,12 +137,10 @@ class PluginQueueingHints:
         if pod.record.pod.node_name:
             self._has_resizes = True
             return pod.key
-        if (
-            pod.record.pod.status.nominated_node_name
-            and pod.record.pod.spec.scheduler_name in self._profiles_reading_nomination
-        ):
+        scheduler_name = pod.record.pod.spec.scheduler_name
+        if pod.record.pod.status.nominated_node_name and scheduler_name in self._profiles_reading_nomination:
             return pod.key
-        if pod_class.has_own_claims or pod.record.pod.spec.scheduler_name not in self._profiles_sharing_hints:
+        if pod_class.has_own_claims or scheduler_name not in self._profiles_sharing_hints:
             return pod.key
         return pod_class.index, pod.unschedulable_plugins
 
@@ -160,16 +155,10 @@ class PluginQueueingHints:
         if self._objects is not self._cluster.objects:
             self._objects, self._hint_caches = self._cluster.objects, {}
         old_pod, new_pod = event.old, event.new
-        pod_class_indexes = [None if pod is None else pod.pod_class.index for pod in (old_pod, new_pod)]
+        classes = [None if pod is None else pod.pod_class.index for pod in (old_pod, new_pod)]
         event_pod = (new_pod or old_pod).pod
         node = self._has_resizes and (event_pod.node_name or event_pod.nominated_node_name)
-        cache_key = (
-            event.action,
-            *pod_class_indexes,
-            bool(event_pod.node_name),
-            node,
-            self._is_on_cordoned_node(event),
-        )
+        cache_key = (event.action, *classes, bool(event_pod.node_name), node, self._is_on_cordoned_node(event))
         hint_cache = self._hint_caches.get(cache_key)
         if hint_cache is None:
             hint_cache = self._hint_caches[cache_key] = HintCache()

@@ -243,11 +243,7 @@ class SchedulingQueue:
             event_name: The event name for the failure.
         """
         pod.record, pod.unschedulable_plugins = pod_record, rejecting_plugins
-        if rejecting_plugins:
-            pod.unschedulable_count, pod.consecutive_errors_count = pod.unschedulable_count + 1, 0
-        else:
-            pod.consecutive_errors_count += 1
-        pod.timestamp = self._clock.microseconds
+        self._record_failure(pod, is_error=not rejecting_plugins)
         self._pods[pod.key] = pod
         if not rejecting_plugins or any(
             self._queueing_hints.is_pod_worth_requeuing(pod, event) for event in self._events_since_pop(pod)
@@ -257,6 +253,13 @@ class SchedulingQueue:
             self._move_to_unschedulable(pod)
         self.done(pod)
         return pod.subqueue
+
+    def _record_failure(self, pod: QueuedPod, *, is_error: bool) -> None:
+        pod.timestamp = self._clock.microseconds
+        if is_error:
+            pod.consecutive_errors_count += 1
+        else:
+            pod.unschedulable_count, pod.consecutive_errors_count = pod.unschedulable_count + 1, 0
 
     def requeue_group_member(
         self, pod: QueuedPod, pod_record: PodRecord, event_name: str, *, skip_backoff: bool, error: bool
@@ -277,26 +280,16 @@ class SchedulingQueue:
         if skip_backoff:
             self._move_to_active_q(pod, event_name)
         else:
-            pod.timestamp = self._clock.microseconds
-            pod.unschedulable_count, pod.consecutive_errors_count = (
-                (pod.unschedulable_count, pod.consecutive_errors_count + 1)
-                if error
-                else (pod.unschedulable_count + 1, 0)
-            )
+            self._record_failure(pod, is_error=error)
             self._move_to_backoff_q(pod, event_name)
         self.done(pod)
         return pod.subqueue
 
     def next_group_retry_time(self) -> int | None:
         """Return the earliest backoff expiry among group members that failed before the last cluster event."""
-        return min(
-            (
-                self._backoff_expiry(pod)
-                for pod in self._pods.values()
-                if pod.subqueue is Subqueue.BACKOFF and 0 <= pod.event_count_at_failure < self._event_count
-            ),
-            default=None,
-        )
+        backed_off = (pod for pod in self._pods.values() if pod.subqueue is Subqueue.BACKOFF)
+        outdated = (pod for pod in backed_off if 0 <= pod.event_count_at_failure < self._event_count)
+        return min(map(self._backoff_expiry, outdated), default=None)
 
     def _events_since_pop(self, pod: QueuedPod) -> list[ClusterEvent]:
         """Return the events since a pod was popped, except updates of other in-flight pods."""
@@ -342,9 +335,8 @@ class SchedulingQueue:
         return {pod_key: pod for pod_key, pod in queued_pods.items() if pod.subqueue is Subqueue.UNSCHEDULABLE}
 
     def _should_requeue(self, pod: QueuedPod, event: ClusterEvent, registered_plugins: Iterable[str]) -> bool:
-        return not (
-            pod.gating_plugin and pod.gating_plugin not in registered_plugins
-        ) and self._queueing_hints.is_pod_worth_requeuing(pod, event)
+        stays_gated = pod.gating_plugin and pod.gating_plugin not in registered_plugins
+        return not stays_gated and self._queueing_hints.is_pod_worth_requeuing(pod, event)
 
     def activate(self, pod_key: str) -> None:
         """Move a pod to the active queue without waiting for backoff or events, unless it is still gated."""

@@ -51,19 +51,13 @@ class WaitingPods:
         self._waiting_by_id[decision.pod.id] = WaitingPod(pod, decision, deadlines)
 
     def _deadline(self, plugin: str, wait: PermitWait, now: float) -> tuple[float, float]:
-        linked_deadlines = [
-            self._waiting_by_id[pod].deadlines for pod in wait.times_out_with if pod in self._waiting_by_id
-        ]
-        deadline = min(
-            [now + wait.seconds, *(deadlines[plugin][0] for deadlines in linked_deadlines if plugin in deadlines)]
-        )
+        linked = [self._waiting_by_id[pod].deadlines for pod in wait.times_out_with if pod in self._waiting_by_id]
+        deadline = min([now + wait.seconds, *(deadlines[plugin][0] for deadlines in linked if plugin in deadlines)])
         return deadline, deadline - now
 
     def waiting_on(self, plugin: str) -> tuple[PodRecord, ...]:
         """Return the pods that are waiting for a plugin."""
-        return tuple(
-            waiting_pod.decision.pod for waiting_pod in self._waiting_by_id.values() if plugin in waiting_pod.deadlines
-        )
+        return tuple(pod.decision.pod for pod in self._waiting_by_id.values() if plugin in pod.deadlines)
 
     def allow(self, pod: int, plugin: str) -> WaitingPod | None:
         """Record that a plugin allows a pod. Return the pod if that ends its wait."""
@@ -78,27 +72,19 @@ class WaitingPods:
 
     def by_key(self, pod_key: str) -> WaitingPod | None:
         """Return a waiting pod by `namespace/name`, or None."""
-        return next(
-            (waiting_pod for waiting_pod in self._waiting_by_id.values() if waiting_pod.queued.key == pod_key), None
-        )
+        return next((pod for pod in self._waiting_by_id.values() if pod.queued.key == pod_key), None)
 
     def next_deadline(self, *, has_no_end_time: bool) -> float | None:
         """Return the next deadline. With `has_no_end_time`, skip pods that have reached `MAX_TIMEOUTS`."""
-        deadlines = [
-            waiting_pod.earliest_deadline[0]
-            for waiting_pod in self._waiting_by_id.values()
-            if not has_no_end_time or self._may_time_out(waiting_pod)
-        ]
-        return min(deadlines, default=None)
+        pods = (pod for pod in self._waiting_by_id.values() if not has_no_end_time or self._may_time_out(pod))
+        return min((pod.earliest_deadline[0] for pod in pods), default=None)
 
     def _may_time_out(self, waiting_pod: WaitingPod) -> bool:
         return self._timeout_counts.get(waiting_pod.queued.key, 0) < MAX_TIMEOUTS
 
     def pop_timed_out(self, now: float) -> list[WaitingPod]:
         """Remove and return the pods that have timed out."""
-        timed_out_pod_ids = [
-            pod for pod, waiting_pod in self._waiting_by_id.items() if waiting_pod.earliest_deadline[0] <= now
-        ]
+        timed_out_pod_ids = [pod_id for pod_id, pod in self._waiting_by_id.items() if pod.earliest_deadline[0] <= now]
         for pod in timed_out_pod_ids:
             pod_key = self._waiting_by_id[pod].queued.key
             self._timeout_counts[pod_key] = self._timeout_counts.get(pod_key, 0) + 1
