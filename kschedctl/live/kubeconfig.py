@@ -45,17 +45,11 @@ def select_context(
 
     The first file that sets `current-context` or defines a name wins. Entries are never combined.
     """
-    kubeconfig_files = [read_kubeconfig(path) for path in _kubeconfig_paths(kubeconfig, environment)]
-    contexts = {
-        named_entry.name: named_entry.context for file in reversed(kubeconfig_files) for named_entry in file.contexts
-    }
-    clusters = {
-        named_entry.name: named_entry.cluster for file in reversed(kubeconfig_files) for named_entry in file.clusters
-    }
-    users = {named_entry.name: named_entry.user for file in reversed(kubeconfig_files) for named_entry in file.users}
-    context_name = context_name or next(
-        (file.current_context for file in kubeconfig_files if file.current_context), ""
-    )
+    files = [read_kubeconfig(path) for path in _kubeconfig_paths(kubeconfig, environment)]
+    contexts = {entry.name: entry.context for file in reversed(files) for entry in file.contexts}
+    clusters = {entry.name: entry.cluster for file in reversed(files) for entry in file.clusters}
+    users = {entry.name: entry.user for file in reversed(files) for entry in file.users}
+    context_name = context_name or next((file.current_context for file in files if file.current_context), "")
     if not (context_name or contexts or kubeconfig):
         return _service_account(environment)
     if context_name not in contexts:
@@ -66,9 +60,8 @@ def select_context(
     context = contexts[context_name]
     if context.cluster not in clusters:
         raise ClusterError(f"cluster {context.cluster!r} of context {context_name!r} not found", hint=NO_CLUSTER_HINT)
-    return SelectedContext(
-        context_name, context.namespace, clusters[context.cluster], users.get(context.user, UserEntry())
-    )
+    user = users.get(context.user, UserEntry())
+    return SelectedContext(context_name, context.namespace, clusters[context.cluster], user)
 
 
 def _kubeconfig_paths(kubeconfig: str | None, environment: Mapping[str, str]) -> list[str]:

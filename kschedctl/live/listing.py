@@ -154,18 +154,16 @@ class _Lister:
             page = PAGE_DECODER.decode(response.body)
         except DECODE_ERRORS:
             connection = self._reader.connection
-            raise unexpected_response_error(
-                str(connection), self._path, response.status, connection.masked(response.body)
-            ) from None
+            body = connection.masked(response.body)
+            raise unexpected_response_error(str(connection), self._path, response.status, body) from None
         listing = self._listing
         self._add_items(page.items or ())
         listing.resource_version = listing.resource_version or page.metadata.resource_version
         listed_count, remaining_count = len(listing.objects), page.metadata.remaining_item_count
-        has_more = bool(page.metadata.continue_)
-        self._on_progress(
-            listed_count,
-            listed_count + remaining_count if remaining_count is not None else None if has_more else listed_count,
-        )
+        if remaining_count is not None:
+            self._on_progress(listed_count, listed_count + remaining_count)
+        else:
+            self._on_progress(listed_count, None if page.metadata.continue_ else listed_count)
         return page.metadata.continue_ or None
 
     def _add_items(self, items: Sequence[msgspec.Raw]) -> None:

@@ -88,9 +88,8 @@ def take_snapshot(
         list_jobs = [partial(_list_or_record_missing, reader, kind, options, observer) for kind in kinds]
         list_results = run_all(list_jobs, options.workers, reader.stop)
         listings = {kind.type: listing for kind, listing in list_results if isinstance(listing, Listing)}
-        relist_notes = _relist_new_nodes(
-            listings, partial(_list_or_record_missing, reader, KIND_BY_TYPE[Node], options, observer)
-        )
+        list_nodes = partial(_list_or_record_missing, reader, KIND_BY_TYPE[Node], options, observer)
+        relist_notes = _relist_new_nodes(listings, list_nodes)
     missing_by_type = {
         kind.type: missing_kind
         for kind, missing_kind in list_results
@@ -99,9 +98,8 @@ def take_snapshot(
     }
     for kind, listing in list_results:
         if kind.auxiliary and isinstance(listing, Listing) and listing.namespace:
-            missing_by_type[kind.type] = missing_kinds.forbidden(
-                kind, f"only namespace {listing.namespace} could be read"
-            )
+            reason = f"only namespace {listing.namespace} could be read"
+            missing_by_type[kind.type] = missing_kinds.forbidden(kind, reason)
     for kind, get_objects in (
         (AUTOSCALER_CONFIG_MAPS, partial(get_config_maps, objects=listings.get(Deployment, Listing()).objects)),
         (LEASES, get_leases),
@@ -130,9 +128,7 @@ def take_snapshot(
             *relist_notes,
         ),
         resource_versions={
-            listed_kind.resource: listings[listed_kind.type].resource_version
-            for listed_kind in listed_kinds
-            if listed_kind in KINDS
+            kind.resource: listings[kind.type].resource_version for kind in listed_kinds if kind in KINDS
         },
         kept_annotations=options.keep_annotations,
     )

@@ -199,9 +199,8 @@ class PodClasses:
         for requirement in selector.requirements:
             if requirement.operator == "In" and len(requirement.values) == 1 and len(candidate_classes) > 1:
                 labeled_classes = self._indexes_with_label(requirement.key, requirement.values[0])
-                if len(labeled_classes) - (first_position := bisect_left(labeled_classes, first_class)) < len(
-                    candidate_classes
-                ):
+                first_position = bisect_left(labeled_classes, first_class)
+                if len(labeled_classes) - first_position < len(candidate_classes):
                     candidate_classes = labeled_classes[first_position:]
         if len(candidate_classes) > _MAX_LOOP:
             groups = self.groups.matching(selector) & self.groups.in_namespaces(namespaces.__contains__)
@@ -234,18 +233,14 @@ class PodClasses:
                 self._with_affinity.append(pod_class)
                 self._templates_with_affinity.add(pod_class.template)
             if (first_with_demand := self._first_class_by_demand.setdefault(demand, class_index)) < class_index:
-                self._requests[class_index], self._non_zero[class_index] = (
-                    self._requests[first_with_demand],
-                    self._non_zero[first_with_demand],
-                )
+                self._requests[class_index] = self._requests[first_with_demand]
+                self._non_zero[class_index] = self._non_zero[first_with_demand]
             else:
                 for name, amount in demand.requests.items():
                     if (resource_column := self.resources.column(name)) is not None:
                         self._requests = pad_columns(self._requests, resource_column + 1)
                         self._requests[class_index, resource_column] = self.resources.to_stored_amount(amount)
-                self._non_zero[class_index, 0], self._non_zero[class_index, 1] = map(
-                    wrap_int64, demand.non_zero_requests
-                )
+                self._non_zero[class_index] = [wrap_int64(amount) for amount in demand.non_zero_requests]
             self._group[class_index], self._template[class_index] = pod_class.group, pod_class.template
             self._priority[class_index], self._has_ports[class_index] = pod_class.priority, bool(demand.ports)
         self._filled_rows = class_count

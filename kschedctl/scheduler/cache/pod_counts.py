@@ -104,9 +104,7 @@ class PodCount(Struct):
         ):
             self._moves_by_class = None
         else:
-            self._class_cursors += [
-                LogCursor(self._moves_by_class.log_for_class(class_index), 0) for class_index in new_weights
-            ]
+            self._class_cursors += [LogCursor(self._moves_by_class.log_for_class(index), 0) for index in new_weights]
 
     @property
     def nbytes(self) -> int:

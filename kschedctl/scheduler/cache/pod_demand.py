@@ -104,14 +104,9 @@ class DemandCache:
         spec, status = pod.spec, pod.status
         if status_matches_spec(spec, status) and RESIZE_PENDING not in [c.type for c in status.conditions]:
             # Container names and images do not matter then, so unrelated workloads can share a demand.
-            container_requests = [container.resources.requests for container in spec.containers]
-            init_requests = [
-                (container.resources.requests, container.restart_policy) for container in spec.init_containers
-            ]
-            demand_key = (
-                _encode((container_requests, init_requests, host_ports(spec), spec.overhead, spec.resources)),
-                b"",
-            )
+            requests = [container.resources.requests for container in spec.containers]
+            init_requests = [(each.resources.requests, each.restart_policy) for each in spec.init_containers]
+            demand_key = _encode((requests, init_requests, host_ports(spec), spec.overhead, spec.resources)), b""
             status = _NO_STATUS
         else:
             demand_key = (

@@ -97,15 +97,12 @@ class FilterPhase:
     def row_failures(self, row: int) -> tuple[Status, ...]:
         """Return all rejections of a row, in profile order. Complete only if filters ran with `every`."""
         failure_statuses = tuple(
-            Status(Code(plugin_verdicts.codes.item(row)), plugin_verdicts.reasons_of(row), plugin.name)
-            for plugin, plugin_verdicts in self.verdicts
-            if plugin_verdicts.codes is not None and plugin_verdicts.codes.item(row)
+            Status(Code(verdicts.codes.item(row)), verdicts.reasons_of(row), plugin.name)
+            for plugin, verdicts in self.verdicts
+            if verdicts.codes is not None and verdicts.codes.item(row)
         )
-        if (
-            failure_statuses
-            or self._nominated_rejections is None
-            or row not in self._nominated_rejections.position_by_row
-        ):
+        nominated = self._nominated_rejections
+        if failure_statuses or nominated is None or row not in nominated.position_by_row:
             return failure_statuses
         status = self.row_status(row)
         return () if status is None else (status,)
@@ -118,9 +115,8 @@ class FilterPhase:
             if verdicts.codes is not None and verdicts.codes[row]
             for detail in self._plugin_details(plugin, verdicts, plugin_states, np.array([row]))[0]
         )
-        return details or (
-            () if self._nominated_rejections is None else self._nominated_rejections.row_details(row, plugin_states)
-        )
+        nominated = self._nominated_rejections
+        return details if details or nominated is None else nominated.row_details(row, plugin_states)
 
     def _plugin_details(
         self,
@@ -224,11 +220,8 @@ class FilterPhase:
     def reason_counts(self, rows: Mask) -> dict[str, int]:
         """Count the failed `rows`, bool (R,), by reason, using only the first failing plugin."""
         plain_rows, nominated_rows = self._split_by_nominated_pass(rows)
-        count_by_reason = (
-            {}
-            if self._nominated_rejections is None
-            else self._nominated_rejections.filters.reason_counts(nominated_rows)
-        )
+        nominated = self._nominated_rejections
+        count_by_reason = {} if nominated is None else nominated.filters.reason_counts(nominated_rows)
         for position, (_, verdicts) in enumerate(self.verdicts):
             plugin_rows = plain_rows & (self._first_failing_plugin == position)
             for reason_mask, reason in verdicts.reasons:

@@ -67,11 +67,9 @@ class NodeInfo:
     def _resource_amount(self, column: npt.NDArray[np.int64], resource: str) -> int:
         resource_index: ResourceIndex = self._rows.cluster.resources
         resource_column = resource_index.find(resource)
-        return (
-            int(column[self._row, resource_column])
-            if resource_column is not None and resource_column < column.shape[1]
-            else 0
-        )
+        if resource_column is None or resource_column >= column.shape[1]:
+            return 0
+        return int(column[self._row, resource_column])
 
 
 class NodePlugin(Plugin[PodRecord, PodRecord]):

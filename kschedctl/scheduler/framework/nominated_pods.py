@@ -47,11 +47,8 @@ def find_nominated_pods(pod: PodRecord, rows: Rows, row_mask: Mask | None = None
     positions = np.flatnonzero(row_columns >= 0 if row_mask is None else (row_columns >= 0) & row_mask)
     selected_columns = row_columns[positions]
     stacked_pod_ids = _stack_by_column(node_position[counts_in_full], pods[counts_in_full], len(nominated_nodes))
-    return NominatedPods(
-        positions,
-        stacked_pod_ids[:, selected_columns],
-        np.bincount(node_position[counts_as_empty], minlength=len(nominated_nodes))[selected_columns],
-    )
+    empty_counts = np.bincount(node_position[counts_as_empty], minlength=len(nominated_nodes))
+    return NominatedPods(positions, stacked_pod_ids[:, selected_columns], empty_counts[selected_columns])
 
 
 def _classify_nominated(pod: PodRecord, nominated_pod_ids: Ints, cluster: ClusterState) -> tuple[Mask, Mask]:
@@ -69,14 +66,9 @@ def _classify_nominated(pod: PodRecord, nominated_pod_ids: Ints, cluster: Cluste
 
 def _is_same_pod(pod: PodRecord, nominated_pod_ids: Ints, cluster: ClusterState) -> Mask:
     """Return which of the nominated pods are the candidate, perhaps as another record: bool (K,)."""
-    pod_records = cluster.pods.records
-    return np.array(
-        [
-            other_id == pod.id or pod_records[other_id].pod.uid == pod.pod.uid
-            for other_id in nominated_pod_ids.tolist()
-        ],
-        bool,
-    )
+    records = cluster.pods.records
+    is_same = [other == pod.id or records[other].pod.uid == pod.pod.uid for other in nominated_pod_ids.tolist()]
+    return np.array(is_same, bool)
 
 
 def _stack_by_column(columns: Ints, pods: Ints, column_count: int) -> Ints:

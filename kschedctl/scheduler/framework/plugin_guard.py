@@ -62,13 +62,10 @@ def _guard_method(plugin: type[AnyPlugin], method_name: str) -> Callable[..., An
 
 def _error_location(error: Exception) -> Place | None:
     """Locate the error in the plugin's own source files."""
-    traceback_frames = traceback.extract_tb(error.__traceback__)
-    plugin_frames = [
-        frame
-        for frame in traceback_frames[1:]
-        if "/kschedctl/scheduler/framework/" not in frame.filename.replace("\\", "/")
-    ]
-    return Place(plugin_frames[0].filename, line=plugin_frames[0].lineno) if plugin_frames else None
+    for frame in traceback.extract_tb(error.__traceback__)[1:]:
+        if "/kschedctl/scheduler/framework/" not in frame.filename.replace("\\", "/"):
+            return Place(frame.filename, line=frame.lineno)
+    return None
 
 
 def _check_verdicts(return_value: object, args: tuple[Any, ...]) -> str:
@@ -101,11 +98,9 @@ def _check_score_array(return_value: object, row_count: int) -> str:
 
 def _type_checker(expected_type: type) -> Callable[[object, tuple[Any, ...]], str]:
     def check_result(return_value: object, args: tuple[Any, ...]) -> str:
-        return (
-            ""
-            if isinstance(return_value, expected_type)
-            else f"returned {_type_name(return_value)}, expected {expected_type.__name__}"
-        )
+        if isinstance(return_value, expected_type):
+            return ""
+        return f"returned {_type_name(return_value)}, expected {expected_type.__name__}"
 
     return check_result
 

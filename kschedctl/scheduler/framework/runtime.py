@@ -89,11 +89,8 @@ class Framework:
         )
         self._pre_filter_plugin_names = {plugin.name for plugin in self.plugins_at(ExtensionPoint.PRE_FILTER)}
         self._evaluates_resizes = self._resize_preemption_enabled and version.facts.resizes_are_queued
-        resize_plugin_points = profile.enabled_points("DeferredPodScheduling")
-        self.queues_resizes = self._evaluates_resizes and resize_plugin_points >= {
-            ExtensionPoint.FILTER,
-            ExtensionPoint.BIND,
-        }
+        resize_points = profile.enabled_points("DeferredPodScheduling")
+        self.queues_resizes = self._evaluates_resizes and resize_points >= {ExtensionPoint.FILTER, ExtensionPoint.BIND}
 
     def is_resize(self, pod: PodRecord) -> bool:
         """Return whether a cycle for this pod evaluates a deferred resize on its node instead of placing it."""
@@ -134,46 +131,37 @@ class Framework:
 
     def run_pre_filter_plugins(self, pod: PodRecord, cluster: ClusterState) -> PreFilterPhase:
         """Run every plugin's PreFilter and merge the results (upstream `RunPreFilterPlugins`)."""
-        pre_filter_phase = PreFilterPhase()
+        phase = PreFilterPhase()
         is_deferred_resize = self._resize_preemption_enabled and pod.pod.is_resize_deferred
         if is_deferred_resize and self._evaluates_resizes:
-            pre_filter_phase.skipped = {plugin.name for plugin in self.plugins if not plugin.spec.judges_deferred_pods}
+            phase.skipped = {plugin.name for plugin in self.plugins if not plugin.spec.judges_deferred_pods}
         for plugin in self.plugins_at(ExtensionPoint.PRE_FILTER):
             if is_deferred_resize and not plugin.spec.judges_deferred_pods:
-                pre_filter_phase.states[plugin.name] = None
-                pre_filter_phase.skipped.add(plugin.name)
+                phase.states[plugin.name] = None
+                phase.skipped.add(plugin.name)
                 continue
-            pre_filter_result = plugin.pre_filter(pod, cluster)
-            pre_filter_phase.states[plugin.name] = pre_filter_result.state
-            if pre_filter_result.status is not None:
-                status = Status(pre_filter_result.status.code, pre_filter_result.status.reasons, plugin.name)
+            result = plugin.pre_filter(pod, cluster)
+            phase.states[plugin.name] = result.state
+            if (status := result.status) is not None:
                 if status.code is Code.ERROR:
                     status_message = f'running PreFilter plugin "{plugin.name}": {status.message}'
-                    pre_filter_phase.status = Status(Code.ERROR, (status_message,), plugin.name)
-                    return pre_filter_phase
-                pre_filter_phase.status = status
+                    phase.status = Status(Code.ERROR, (status_message,), plugin.name)
+                    return phase
+                phase.status = Status(status.code, status.reasons, plugin.name)
                 # After plain Unschedulable, upstream goes on: preemption needs every plugin's state.
                 if status.code is Code.UNRESOLVABLE:
-                    return pre_filter_phase
-                continue
-            if pre_filter_result.skip:
-                pre_filter_phase.skipped.add(plugin.name)
-                if pre_filter_result.for_good:
-                    pre_filter_phase.skipped_for_good += (plugin.name,)
-                continue
-            if pre_filter_result.nodes is not None:
-                pre_filter_phase.narrowed_by.add(plugin.name)
-                pre_filter_phase.nodes = (
-                    pre_filter_result.nodes
-                    if pre_filter_phase.nodes is None
-                    else pre_filter_phase.nodes & pre_filter_result.nodes
-                )
-                if not pre_filter_phase.nodes:
-                    pre_filter_phase.status = Status(
-                        Code.UNRESOLVABLE, (_no_nodes_left_message(pre_filter_phase.narrowed_by),)
-                    )
-                    return pre_filter_phase
-        return pre_filter_phase
+                    return phase
+            elif result.skip:
+                phase.skipped.add(plugin.name)
+                if result.for_good:
+                    phase.skipped_for_good += (plugin.name,)
+            elif result.nodes is not None:
+                phase.narrowed_by.add(plugin.name)
+                phase.nodes = result.nodes if phase.nodes is None else phase.nodes & result.nodes
+                if not phase.nodes:
+                    phase.status = Status(Code.UNRESOLVABLE, (_no_nodes_left_message(phase.narrowed_by),))
+                    return phase
+        return phase
 
     def run_filter_plugins(
         self,
@@ -198,12 +186,10 @@ class Framework:
         undecided_rows = np.ones(len(rows), bool) if row_mask is None else row_mask.copy()
         filter_phase = FilterPhase(rows, undecided_rows.copy())
         plugins = [
-            plugin
-            for plugin in self.plugins_at(ExtensionPoint.FILTER)
-            if not (
-                plugin.name in pre_filter_phase.skipped or (skip_node_filters and plugin.spec.reads is Reads.NODES)
-            )
+            each for each in self.plugins_at(ExtensionPoint.FILTER) if each.name not in pre_filter_phase.skipped
         ]
+        if skip_node_filters:
+            plugins = [plugin for plugin in plugins if plugin.spec.reads is not Reads.NODES]
         filter_phase.has_every_failure = run_all or self.has_only_in_tree_plugins
         for plugin in plugins:
             if plugin.spec.reads is Reads.ANYTHING:  # it may skip the rows that are not wanted
@@ -291,14 +277,9 @@ class Framework:
         """Return whether a plugin tracks the pods added to and removed from hypothetical rows."""
         return plugin in self._plugins_with_row_state(pre_filter_phase)
 
-    def _plugins_with_row_state(self, pre_filter_phase: PreFilterPhase) -> list[AnyPlugin]:
-        return [
-            plugin
-            for plugin in self.plugins_at(ExtensionPoint.PRE_FILTER)
-            if plugin.spec.has_row_state
-            and plugin.name in pre_filter_phase.states
-            and plugin.name not in pre_filter_phase.skipped
-        ]
+    def _plugins_with_row_state(self, phase: PreFilterPhase) -> list[AnyPlugin]:
+        plugins = (plugin for plugin in self.plugins_at(ExtensionPoint.PRE_FILTER) if plugin.spec.has_row_state)
+        return [plugin for plugin in plugins if plugin.name in phase.states and plugin.name not in phase.skipped]
 
     def run_filter_plugins_with_nominated_pods(
         self,
@@ -329,25 +310,16 @@ class Framework:
         """
         if not rows.cluster.nominations or not len(nominated_pods := find_nominated_pods(pod, rows, row_mask)):
             return None
+        positions = nominated_pods.positions
         if isinstance(rows, HypotheticalRows):
-            nominated_rows = rows.take(nominated_pods.positions)
+            nominated_rows = rows.take(positions)
         else:
-            nominated_rows = self.hypothetical_rows(
-                pre_filter_phase, rows.cluster, rows.index[nominated_pods.positions]
-            )
+            nominated_rows = self.hypothetical_rows(pre_filter_phase, rows.cluster, rows.index[positions])
         self._add_nominated_pods(pre_filter_phase, nominated_rows, nominated_pods)
-        nominated_filters = self.run_filter_plugins(pod, pre_filter_phase, nominated_rows)
-        rejected_positions = np.flatnonzero(nominated_filters.codes)
-        return (
-            NominatedPodRejections(
-                nominated_pods.positions[rejected_positions],
-                nominated_filters,
-                rejected_positions,
-                nominated_pods.pods,
-            )
-            if len(rejected_positions)
-            else None
-        )
+        filters = self.run_filter_plugins(pod, pre_filter_phase, nominated_rows)
+        if not len(rejected := np.flatnonzero(filters.codes)):
+            return None
+        return NominatedPodRejections(positions[rejected], filters, rejected, nominated_pods.pods)
 
     def append_rows_with_nominated_pods(
         self, pod: PodRecord, pre_filter_phase: PreFilterPhase, rows: HypotheticalRows

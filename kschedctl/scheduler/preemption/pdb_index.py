@@ -37,15 +37,12 @@ class PdbIndex:
     @classmethod
     def for_cluster(cls, cluster: ClusterState, *, empty_matches: bool = False) -> PdbIndex:
         """Return the up-to-date index. Empty selectors and pods without labels match only with `empty_matches`."""
-        index_holder = cluster.extension(_PdbIndexHolder, _PdbIndexHolder)
-        if (
-            index_holder.index is None
-            or index_holder.index._objects is not cluster.objects
-            or index_holder.index._empty_matches != empty_matches
-        ):
-            index_holder.index = cls(cluster, empty_matches=empty_matches)
-        index_holder.index._index_new_groups()
-        return index_holder.index
+        holder = cluster.extension(_PdbIndexHolder, _PdbIndexHolder)
+        index = holder.index
+        if index is None or index._objects is not cluster.objects or index._empty_matches != empty_matches:
+            index = holder.index = cls(cluster, empty_matches=empty_matches)
+        index._index_new_groups()
+        return index
 
     def matching_pdbs(self, group: int) -> list[int]:
         """Return the ascending indices of the PDBs that select a label group. Do not modify the result."""

@@ -51,11 +51,8 @@ class ClaimUsers:
             # Upstream's IsMultiAttachAllowed reads the modes of the PersistentVolume, which may exceed the PVC's.
             volume = cluster.objects.find(PersistentVolume, claim.spec.volume_name)
             access_modes = (volume and volume.spec.access_modes) or claim.spec.access_modes
-            if (
-                _READ_WRITE_ONCE not in access_modes
-                or _SHARED_ACCESS_MODES & set(access_modes)
-                or requires_attachment(cluster, *claim_key) is False
-            ):
+            is_exclusive = _READ_WRITE_ONCE in access_modes and not _SHARED_ACCESS_MODES & set(access_modes)
+            if not is_exclusive or requires_attachment(cluster, *claim_key) is False:
                 continue
             for row, other_pod_id in self._first_pod_by_node.get(claim_key, {}).items():
                 if row != node:

@@ -26,12 +26,10 @@ def claim_awaiting_scheduler(cluster: ClusterState, pod: PodRecord) -> str:
 def _is_bound_otherwise(cluster: ClusterState, claim: PersistentVolumeClaim) -> bool:
     """Return whether a volume is reserved for a PVC, or a pod that the scheduler sees uses it too."""
     references = (volume.spec.claim_ref for volume in cluster.objects.all(PersistentVolume).values())
-    return any(ref and (ref.namespace, ref.name) == (claim.namespace, claim.name) for ref in references) or any(
-        other_pod.namespace == claim.namespace
-        and not other_pod.pod.node_name
-        and claim.name in _claim_names(other_pod)
-        for other_pod in cluster.pods.records
-    )
+    if any(ref and (ref.namespace, ref.name) == (claim.namespace, claim.name) for ref in references):
+        return True
+    unbound_pods = (pod for pod in cluster.pods.records if pod.namespace == claim.namespace and not pod.pod.node_name)
+    return any(claim.name in _claim_names(pod) for pod in unbound_pods)
 
 
 def _claim_names(pod: PodRecord) -> Iterator[str]:

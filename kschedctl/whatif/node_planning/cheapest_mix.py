@@ -118,9 +118,8 @@ class _MixSearch:
         self._headroom_changes = [ReserveHeadroom(requirements.headroom)] if requirements.headroom else []
         # A question may remove the nodes that the types copy.
         removals = (RemoveNode, FailDomain, Delete) if requirements.questions else ()
-        sample_spec = replace(
-            requirements.spec, changes=[c for c in requirements.spec.changes if not isinstance(c, removals)]
-        )
+        kept_changes = [change for change in requirements.spec.changes if not isinstance(change, removals)]
+        sample_spec = replace(requirements.spec, changes=kept_changes)
         self._sample_cluster = SampleCluster(
             base_session, options, sample_spec, requirements.node_types, self._headroom_changes
         )
@@ -150,13 +149,10 @@ class _MixSearch:
         # A hook frees its resources when it ends, so it does not raise the lower bound.
         release = Release(requirements.spec.manifests, base_session.objects)
         run_once_workloads = {workload_key(obj) for step in release.steps for obj in step.finishing}
-        long_running_mask = class_fits_somewhere & np.array(
-            [tracked_pods[0].workload not in run_once_workloads for tracked_pods in pods_by_class], bool
-        )
+        is_long_running = np.array([pods[0].workload not in run_once_workloads for pods in pods_by_class], bool)
+        long_running_mask = class_fits_somewhere & is_long_running
         self._full_problem = packing_problem.restrict_to(long_running_mask)
-        self._long_running_pods = [
-            tracked_pod for index in np.flatnonzero(long_running_mask) for tracked_pod in pods_by_class[index]
-        ]
+        self._long_running_pods = [pod for index in np.flatnonzero(long_running_mask) for pod in pods_by_class[index]]
         self._autoscales = base_session.autoscaling.enabled
         if self._autoscales:  # the relaxation does not know their nodes, so it rules nothing out
             self._required_coverage: Floats = np.zeros((0, len(zones)))
@@ -167,9 +163,8 @@ class _MixSearch:
             self._required_coverage = self._full_problem.coverage()
         self._limits = _fewest_types(packing_problem) if requirements.questions else packing_problem.limit
         self._flat_price = float(packing_problem.price[0]) if len(set(packing_problem.price)) == 1 else 0.0
-        self._price_by_column = packing_problem.price + self._flat_price * _SIZE_TIE_BREAK * self._node_size_ranks(
-            packing_problem.room
-        )
+        size_ranks = self._node_size_ranks(packing_problem.room)
+        self._price_by_column = packing_problem.price + self._flat_price * _SIZE_TIE_BREAK * size_ranks
 
     def _key(self, tracked_pod: TrackedPod) -> object:
         """Identify a pod across trials. In a drain or a failure, which replica is left over depends on the mix."""
@@ -201,12 +196,10 @@ class _MixSearch:
         simulation_result = self._best_simulation
         cost = float(self._full_problem.price @ self._best_mix)
         has_unplaceable_pods = any(self._key(pod) in self._unplaceable_keys for pod in trial.unscheduled)
-        if (
-            not search_finished
-            and (lower_bounds or self._autoscales)
-            and not (has_unplaceable_pods or self._requirements.questions)
-            and not self._is_solved
-        ):
+        may_have_plan = (lower_bounds or self._autoscales) and not (
+            has_unplaceable_pods or self._requirements.questions
+        )
+        if not search_finished and may_have_plan and not self._is_solved:
             trials_text = plural(len(self._trials_by_mix), "trial")
             raise UsageError(
                 f"the search stopped after {trials_text} without a plan, but one may exist",
@@ -301,36 +294,29 @@ class _MixSearch:
     def _larger_mixes(self, node_mix: Ints, demand_factor: int) -> Iterator[Ints]:
         """Yield ever more generous additions for the pods that a mix leaves unscheduled."""
         mix_trial = self._cached_trial(node_mix)
-        packing_problem = self._packing_problem(
-            [tracked_pod for tracked_pod in mix_trial.worst_case_unscheduled if not tracked_pod.blocked_by_quota]
-        )
-        packing_problem = replace(packing_problem, count=packing_problem.count * demand_factor)
+        unscheduled = mix_trial.worst_case_unscheduled
+        problem = self._packing_problem([pod for pod in unscheduled if not pod.blocked_by_quota])
+        problem = replace(problem, count=problem.count * demand_factor)
         avoided_zones = np.flatnonzero(np.isin(self._zone_names, mix_trial.failed)).tolist()
-        yield mix_proposals.add_covering_nodes(packing_problem, node_mix, self._zone_by_column, avoided_zones)
+        yield mix_proposals.add_covering_nodes(problem, node_mix, self._zone_by_column, avoided_zones)
         # Inter-pod constraints may need a particular zone, or new nodes in all zones at once.
         zone_numbers, all_zones_mix = range(len(self._zone_names)), node_mix
         for zone in zone_numbers:
-            all_zones_mix = mix_proposals.add_covering_nodes(
-                packing_problem, all_zones_mix, self._zone_by_column, [z for z in zone_numbers if z != zone]
-            )
+            other_zones = [other for other in zone_numbers if other != zone]
+            all_zones_mix = mix_proposals.add_covering_nodes(problem, all_zones_mix, self._zone_by_column, other_zones)
         yield all_zones_mix
-        yield all_zones_mix + np.minimum(
-            all_zones_mix, mix_proposals.remaining_node_allowance(packing_problem, all_zones_mix) // len(zone_numbers)
-        )
+        allowance_per_zone = mix_proposals.remaining_node_allowance(problem, all_zones_mix) // len(zone_numbers)
+        yield all_zones_mix + np.minimum(all_zones_mix, allowance_per_zone)
         # Or they need a label that only some types have. Try the largest node of each kind.
-        pod_specs_json = msgspec.json.encode(
-            [tracked_pod.pod.spec for tracked_pod in mix_trial.worst_case_unscheduled]
-        ).decode()
-        label_keys = {key for node in self._sample_cluster.nodes for key in node.metadata.labels}
-        referenced_labels = {key for key in label_keys if f'"{key}"' in pod_specs_json}
-        column_by_kind, available_counts = ({}, mix_proposals.remaining_node_allowance(packing_problem, node_mix))
-        for column in np.lexsort((-self._price_by_column, packing_problem.most.sum(axis=0))):
-            if available_counts[column] and (mix_trial.blocker or packing_problem.most[:, column].any()):
+        pod_specs_json = msgspec.json.encode([pod.pod.spec for pod in unscheduled]).decode()
+        label_keys = {key for node in self._sample_cluster.nodes for key in node.metadata.labels} - {HOSTNAME}
+        referenced_labels = sorted(key for key in label_keys if f'"{key}"' in pod_specs_json)
+        column_by_kind, available_counts = ({}, mix_proposals.remaining_node_allowance(problem, node_mix))
+        for column in np.lexsort((-self._price_by_column, problem.most.sum(axis=0))):
+            if available_counts[column] and (mix_trial.blocker or problem.most[:, column].any()):
                 labels = self._sample_cluster.nodes[column].metadata.labels
-                column_by_kind[
-                    self._zone_by_column[column], *map(labels.get, sorted(referenced_labels - {HOSTNAME}))
-                ] = column
-        for extra_node_count in (1, max(len(mix_trial.worst_case_unscheduled), 4)):
+                column_by_kind[self._zone_by_column[column], *map(labels.get, referenced_labels)] = column
+        for extra_node_count in (1, max(len(unscheduled), 4)):
             for column in column_by_kind.values():
                 yield node_mix + min(extra_node_count, available_counts[column]) * (np.arange(len(node_mix)) == column)
 
@@ -342,22 +328,16 @@ class _MixSearch:
             and self._price_by_column @ self._best_mix > cost_bound + _TOLERANCE
         ):
             trials_before, cost = len(self._trials_by_mix), self._variable_cost
-            for saving_fraction in _SAVING_TARGETS:
-                while (
-                    self._try_next_mix(self._cheaper_mixes(saving_fraction)) and saving_fraction >= _SAVING_TARGETS[1]
-                ):
+            for saving in _SAVING_TARGETS:
+                while self._try_next_mix(self._cheaper_mixes(saving)) and saving >= _SAVING_TARGETS[1]:
                     pass
             if self._variable_cost < cost * (1 - _MIN_GAIN):
                 last_gain_trial = len(self._trials_by_mix)
 
     def _follow_forecast(self, cost_bound: float) -> bool:
         """Simulate the mixes that the forecast favors, and return whether it proved reliable."""
-        if (
-            not self._long_running_pods
-            or self._requirements.survive_nodes
-            or self._requirements.survive_zones
-            or self._autoscales
-        ):
+        must_survive = self._requirements.survive_nodes or self._requirements.survive_zones
+        if not self._long_running_pods or must_survive or self._autoscales:
             return False
         evolutionary_search = EvolutionarySearch(
             self._sample_cluster.build_forecast(self._long_running_pods),

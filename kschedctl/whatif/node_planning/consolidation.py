@@ -55,19 +55,12 @@ class NodeTypeMatcher:
     """
 
     def __init__(self, node_types: Sequence[NodeType], api_state: ApiState) -> None:
-        templates = (
-            (node_type, find_nodes(api_state, node_type.like)[0] if node_type.like else node_type.template)
-            for node_type in node_types
-        )
-        self._known_types = [
-            (
-                node_type,
-                {node_type.name, template.metadata.first_label(INSTANCE_TYPE_LABELS)} - {None},
-                _priced_resources(template),
-            )
-            for node_type, template in templates
-            if template is not None
-        ]
+        self._known_types = []
+        for node_type in node_types:
+            template = find_nodes(api_state, node_type.like)[0] if node_type.like else node_type.template
+            if template is not None:
+                names = {node_type.name, template.metadata.first_label(INSTANCE_TYPE_LABELS)} - {None}
+                self._known_types.append((node_type, names, _priced_resources(template)))
 
     def match(self, node: Node) -> NodeType | None:
         """Return a node's type, or None if no type matches."""
@@ -208,10 +201,8 @@ def consolidate(
     nodes = {node.name: node for node in api_state.nodes}  # before headroom is subtracted
     matcher = NodeTypeMatcher(requirements.shapes, api_state)
     node_types = {name: matcher.match(node) for name, node in nodes.items()}
-    price_by_node = {
-        name: node_type.price if node_type else float(not requirements.shapes)
-        for name, node_type in node_types.items()
-    }
+    default_price = float(not requirements.shapes)
+    price_by_node = {name: node_type.price if node_type else default_price for name, node_type in node_types.items()}
     unpriced_nodes = {name for name, node_type in node_types.items() if requirements.shapes and node_type is None}
     unscheduled_pods = initial_simulation.simulator.newly_unscheduled
     fatal_failure = next(requirements.survival.fatal_failures(initial_simulation.simulator), None)
@@ -270,19 +261,15 @@ def consolidate(
 
 def _first_undrainable_node(drain_result: DrainSimulation, failure_tolerance: FailureTolerance) -> str | None:
     """Return the first node whose drain fails. If none does, delete the nodes and check that failures are survived."""
-    undrainable_nodes = {pod.node for pod in (*drain_result.unmanaged_pods, *drain_result.pdb_blocked_pods)} | {
-        returning_pod.running_on for returning_pod in drain_result.returning_pods
-    }
+    undrainable_nodes = {pod.node for pod in (*drain_result.unmanaged_pods, *drain_result.pdb_blocked_pods)}
+    undrainable_nodes |= {pod.running_on for pod in drain_result.returning_pods}
     for node_name, unscheduled_pods in zip(drain_result.nodes, drain_result.unscheduled_per_batch, strict=True):
         if unscheduled_pods or node_name in undrainable_nodes:
             return node_name
     for node_name in drain_result.nodes:
         RemoveNode(node_name).apply(drain_result.api_state)
-    return (
-        drain_result.nodes[-1]
-        if not drain_result.succeeds or next(failure_tolerance.fatal_failures(drain_result.simulator), None)
-        else None
-    )
+    has_failed = not drain_result.succeeds or next(failure_tolerance.fatal_failures(drain_result.simulator), None)
+    return drain_result.nodes[-1] if has_failed else None
 
 
 def _utilization_without_headroom(session: Session, api_state: ApiState) -> Utilization:

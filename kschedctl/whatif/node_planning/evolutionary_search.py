@@ -46,17 +46,11 @@ class EvolutionarySearch:
         self._zone_by_column: list[int] = zones.tolist()
         self._node_type_by_column: list[int] = problem.shape.tolist()
         self._price_by_column: list[float] = np.maximum(problem.price, _EPSILON).tolist()
-        self._column_by_type_and_zone = {
-            type_and_zone: column
-            for column, type_and_zone in enumerate(zip(self._node_type_by_column, self._zone_by_column, strict=True))
-        }
+        types_and_zones = zip(self._node_type_by_column, self._zone_by_column, strict=True)
+        self._column_by_type_and_zone = {key: column for column, key in enumerate(types_and_zones)}
         fits_any_pod = problem.most.any(axis=0)
-        columns = np.concatenate(
-            [
-                problem.undominated_columns(np.flatnonzero(fits_any_pod & (zones == zone_index)))
-                for zone_index in np.unique(zones)
-            ]
-        )
+        columns_by_zone = [np.flatnonzero(fits_any_pod & (zones == zone)) for zone in np.unique(zones)]
+        columns = np.concatenate([problem.undominated_columns(zone_columns) for zone_columns in columns_by_zone])
         self._candidate_columns: list[int] = columns.tolist()
         # Draw types by their rank in capacity for the price.
         capacity_per_price = problem.coverage().clip(0, 1).sum(axis=0) / self._price_by_column
@@ -94,20 +88,15 @@ class EvolutionarySearch:
         if not finalist_mixes:
             return []
         # Among thousands of mixes, some work only because ties fell their way.
-        pending_counts = self._forecast.estimate_pending(
-            _pad_mixes(finalist_mixes * _RECHECK_COUNT), self._tie_break_rng
-        ).reshape(_RECHECK_COUNT, -1)
+        padded_mixes = _pad_mixes(finalist_mixes * _RECHECK_COUNT)
+        pending_counts = self._forecast.estimate_pending(padded_mixes, self._tie_break_rng).reshape(_RECHECK_COUNT, -1)
         expected_savings = {}
-        for node_columns, rechecked_pending in zip(finalist_mixes, pending_counts.T, strict=True):
-            self._cost_and_pending_by_mix[node_columns] = (self._cost(node_columns), float(rechecked_pending.mean()))
+        for mix, rechecked_pending in zip(finalist_mixes, pending_counts.T, strict=True):
+            self._cost_and_pending_by_mix[mix] = (self._cost(mix), float(rechecked_pending.mean()))
             if not rechecked_pending.all():
-                expected_savings[node_columns] = (max_cost - self._cost(node_columns)) * (
-                    rechecked_pending == 0
-                ).mean()
-        return [
-            np.bincount(mix_columns, minlength=len(best_mix))
-            for mix_columns in sorted(expected_savings, key=lambda mix_columns: -expected_savings[mix_columns])
-        ]
+                expected_savings[mix] = (max_cost - self._cost(mix)) * (rechecked_pending == 0).mean()
+        ranked_mixes = sorted(expected_savings, key=lambda mix: -expected_savings[mix])
+        return [np.bincount(mix, minlength=len(best_mix)) for mix in ranked_mixes]
 
     def _breed(self, population_size: int) -> None:
         known_mixes = list(self._cost_and_pending_by_mix)

@@ -73,18 +73,14 @@ class PackingProblem(Struct, frozen=True):
         for columns in {row.tobytes(): row for row in (*class_fits_column, class_fits_column.any(axis=0))}.values():
             confined_classes = ~class_fits_column[:, ~columns].any(axis=1)
             class_requests = self.request[confined_classes]
-            requests_on_existing = fits_on_existing[confined_classes] @ class_requests
-            demand_rows.append(
-                self.count[confined_classes] @ class_requests
-                - (requests_on_existing if self.evictable else np.minimum(requests_on_existing, self.free))
-            )
+            on_existing = fits_on_existing[confined_classes] @ class_requests
+            on_existing = on_existing if self.evictable else np.minimum(on_existing, self.free)
+            demand_rows.append(self.count[confined_classes] @ class_requests - on_existing)
             usable_capacity = np.minimum(self.room, max_pods_per_node[confined_classes].T @ class_requests)
             # Once a resource that every pod needs is used up, the rest of the others is stranded.
             for scarce_resource in np.flatnonzero(class_requests.all(axis=0)):
-                max_request_ratio = (class_requests / class_requests[:, [scarce_resource]]).max(axis=0, initial=0)
-                usable_capacity = np.minimum(
-                    usable_capacity, usable_capacity[:, [scarce_resource]] * max_request_ratio
-                )
+                max_ratio = (class_requests / class_requests[:, [scarce_resource]]).max(axis=0, initial=0)
+                usable_capacity = np.minimum(usable_capacity, usable_capacity[:, [scarce_resource]] * max_ratio)
             supply_rows.append(usable_capacity.T)
         required_amounts = np.concatenate(demand_rows)
         return np.asarray(np.vstack(supply_rows)[required_amounts > 0] / required_amounts[required_amounts > 0, None])

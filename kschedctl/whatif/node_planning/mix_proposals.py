@@ -118,9 +118,8 @@ def cheaper_mixes(
     for reduced_mix in chain.from_iterable(map(_mixes_with_fewer_nodes, base_mixes)):
         if problem.price @ reduced_mix > max_cost:
             continue
-        node_counts = np.minimum(
-            (max_cost - problem.price @ reduced_mix) // price, remaining_node_allowance(problem, reduced_mix)[columns]
-        )
+        affordable_counts = (max_cost - problem.price @ reduced_mix) // price
+        node_counts = np.minimum(affordable_counts, remaining_node_allowance(problem, reduced_mix)[columns])
         node_counts = np.minimum(node_counts, problem.count.sum())
         coverage, supply, cost_share_by_zone = (
             (rows @ reduced_mix)[:, None] + rows[:, columns] * node_counts
@@ -128,10 +127,8 @@ def cheaper_mixes(
         )
         crowding = np.linalg.norm(1 / np.maximum(supply, 0.1), _CROWDING_NORM, axis=0)
         zone_capacity_lost = np.maximum((zone_shares @ base_mixes[0])[:, None] - cost_share_by_zone, 0).sum(axis=0)
-        untested_fraction = (node_counts * price + problem.price @ np.maximum(reduced_mix - base_mixes[0], 0)) / max(
-            max_cost, _EPSILON
-        )
-        proposal_risk = crowding + _CHANGE_RISK * (zone_capacity_lost + untested_fraction)
+        untested_cost = node_counts * price + problem.price @ np.maximum(reduced_mix - base_mixes[0], 0)
+        proposal_risk = crowding + _CHANGE_RISK * (zone_capacity_lost + untested_cost / max(max_cost, _EPSILON))
         ranked_proposals += [
             (proposal_risk[i], reduced_mix, columns[i], int(node_counts[i]))
             for i in np.flatnonzero(meets_requirements(coverage))
@@ -156,9 +153,8 @@ def zone_shifted_mixes(problem: PackingProblem, node_mix: Ints, zone_by_column: 
     for source_columns in (np.array(used_columns[:1]), *whole_zones):
         shifted_mix = node_mix.copy()
         for source_column in source_columns:
-            target_columns = np.flatnonzero(
-                (problem.shape == problem.shape[source_column]) & (zone_by_column != zone_by_column[source_column])
-            )
+            is_same_type = problem.shape == problem.shape[source_column]
+            target_columns = np.flatnonzero(is_same_type & (zone_by_column != zone_by_column[source_column]))
             shifted_mix[source_column] -= 1
             shifted_mix[min(target_columns, key=lambda column: int(shifted_mix[column]), default=source_column)] += 1
         yield shifted_mix
@@ -168,12 +164,10 @@ def _mixes_with_fewer_nodes(node_mix: Ints) -> Iterator[Ints]:
     """Yield a mix without some nodes of one column, one node each of two columns, or a share of all nodes."""
     used_columns = np.flatnonzero(node_mix).tolist()
     removal_options = [
-        [column_index] * removal_count
-        for column_index in used_columns
-        for removal_count in sorted(
-            {1, 2, 3, 4, node_mix[column_index] // 4, node_mix[column_index] // 2, node_mix[column_index]}
-        )
-        if 0 < removal_count <= node_mix[column_index]
+        [column] * count
+        for column in used_columns
+        for count in sorted({1, 2, 3, 4, node_mix[column] // 4, node_mix[column] // 2, node_mix[column]})
+        if 0 < count <= node_mix[column]
     ]
     for removed_columns in (*removal_options, *list(combinations(used_columns, 2))[:_MAX_PAIRS]):
         yield node_mix - np.bincount(removed_columns, minlength=len(node_mix))

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-import numpy as np
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -64,10 +63,9 @@ class MixSimulator:
         """Add the nodes of a mix, and return which pods still lack one."""
         requirements, columns = self._requirements, self._columns
         additions = [
-            requirements.node_types[columns[index].node_type_index].add_nodes_change(
-                columns[index].zone, int(node_mix[index])
-            )
-            for index in np.flatnonzero(node_mix).tolist()
+            requirements.node_types[column.node_type_index].add_nodes_change(column.zone, count)
+            for column, count in zip(columns, node_mix.tolist(), strict=True)
+            if count
         ]
         if requirements.questions:
             return self._ask_questions(additions)
@@ -77,16 +75,11 @@ class MixSimulator:
         result = next(iter(known_results), None) or simulate(
             self._base_session, self._options, spec, inspector=make_inspector
         )
-        tracked_pods = [
-            pod
-            for pod in filter(requirements.must_schedule, result.tasks)
-            if not (spec.ignore_pending and pod.was_pending)
-        ]
+        required_pods = filter(requirements.must_schedule, result.tasks)
+        tracked_pods = [pod for pod in required_pods if not (spec.ignore_pending and pod.was_pending)]
         pods = [pod for pod in tracked_pods if not is_daemon_set_pod(pod.pod)]
-        other_node_names = {
-            *self._base_session.cluster.nodes.names,
-            *(autoscaled_node.node.name for autoscaled_node in result.api_state.scale_up.nodes),
-        }
+        autoscaled_names = (new_node.node.name for new_node in result.api_state.scale_up.nodes)
+        other_node_names = {*self._base_session.cluster.nodes.names, *autoscaled_names}
         pods_for_new_nodes = [pod for pod in pods if pod.node not in other_node_names]
         trial_with = partial(MixTrial, pods, pods_for_new_nodes)
         if unscheduled := [pod for pod in tracked_pods if not pod.placed]:

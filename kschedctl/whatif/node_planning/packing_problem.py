@@ -224,11 +224,8 @@ class SampleCluster:
     def _reclaimable_capacity(self, class_samples: Sequence[PodRecord]) -> tuple[Floats, Floats, list[PodRecord]]:
         """Return each node's free and preemptible capacity, and one possible victim of each template."""
         cluster = self._cluster
-        preemptors = (
-            record
-            for record in (*class_samples, *self._session.pending())
-            if record.pod.spec.preemption_policy != "Never"
-        )
+        records = (*class_samples, *self._session.pending())
+        preemptors = (record for record in records if record.pod.spec.preemption_policy != "Never")
         highest_priority = max((record.priority for record in preemptors), default=-(2**31))
         free_capacity = free_capacity_per_node(cluster)
         preemptible_capacity, victims = np.zeros_like(free_capacity), dict[int, PodRecord]()

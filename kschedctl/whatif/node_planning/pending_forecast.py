@@ -148,9 +148,7 @@ class PendingPodForecast(Struct, frozen=True):
         pods_on_node, pods_in_zone = np.zeros((2, *nodes.shape), np.float32)
         pod_counts_by_key = {HOSTNAME: pods_on_node, ZONE: pods_in_zone}
         exclusion_penalty = ~allowed_nodes * np.float32(_EXCLUSION_PENALTY)
-        usable_zone_counts = sum(
-            ((zone == index) & (free_pod_slots > 0)).any(axis=0) for index in np.unique(self.zone)
-        )
+        usable_zone_counts = sum(((zone == each) & (free_pod_slots > 0)).any(axis=0) for each in np.unique(self.zone))
         has_topology_label = {HOSTNAME: allowed_nodes, ZONE: zone > 0}
         soft_spread_offsets = {
             key: has_topology_label[key] * np.float32(skew - 1)
@@ -161,9 +159,8 @@ class PendingPodForecast(Struct, frozen=True):
             feasible_nodes = pods_on_node < slots_with_preemption
             for key in preferences.required_max_skew.keys() & pod_counts_by_key:
                 counts = pod_counts_by_key[key]
-                feasible_nodes &= (
-                    counts < (counts + exclusion_penalty).min(axis=0) + preferences.required_max_skew[key]
-                )
+                min_count = (counts + exclusion_penalty).min(axis=0)
+                feasible_nodes &= counts < min_count + preferences.required_max_skew[key]
             if batch.can_preempt:
                 fits_without_preemption = feasible_nodes & (pods_on_node < free_pod_slots)
                 feasible_nodes &= fits_without_preemption | ~fits_without_preemption.any(axis=0)
@@ -171,16 +168,13 @@ class PendingPodForecast(Struct, frozen=True):
             adjusted_scores = node_scores - rejection_penalty
             if soft_spread_offsets:
                 domain_counts = {HOSTNAME: feasible_nodes.sum(axis=0), ZONE: usable_zone_counts}
-                spread_penalty = np.rint(
-                    sum(
-                        pod_counts_by_key[key] * np.log(domain_counts[key] + 2).astype(np.float32)
-                        + soft_spread_offsets[key]
-                        for key in soft_spread_offsets
-                    )
+                spread_scores = (
+                    pod_counts_by_key[key] * np.log(domain_counts[key] + 2).astype(np.float32) + offset
+                    for key, offset in soft_spread_offsets.items()
                 )
-                adjusted_scores -= spread_penalty * (
-                    100 * preferences.spread_weight / (spread_penalty - rejection_penalty).max(axis=0, initial=1)
-                )
+                spread_penalty = np.rint(sum(spread_scores))
+                max_penalty = (spread_penalty - rejection_penalty).max(axis=0, initial=1)
+                adjusted_scores -= spread_penalty * (100 * preferences.spread_weight / max_penalty)
             chosen = adjusted_scores.argmax(axis=0), mix_indexes
             pods_on_node[chosen] += feasible_nodes[chosen]
             pods_in_zone += (zone == zone[chosen]) & (feasible_nodes[chosen] & has_topology_label[ZONE][chosen])

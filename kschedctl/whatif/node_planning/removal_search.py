@@ -271,12 +271,10 @@ class RemovalSearch:
             for _, restored_node, node_name in swap_candidates:
                 if not self.has_trials_left:
                     return nodes
-                other_removed = [node for node in nodes if node != restored_node]
-                if not self._has_capacity_without([node_name, *other_removed]):
+                swapped = [node_name, *(node for node in nodes if node != restored_node)]
+                if not self._has_capacity_without(swapped):
                     continue
-                better_removal_set = self._better_removal_set(
-                    nodes, self._remove_in_order([node_name, *other_removed], [node_name, *other_removed])
-                )
+                better_removal_set = self._better_removal_set(nodes, self._remove_in_order(swapped, swapped))
                 if better_removal_set is not nodes:
                     nodes = sorted(better_removal_set, key=self._removal_order)
                     break

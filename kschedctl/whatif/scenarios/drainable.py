@@ -153,9 +153,8 @@ def _blockers(drain_result: DrainSimulation, pdbs: Mapping[str, PodDisruptionBud
     for pods, covering_pdbs in overlapping_pdbs.items():
         names = format_names([pdb.pdb_name for pdb in covering_pdbs], _MAX_NAMES)
         message = f"the Eviction API rejects {format_names(pods, _MAX_NAMES)}, selected by more than one PDB ({names})"
-        yield _DrainBlocker(
-            message, workload_by_pod[pods[0]], pdbs.get(covering_pdbs[0].pdb_name), amounts={f"PDBs {names}": 1}
-        )
+        first_pdb = pdbs.get(covering_pdbs[0].pdb_name)
+        yield _DrainBlocker(message, workload_by_pod[pods[0]], first_pdb, amounts={f"PDBs {names}": 1})
     pending_by_reason: dict[tuple[WorkloadKey, str], list[TrackedPod]] = {}
     for tracked_pod in drain_result.unscheduled:
         pending_by_reason.setdefault((tracked_pod.workload, tracked_pod.cause), []).append(tracked_pod)

@@ -21,11 +21,10 @@ _Headroom = tuple[Mapping[str, float], tuple[PoolHeadroom, ...]]
 
 def _usage(expectation: PoolHeadroom, simulation_result: SimulationResult) -> ResourceUsage | None:
     api_state = simulation_result.api_state
-    nodes = (
-        find_nodes(api_state, expectation.nodes)
-        if expectation.nodes
-        else filterfalse(is_tainted_control_plane, api_state.nodes)
-    )
+    if expectation.nodes:
+        nodes = find_nodes(api_state, expectation.nodes)
+    else:
+        nodes = list(filterfalse(is_tainted_control_plane, api_state.nodes))
     return simulation_result.utilization_after.total({node.name for node in nodes}).get(expectation.resource)
 
 

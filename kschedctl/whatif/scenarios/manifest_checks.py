@@ -30,25 +30,19 @@ def check_api_versions_served(manifest_set: ManifestSet) -> ExpectationResult:
 
 
 def _api_version_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
-    for skipped_object in manifest_set.skipped_objects:
-        if (removed_version := REMOVED_VERSIONS.get((skipped_object.api_version, skipped_object.kind))) is not None:
+    for skipped in manifest_set.skipped_objects:
+        api_version, kind_name = skipped.api_version, skipped.kind
+        if (removed_version := REMOVED_VERSIONS.get((api_version, kind_name))) is not None:
             replacement_text = f": use {removed_version.replacement}" if removed_version.replacement else ""
             problem_text = f"was removed in Kubernetes {removed_version.removed_in}{replacement_text}"
-        elif is_upstream_group(skipped_object.api_version) and (
-            kind := kind_of(skipped_object.api_version, skipped_object.kind)
-        ):
+        elif is_upstream_group(api_version) and (kind := kind_of(api_version, kind_name)):
             problem_text = f"is not supported: use {join_with_or(kind.api_versions)}"
         else:
             continue
-        yield Violation(
-            f"{skipped_object.kind} in version {skipped_object.api_version} {problem_text}",
-            place=skipped_object.place,
-            amounts={
-                f"{skipped_object.api_version} {skipped_object.kind}": manifest_set.skipped_counts.get(
-                    (skipped_object.api_version, skipped_object.kind), 1
-                )
-            },
-        )
+        amounts: dict[str, float] = {
+            f"{api_version} {kind_name}": manifest_set.skipped_counts.get((api_version, kind_name), 1)
+        }
+        yield Violation(f"{kind_name} in version {api_version} {problem_text}", place=skipped.place, amounts=amounts)
 
 
 def _unknown_field_findings(manifest_set: ManifestSet) -> Iterator[Violation]:

@@ -38,9 +38,8 @@ def check_new_nodes(
     violations = []
     uses_karpenter = any(new_node.autoscaler is AutoscalerName.KARPENTER for new_node in new_nodes)
     if uses_karpenter and result.api_state.autoscaling.instance_types is None:
-        add_assumptions(
-            ["maxNewNodes assumes the instance types of existing nodes; set instanceTypes or --instance-types"]
-        )
+        assumption = "maxNewNodes assumes the instance types of existing nodes; set instanceTypes or --instance-types"
+        add_assumptions([assumption])
     if len(new_nodes) > max_new_nodes:
         node_count_by_pool = Counter(pool_title(new_node.autoscaler, new_node.pool) for new_node in new_nodes)
         pools_text = format_names([f"{node_count} in {pool}" for pool, node_count in node_count_by_pool.items()])

@@ -66,12 +66,8 @@ def _check_spread(expectation_index: int, expectation: SpreadExpectation, contex
         )
         violations.append(violation(violation_text, {"skew": skew}))
     used_domains = sum(pod_count > 0 for pod_count in pod_count_by_domain.values())
-    if (
-        domain_by_node
-        and not no_pod_findings
-        and expectation.min_domains is not None
-        and used_domains < expectation.min_domains
-    ):
+    min_domains = expectation.min_domains
+    if domain_by_node and not no_pod_findings and min_domains is not None and used_domains < min_domains:
         violation_text = (
             f"{workload_key} spans {plural(used_domains, 'domain')} of {expectation.topology_key}, "
             f"expected {expectation.min_domains} ({placement_text})"

@@ -125,16 +125,14 @@ def _preemption_step(workload: WorkloadKey | None, node_names: set[str], context
     new_pods = [pod for pod in state.pods_on(node_names) if state.workload_of(pod) == workload]
     limits = []
     for resource in (CPU, MEMORY):
-        free_amounts = [
-            parse_quantity(node.status.allocatable.get(resource, 0)).nano
-            - sum(
-                _request(pod, resource)
-                for pod in state.original.pods_on([node.name])
-                if state.original.workload_of(pod) != workload
-            )
-            for node in state.original.all(Node)
-            if node.name in node_names
-        ]
+        free_amounts = []
+        for node in state.original.all(Node):
+            if node.name in node_names:
+                others = (
+                    pod for pod in state.original.pods_on([node.name]) if state.original.workload_of(pod) != workload
+                )
+                allocatable = parse_quantity(node.status.allocatable.get(resource, 0)).nano
+                free_amounts.append(allocatable - sum(_request(pod, resource) for pod in others))
         if 0 < (free := min(free_amounts, default=0)) < max((_request(pod, resource) for pod in new_pods), default=0):
             limits.append(f"{format_resource_amount(resource, free // scheduler_unit(resource))} {resource}")
     limit_text = f" to at most {' and '.join(limits)} per pod" if limits else ""
