@@ -9,9 +9,8 @@ from __future__ import annotations
 from typing import TypeAlias
 
 import numpy as np
-import numpy.typing as npt
 
-from kschedctl.scheduler.cache.arrays import Mask
+from kschedctl.scheduler.cache.arrays import Ints, Mask
 
 HostPort: TypeAlias = tuple[str, str, int]
 """`(ip, protocol, port)` with defaults filled in."""
@@ -37,7 +36,7 @@ class UsedPorts:
         self._node_count = node_count
         self._masks_by_port = masks_by_port if masks_by_port is not None else {}
 
-    def take(self, index: npt.NDArray[np.int64]) -> UsedPorts:
+    def take(self, index: Ints) -> UsedPorts:
         """Return a copy for chosen rows, int64 (R,)."""
         selected_port_masks = {
             protocol_and_port: {ip: in_use_mask[index] for ip, in_use_mask in masks_by_ip.items()}
@@ -45,7 +44,7 @@ class UsedPorts:
         }
         return UsedPorts(len(index), selected_port_masks)
 
-    def rearranged(self, rows: npt.NDArray[np.int64]) -> UsedPorts:
+    def rearranged(self, rows: Ints) -> UsedPorts:
         """Return a copy reindexed by `rows`, int64 (M,). An index of -1 gives a row with no ports in use."""
         reindexed_port_masks = {
             protocol_and_port: {ip: np.append(in_use_mask, False)[rows] for ip, in_use_mask in masks_by_ip.items()}

@@ -7,14 +7,13 @@ from copy import copy
 from functools import cached_property
 
 import numpy as np
-import numpy.typing as npt
 from msgspec.structs import replace
 
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.selectors import NodeTerm, Requirement
-from kschedctl.scheduler.cache.arrays import Mask
+from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.cache.images import ImageSpread, ImageTable
 from kschedctl.scheduler.cache.node_labels import LabelColumn, NodeLabels
 from kschedctl.scheduler.cache.node_order import snapshot_order, zone_key
@@ -143,7 +142,7 @@ class NodeTable:
             patched_table._image_sizes = self._retained_image_sizes(patched_table)
         return patched_table
 
-    def rows_differing_from(self, other_table: NodeTable) -> npt.NDArray[np.int64]:
+    def rows_differing_from(self, other_table: NodeTable) -> Ints:
         """Return the rows that differ from `other_table`, int64 (k,). Both must be patches of the same table."""
         rows = sorted(self._patched_nodes.keys() | other_table._patched_nodes.keys())
         return np.array([row for row in rows if self.objects[row] is not other_table.objects[row]], np.int64)
@@ -175,28 +174,28 @@ class NodeTable:
         return len(self.objects)
 
     @property
-    def allocatable(self) -> npt.NDArray[np.int64]:
+    def allocatable(self) -> Ints:
         """int64 (N, resources): millicores for cpu, whole units otherwise."""
         if self._allocatable.shape[1] < len(self._resource_index.names):
             self._allocatable = pad_columns(self._allocatable, len(self._resource_index))
         return self._allocatable
 
     @cached_property
-    def rows(self) -> npt.NDArray[np.int64]:
+    def rows(self) -> Ints:
         """int64 (N,): all rows, read-only."""
         rows = np.arange(self.count)
         rows.flags.writeable = False
         return rows
 
     @cached_property
-    def zones(self) -> npt.NDArray[np.int64]:
+    def zones(self) -> Ints:
         """int64 (N,): each node's zone index, used to order nodes as the scheduler's snapshot does."""
         zone_keys = [zone_key(node.metadata.labels) for node in self.objects]
         index_by_zone = {key: i for i, key in enumerate(dict.fromkeys(zone_keys))}
         return np.fromiter(map(index_by_zone.__getitem__, zone_keys), np.int64, self.count)
 
     @cached_property
-    def taint_lists(self) -> npt.NDArray[np.int64]:
+    def taint_lists(self) -> Ints:
         """int64 (N,): a number that is equal for nodes with the same taints in the same order."""
         numbers: dict[tuple[Taint, ...], int] = {}
         return np.array([numbers.setdefault(node.spec.taints, len(numbers)) for node in self.objects], np.int64)
@@ -257,7 +256,7 @@ def _has_node_with_same_images(table: NodeTable, node: Node) -> bool:
     return table_node is node or table_node.status.images == node.status.images
 
 
-def _taint_counts(nodes: Sequence[Node], taints: Sequence[Taint]) -> npt.NDArray[np.int64]:
+def _taint_counts(nodes: Sequence[Node], taints: Sequence[Taint]) -> Ints:
     column_by_taint = {taint: i for i, taint in enumerate(taints)}
     taint_counts = np.zeros((len(nodes), len(taints)), np.int64)
     for row, node in enumerate(nodes):

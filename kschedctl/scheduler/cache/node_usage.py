@@ -7,8 +7,8 @@ from itertools import chain, pairwise
 from typing import Final
 
 import numpy as np
-import numpy.typing as npt
 
+from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.host_ports import UsedPorts
 from kschedctl.scheduler.cache.pod_classes import saturated_sum
 from kschedctl.scheduler.cache.pod_table import PodTable
@@ -45,7 +45,7 @@ class NodeUsage:
         self.pods: list[list[int]] = [
             pod_ids[start:end].tolist() for start, end in pairwise([0, *end_offsets.tolist()])
         ]
-        self._all_pod_ids: npt.NDArray[np.int64] | None = None
+        self._all_pod_ids: Ints | None = None
         for node in range(node_count) if pods.classes.resources.may_saturate else ():
             self._recount_requests(node)
         self.ports = UsedPorts(node_count)
@@ -54,7 +54,7 @@ class NodeUsage:
             for port in pods.classes[class_index].ports:
                 self.ports.column(port)[node] = True
 
-    def rearranged(self, rows: npt.NDArray[np.int64]) -> NodeUsage:
+    def rearranged(self, rows: Ints) -> NodeUsage:
         """Return a copy reindexed by `rows`, int64 (M,). An index of -1 gives an empty node."""
         rearranged_usage = NodeUsage.__new__(NodeUsage)
         rearranged_usage._pod_table = self._pod_table
@@ -67,14 +67,14 @@ class NodeUsage:
         return rearranged_usage
 
     @property
-    def requested(self) -> npt.NDArray[np.int64]:
+    def requested(self) -> Ints:
         """int64 (N, resources): sums of the pods' requests."""
         resource_count = self._pod_table.classes.resource_count
         if self._requested.shape[1] < resource_count:
             self._requested = pad_columns(self._requested, resource_count)
         return self._requested
 
-    def pod_ids_on(self, rows: npt.NDArray[np.int64]) -> tuple[npt.NDArray[np.int64], npt.NDArray[np.int64]]:
+    def pod_ids_on(self, rows: Ints) -> tuple[Ints, Ints]:
         """Return the concatenated pod ids of `rows`, int64 (k,), and the count per row, int64 (R,).
 
         The list for all rows is cached until a pod is added or removed, to speed up repeated large queries.

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.cache.class_weights import ClassWeights
 from kschedctl.scheduler.cache.pod_class import PodClass
 from kschedctl.scheduler.cache.pod_classes import PodClasses, is_equivalent
@@ -179,7 +178,7 @@ class PodTable:
         return self._class_index[: len(self.records)]
 
     @property
-    def terminating(self) -> npt.NDArray[np.bool_]:
+    def terminating(self) -> Mask:
         """Whether each pod is being deleted, bool (P,)."""
         return self._is_terminating[: len(self.records)]
 

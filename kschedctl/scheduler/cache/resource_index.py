@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 import numpy as np
-import numpy.typing as npt
 
 from kschedctl.objects.go_semantics import wrap_int64
 from kschedctl.objects.pod_requests import is_scalar_resource, to_resource_units, to_saturated_units
 from kschedctl.objects.quantity import Quantity
+from kschedctl.scheduler.cache.arrays import Ints
 
 CPU, MEMORY, EPHEMERAL_STORAGE = 0, 1, 2
 _FIXED_COLUMNS = ("cpu", "memory", "ephemeral-storage")
@@ -62,7 +62,7 @@ class ResourceIndex:
         self.may_saturate = self.saturates
         return wrap_int64(amount)
 
-    def vector(self, amounts: Mapping[str, int]) -> npt.NDArray[np.int64]:
+    def vector(self, amounts: Mapping[str, int]) -> Ints:
         """Convert amounts by name to an int64 (len(self),) vector, dropping ignored resources."""
         column_amounts = [
             (column_index, amount)
@@ -75,7 +75,7 @@ class ResourceIndex:
         return amount_vector
 
 
-def pad_columns(table: npt.NDArray[np.int64], columns: int) -> npt.NDArray[np.int64]:
+def pad_columns(table: Ints, columns: int) -> Ints:
     """Return the table, int64 (rows, c), with zero columns added up to `columns`."""
     missing_columns = columns - table.shape[1]
     return table if missing_columns <= 0 else np.pad(table, ((0, 0), (0, missing_columns)))

@@ -9,9 +9,9 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 
 import numpy as np
-import numpy.typing as npt
 
 from kschedctl.objects.go_semantics import INT64_MAX, INT64_MIN
+from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.pod_table import PodTableCursor
 
 if TYPE_CHECKING:
@@ -30,11 +30,11 @@ class StartTimes:
     def __init__(self, cluster: ClusterState) -> None:
         self._pod_table = cluster.pods
         self._pod_cursor = PodTableCursor(cluster.pods)
-        self._start_time_by_pod: npt.NDArray[np.int64] = np.zeros(0, np.int64)
+        self._start_time_by_pod: Ints = np.zeros(0, np.int64)
         self._status_updates_seen = 0
 
     @property
-    def column(self) -> npt.NDArray[np.int64]:
+    def column(self) -> Ints:
         """int64 (P,): start times in nanoseconds since the Unix epoch, or NO_START for a pod without one."""
         removed_records, added_records = self._pod_cursor.read_changes()
         if removed_records or added_records:
@@ -53,7 +53,7 @@ class StartTimes:
         return self._start_time_by_pod
 
 
-def start_times(cluster: ClusterState, pods: npt.NDArray[np.int64] | Sequence[int]) -> npt.NDArray[np.int64]:
+def start_times(cluster: ClusterState, pods: Ints | Sequence[int]) -> Ints:
     """Return the nanoseconds since 1970 at which pods started, int64 (k,), or NO_START if a pod has no start time."""
     return cluster.extension(StartTimes, StartTimes).column[pods]
 

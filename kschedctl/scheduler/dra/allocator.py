@@ -6,12 +6,11 @@ from collections.abc import Hashable, Iterator, Sequence
 from itertools import chain
 
 import msgspec
-import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 
 from kschedctl.objects.dra import AllocationResult, DeviceClass, ResourceClaim
 from kschedctl.objects.node import Node
+from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.dra.allocation_result import build_allocation_result
 from kschedctl.scheduler.dra.cel import DeviceSelectors
 from kschedctl.scheduler.dra.class_counts import ClassCounts
@@ -129,7 +128,7 @@ class AllocationCycle:
             return AllocatorFailure(error.text, isinstance(error, NodeAllocationError))
         return allocation_outcome
 
-    def row_keys(self, nodes: Sequence[Node]) -> npt.NDArray[np.int64]:
+    def row_keys(self, nodes: Sequence[Node]) -> Ints:
         """Return keys that are equal for equivalent nodes, int64 (N,). See `RowKeys`.
 
         Raises:

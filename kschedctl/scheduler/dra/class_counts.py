@@ -6,12 +6,11 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
 from kschedctl.objects.dra import DeviceClass
 from kschedctl.objects.node import Node, changed_rows
-from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.cache.change_log import LogCursor
 from kschedctl.scheduler.dra.cel import DeviceSelectors
 from kschedctl.scheduler.dra.devices import ParsedDevice, ParsedSlice, PoolId
@@ -94,7 +93,7 @@ class ClassCounts:
         pool: PoolId,
         node_matcher: NodeMatcher,
         devices: Sequence[ParsedDevice],
-        unknown_nodes: npt.NDArray[np.bool_],
+        unknown_nodes: Mask,
     ) -> None:
         """Add devices to the nodes that they serve. On error, mark those nodes in `unknown_nodes`, bool (N,)."""
         try:

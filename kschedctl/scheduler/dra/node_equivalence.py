@@ -10,9 +10,9 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterable, Sequence
 
 import numpy as np
-import numpy.typing as npt
 
 from kschedctl.objects.node import Node, changed_rows
+from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.dra.compatibility_groups import groups_in_use
 from kschedctl.scheduler.dra.counters import available_counters
 from kschedctl.scheduler.dra.devices import Interner, PoolId
@@ -140,7 +140,7 @@ class RowKeys:
             self._key_by_row[row] = self._key(row)
         return True
 
-    def current_keys(self) -> npt.NDArray[np.int64]:
+    def current_keys(self) -> Ints:
         """Return the keys, int64 (N,). A node that must be searched individually has a unique negative key."""
         for name in self._node_keys.affected_nodes(self._change_cursor.read_new()):
             row = self._row_by_name[name]

@@ -7,7 +7,6 @@ from functools import cached_property
 from typing import Any
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
 from kschedctl.scheduler.cache.arrays import Column, Ints, Mask, group_by_values
@@ -123,7 +122,7 @@ class FilterPhase:
         plugin: AnyPlugin,
         verdicts: Verdicts,
         plugin_states: Mapping[str, Any],
-        row_indexes: npt.NDArray[np.int64],
+        row_indexes: Ints,
     ) -> list[tuple[Detail, ...]]:
         """Return details for the rows at `row_indexes`, int64 (k,). A plugin without state has only its error text."""
         if plugin.name in plugin_states:
@@ -263,10 +262,10 @@ class NominatedPodRejections(Struct, frozen=True, dict=True):
         nominated_pods: int64 (depth, rows with rivals), the rivals' ids, padded with -1.
     """
 
-    rows: npt.NDArray[np.int64]
+    rows: Ints
     filters: FilterPhase
-    positions: npt.NDArray[np.int64]
-    nominated_pods: npt.NDArray[np.int64]
+    positions: Ints
+    nominated_pods: Ints
 
     @cached_property
     def position_by_row(self) -> dict[int, int]:

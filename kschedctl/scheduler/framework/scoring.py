@@ -6,12 +6,11 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.upstream_bug import UpstreamBug
-from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.scheduler.framework.plugin import AnyPlugin
@@ -41,7 +40,7 @@ class ScoreColumn(Struct, frozen=True):
     weight: int
     raw: Ints
     normalized: Ints
-    scored: npt.NDArray[np.bool_] | None = None
+    scored: Mask | None = None
 
     @property
     def weighted(self) -> Ints:
@@ -69,7 +68,7 @@ class ScorePhase(Struct, frozen=True):
     @property
     def best_positions(self) -> Ints:
         """Positions of the nodes with the highest total, int64 (T,)."""
-        is_best: npt.NDArray[np.bool_] = self.totals == self.totals[self.totals.argmax()]
+        is_best: Mask = self.totals == self.totals[self.totals.argmax()]
         return is_best.nonzero()[0]
 
     def with_columns(self, score_columns: Sequence[ScoreColumn]) -> ScorePhase:

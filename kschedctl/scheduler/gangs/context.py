@@ -8,10 +8,10 @@ from functools import cached_property, partial
 from typing import Any
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 
 from kschedctl.objects.pod_groups import PodGroup
+from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.pod_group_members import GroupKey, GroupMembers
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -47,7 +47,7 @@ class GroupContext(Struct, frozen=True, eq=False, dict=True):
     cluster: ClusterState
     conditions: Mapping[GroupKey, GroupCondition] = field(default_factory=dict)
     inspect: DecisionInspector | None = None
-    node_ranks: Callable[[], npt.NDArray[np.int64]] | None = None
+    node_ranks: Callable[[], Ints] | None = None
 
     def condition(self, group: PodGroup) -> GroupCondition | None:
         """Return a group's current scheduling condition, from an earlier cycle or from its status."""

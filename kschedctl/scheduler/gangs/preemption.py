@@ -6,10 +6,10 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.pod_group_tree import effective_priority
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.apply_decision import place_pod
@@ -52,7 +52,7 @@ class NodeRanks:
                 self._units_by_row[row].append(unit)
         self._cost_by_row = [self._victim_cost(units) for units in self._units_by_row]
 
-    def __call__(self) -> npt.NDArray[np.int64]:
+    def __call__(self) -> Ints:
         """Return each node's rank, int64 (N,), lowest first. Victims on the nodes of placed members cost nothing."""
         member_rows = {int(self._cluster.pods.node[pod]) for pod in self._cluster.in_flight} - {-1}
         already_at_risk = {unit for row in member_rows for unit in self._units_by_row[row]}

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod_groups import PodGroup
 from kschedctl.objects.pod_requests import pod_requests
-from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_demand import PodDemand
 from kschedctl.scheduler.cache.pod_group_members import GroupMembers, pod_group_key
@@ -117,7 +117,7 @@ class DeviceClaims:
         if self._features.node_allocatable:
             return self._filter_with_node_resources(state, rows)
         status_codes = np.zeros(len(rows), np.uint8)
-        mask_by_reason: dict[Reason, npt.NDArray[np.bool_]] = {}
+        mask_by_reason: dict[Reason, Mask] = {}
 
         def row_reason(row: int) -> str:
             return state.rejection_reason(rows.node(row))
@@ -135,7 +135,7 @@ class DeviceClaims:
     def _filter_with_node_resources(self, state: DeviceClaimState, rows: Rows) -> Verdicts:
         """Filter node by node when devices consume node resources, since that depends on each node's pods."""
         status_codes = np.zeros(len(rows), np.uint8)
-        mask_by_reason: dict[Reason, npt.NDArray[np.bool_]] = {}
+        mask_by_reason: dict[Reason, Mask] = {}
         for row in wanted_rows(np.ones(len(rows), bool), rows.wanted).tolist():
             rejection = self._row_rejection(state, rows, row)
             if rejection is None:
@@ -181,9 +181,7 @@ class DeviceClaims:
         ClusterDevices.for_cluster(cluster).record_undo(apply_deallocation(deallocation, self._claim_tracker(cluster)))
         return True
 
-    def pre_score(
-        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
-    ) -> PreScoreResult[DeviceClaimState]:
+    def pre_score(self, pod: PodRecord, cluster: ClusterState, feasible: Ints) -> PreScoreResult[DeviceClaimState]:
         """Rebuild the PreFilter state. Per-node results come from the cache, which is keyed by claim spec."""
         return PreScoreResult(self.pre_filter(pod, cluster).state)
 
@@ -378,7 +376,7 @@ class DeviceClaims:
         return ClusterDevices.for_cluster(cluster).ledger(self._features)
 
 
-def _verdicts(codes: npt.NDArray[np.uint8], mask_by_reason: Mapping[Reason, npt.NDArray[np.bool_]]) -> Verdicts:
+def _verdicts(codes: npt.NDArray[np.uint8], mask_by_reason: Mapping[Reason, Mask]) -> Verdicts:
     reasons = tuple((mask, reason) for reason, mask in mask_by_reason.items())
     return Verdicts(codes, reasons) if reasons else PASS
 

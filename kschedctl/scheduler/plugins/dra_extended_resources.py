@@ -7,12 +7,11 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 import numpy as np
-import numpy.typing as npt
 from msgspec.structs import replace
 
 from kschedctl.objects.dra import DeviceClass
 from kschedctl.objects.pod_requests import is_extended_resource, is_scalar_resource
-from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.cache.pod_demand import PodDemand
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -71,9 +70,7 @@ class DeviceBackedResources:
             return frozenset(scalar_names)
         return frozenset(name for name in scalar_names if self._is_device_backed(name, cluster))
 
-    def nodes_providing(
-        self, resource: str, allocatable_totals: Ints, cluster: ClusterState, nodes: Ints
-    ) -> npt.NDArray[np.bool_]:
+    def nodes_providing(self, resource: str, allocatable_totals: Ints, cluster: ClusterState, nodes: Ints) -> Mask:
         """Return the nodes that provide a resource through their own allocatable, bool (R,).
 
         `nodes` are their rows and `allocatable_totals` their allocatable amounts, both int64 (R,).
@@ -82,7 +79,7 @@ class DeviceBackedResources:
             return np.asarray(allocatable_totals != 0)
         groups = self._allocatable_cache.groups_for(cluster.nodes.objects, (resource,))
         lists_resource = np.array([resource in allocatable for allocatable in groups.allocatable_by_group], bool)
-        provides_resource: npt.NDArray[np.bool_] = lists_resource[groups.group_by_row[nodes]]
+        provides_resource: Mask = lists_resource[groups.group_by_row[nodes]]
         return provides_resource
 
     def is_provided_by_node(self, resource: str, allocatable: Mapping[str, int]) -> bool:

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-import numpy as np
-import numpy.typing as npt
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
@@ -28,6 +26,7 @@ from kschedctl.objects.pod_requests import (
 )
 from kschedctl.objects.quantity import ZERO
 from kschedctl.objects.units import format_quantity
+from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.dra.node_allocatable import ClaimStatuses
 from kschedctl.scheduler.dra.version_rules import DeviceRules
@@ -111,7 +110,7 @@ def check_node_resources(
     return (code, tuple(reasons)) if reasons else None
 
 
-def _amount_at(table: npt.NDArray[np.int64], row: int, column: int | None) -> int:
+def _amount_at(table: Ints, row: int, column: int | None) -> int:
     """Read a (rows, resources) table, returning 0 for a resource added after the table was built."""
     return int(table[row, column]) if column is not None and column < table.shape[1] else 0
 

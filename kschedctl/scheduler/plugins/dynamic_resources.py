@@ -11,9 +11,9 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
-import numpy.typing as npt
 
 from kschedctl.objects.dra import DeviceClass
+from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -139,7 +139,7 @@ class DynamicResources(Plugin[Any, Any]):
             return GroupPostFilterResult(Status(Code.ERROR, ("not found",)), lambda: None)
         return self._device_claims.group_post_filter(group, members, cluster)
 
-    def pre_score(self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]) -> PreScoreResult[Any]:
+    def pre_score(self, pod: PodRecord, cluster: ClusterState, feasible: Ints) -> PreScoreResult[Any]:
         """Use the same state as PreFilter."""
         if not self._may_need_devices(pod, cluster):
             return PreScoreResult()
@@ -149,7 +149,7 @@ class DynamicResources(Plugin[Any, Any]):
         """Favor nodes that satisfy earlier `firstAvailable` alternatives. Scores are 0 without claims."""
         return np.zeros(len(rows), np.int64) if state is None else self._device_claims.score(state, rows)
 
-    def normalize(self, state: Any, scores: Scores, feasible: npt.NDArray[np.int64]) -> Scores:
+    def normalize(self, state: Any, scores: Scores, feasible: Ints) -> Scores:
         """Scale scores so that the best is 100."""
         return default_normalize_score(scores)
 
@@ -179,7 +179,7 @@ class DynamicResources(Plugin[Any, Any]):
         return () if state is None else self._device_claims.details(state, rows, row)
 
     def background(
-        self, pod: PodRecord, cluster: ClusterState, state: Any, feasible: npt.NDArray[np.int64] | None
+        self, pod: PodRecord, cluster: ClusterState, state: Any, feasible: Ints | None
     ) -> tuple[Background, ...]:
         """Return the devices that each request would get."""
         return () if state is None else self._device_claims.background(pod, cluster, state, feasible)

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import numpy as np
-import numpy.typing as npt
 
 from kschedctl.objects.pod import PodSpec
+from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -21,7 +21,7 @@ _MIN_THRESHOLD = 23 * _MIB
 _MAX_CONTAINER_THRESHOLD = 1000 * _MIB
 
 
-class ImageLocality(Plugin[None, npt.NDArray[np.int64]]):
+class ImageLocality(Plugin[None, Ints]):
     """Scores by the total size of present images, each scaled by the fraction of nodes that have it."""
 
     spec = PluginSpec(
@@ -32,9 +32,7 @@ class ImageLocality(Plugin[None, npt.NDArray[np.int64]]):
         """Return the images of all containers."""
         return {"ImageNames": sorted(set(pod_image_names(pod.pod.spec, ImageVolumes.IGNORED)))}
 
-    def pre_score(
-        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
-    ) -> PreScoreResult[npt.NDArray[np.int64]]:
+    def pre_score(self, pod: PodRecord, cluster: ClusterState, feasible: Ints) -> PreScoreResult[Ints]:
         """Compute scores of all nodes, int64 (N,)."""
         spec = pod.pod.spec
         nodes, present_nodes, volume_mode = cluster.nodes, cluster.present, self.context.facts.image_volumes
@@ -58,13 +56,11 @@ class ImageLocality(Plugin[None, npt.NDArray[np.int64]]):
         scores = MAX_NODE_SCORE * (clamped_sizes - _MIN_THRESHOLD) // (max_threshold - _MIN_THRESHOLD)
         return PreScoreResult(scores, counts_nodes=has_any_image)
 
-    def score(self, state: npt.NDArray[np.int64], rows: Rows) -> Scores:
+    def score(self, state: Ints, rows: Rows) -> Scores:
         """Return the score of each row."""
         return np.zeros(len(rows), np.int64) if rows.emptied else np.asarray(rows.column(state))
 
-    def score_gap(
-        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64], row: int, other: int
-    ) -> str:
+    def score_gap(self, pod: PodRecord, cluster: ClusterState, feasible: Ints, row: int, other: int) -> str:
         """Return the images that only one of the nodes holds."""
         gap_phrases = []
         for image_name in dict.fromkeys(pod_image_names(pod.pod.spec, self.context.facts.image_volumes)):

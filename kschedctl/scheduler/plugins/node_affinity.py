@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
 from kschedctl.objects.constraints import PreferredSchedulingTerm
@@ -18,7 +17,7 @@ from kschedctl.objects.selectors import (
     parse_node_selector,
     parse_preferred_terms,
 )
-from kschedctl.scheduler.cache.arrays import Mask
+from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -50,7 +49,7 @@ class _PreFilterState(Struct, frozen=True):
     spec: PodSpec
 
 
-class NodeAffinity(Plugin[_PreFilterState, npt.NDArray[np.int64]]):
+class NodeAffinity(Plugin[_PreFilterState, Ints]):
     """Evaluates terms once per distinct label value and maps the results to nodes."""
 
     spec = PluginSpec(
@@ -111,9 +110,7 @@ class NodeAffinity(Plugin[_PreFilterState, npt.NDArray[np.int64]]):
             Verdicts.reject(~matches_pod_affinity, Code.UNRESOLVABLE, REASON_POD_AFFINITY_MISMATCH),
         )
 
-    def pre_score(
-        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
-    ) -> PreScoreResult[npt.NDArray[np.int64]]:
+    def pre_score(self, pod: PodRecord, cluster: ClusterState, feasible: Ints) -> PreScoreResult[Ints]:
         """Compute raw scores for all nodes, int64 (N,). Skip if there are no preferred terms."""
         affinity = pod.pod.spec.affinity
         preferred_terms: Sequence[PreferredSchedulingTerm] = ()
@@ -128,17 +125,15 @@ class NodeAffinity(Plugin[_PreFilterState, npt.NDArray[np.int64]]):
             weight_by_node += weight * cluster.nodes.match_terms((term,))
         return PreScoreResult(weight_by_node, skip=not preferred_terms and not self._has_added_preferred)
 
-    def score(self, state: npt.NDArray[np.int64], rows: Rows) -> Scores:
+    def score(self, state: Ints, rows: Rows) -> Scores:
         """Return the sum of the weights of matching terms."""
         return np.asarray(rows.column(state))
 
-    def normalize(self, state: npt.NDArray[np.int64], scores: Scores, feasible: npt.NDArray[np.int64]) -> Scores:
+    def normalize(self, state: Ints, scores: Scores, feasible: Ints) -> Scores:
         """Scale scores so that the best is 100."""
         return default_normalize_score(scores)
 
-    def score_gap(
-        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64], row: int, other: int
-    ) -> str:
+    def score_gap(self, pod: PodRecord, cluster: ClusterState, feasible: Ints, row: int, other: int) -> str:
         """Return the preferred terms that only one of the nodes matches."""
         return preferred_affinity_score_gap(pod, self._added_preferred, row, other, cluster)
 

@@ -6,7 +6,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
 from kschedctl.objects.pod_requests import is_extended_resource
@@ -83,7 +82,7 @@ class _ResourceRequest(Struct, frozen=True):
     resizing_uid: str = ""
     """The UID of a pod with a deferred resize, whose new size is already in its node's totals."""
 
-    def used_by_others(self, rows: Rows) -> npt.NDArray[np.int64]:
+    def used_by_others(self, rows: Rows) -> Ints:
         """Return the amount that other pods use, int64 (R,). A resize disregards other deferred resizes."""
         used_amounts = rows.requested[:, self.column]
         if not self.resizing_uid:
@@ -96,7 +95,7 @@ class _ResourceRequest(Struct, frozen=True):
                     used_amounts[row] -= other_pod.pod_class.demand.resize_growth.get(self.name, 0)
         return used_amounts
 
-    def additional_amount(self, nodes: npt.NDArray[np.int64]) -> npt.NDArray[np.int64] | int:
+    def additional_amount(self, nodes: Ints) -> Ints | int:
         """Return the amount needed beyond what is already counted: int64 (R,), or one value for all nodes."""
         if self.current_node_row < 0:
             return self.amount
@@ -207,7 +206,7 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         return is_insufficient & self._device_resources.nodes_providing(request.name, allocatable, cluster, nodes)
 
     def pre_score(
-        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
+        self, pod: PodRecord, cluster: ClusterState, feasible: Ints
     ) -> PreScoreResult[tuple[ScoredResource, ...]]:
         """Compute the pod's request for each configured resource. This never skips."""
         version_behavior = self.context.facts
@@ -234,9 +233,7 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         """Score a placement by its resulting utilization."""
         return placement_score(trial, self._scoring_strategy.resources, cluster, self.context.facts)
 
-    def score_gap(
-        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64], row: int, other: int
-    ) -> str:
+    def score_gap(self, pod: PodRecord, cluster: ClusterState, feasible: Ints, row: int, other: int) -> str:
         """Compare the two nodes' utilization of the scored resources."""
         state = self.pre_score(pod, cluster, feasible).state
         assert state is not None
@@ -248,13 +245,11 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         """Report the requested, free and allocatable amount of each insufficient resource."""
         return self.details_of(state, rows, np.array([row]))[0]
 
-    def detail_inputs(self, state: tuple[_ResourceRequest, ...], rows: Rows) -> list[npt.NDArray[np.int64]]:
+    def detail_inputs(self, state: tuple[_ResourceRequest, ...], rows: Rows) -> list[Ints]:
         """Return the amounts that the rows are short of."""
         return list(self._reported_amounts(state, rows, slice(None)))
 
-    def _reported_amounts(
-        self, state: tuple[_ResourceRequest, ...], rows: Rows, index: npt.NDArray[np.int64] | slice
-    ) -> npt.NDArray[np.int64]:
+    def _reported_amounts(self, state: tuple[_ResourceRequest, ...], rows: Rows, index: Ints | slice) -> Ints:
         """Return the triples of `_insufficiency_details`, with zeros for what suffices, int64 (3 * triples, k)."""
         allowed_pods, pod_counts = rows.allowed_pods[index], rows.pod_count[index]
         columns = [_is_at_pod_limit(state, rows)[index], allowed_pods - pod_counts, allowed_pods]
@@ -266,9 +261,7 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
         is_reported = np.repeat(np.array(columns[::3], bool), 3, axis=0)
         return np.where(is_reported, np.array(columns, np.int64), 0)
 
-    def details_of(
-        self, state: tuple[_ResourceRequest, ...], rows: Rows, index: npt.NDArray[np.int64]
-    ) -> list[tuple[Detail, ...]]:
+    def details_of(self, state: tuple[_ResourceRequest, ...], rows: Rows, index: Ints) -> list[tuple[Detail, ...]]:
         """Return details for many rows, sharing them between rows with equal amounts."""
         reported_amounts = self._reported_amounts(state, rows, index)
         interned_details: dict[tuple[int, ...], tuple[Detail, ...]] = {}

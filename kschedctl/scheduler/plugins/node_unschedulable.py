@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import numpy as np
-import numpy.typing as npt
 
 from kschedctl.objects.node import Taint
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
+from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -66,6 +66,6 @@ class NodeUnschedulable(Plugin[bool, None]):
         """Return nothing, since all rows have the same details."""
         return ()
 
-    def details_of(self, state: bool, rows: Rows, index: npt.NDArray[np.int64]) -> list[tuple[Detail, ...]]:
+    def details_of(self, state: bool, rows: Rows, index: Ints) -> list[tuple[Detail, ...]]:
         """Return the same details for every row."""
         return [self.details(state, rows, 0)] * len(index)

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.node import Taint
 from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -87,9 +87,7 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
     def _rejection_reason(self, state: _UntoleratedTaints, rows: Rows) -> Reason:
         return _first_taint_reason(state, rows) if self.context.facts.taint_reason_names_the_taint else REASON
 
-    def pre_score(
-        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
-    ) -> PreScoreResult[_UntoleratedTaints]:
+    def pre_score(self, pod: PodRecord, cluster: ClusterState, feasible: Ints) -> PreScoreResult[_UntoleratedTaints]:
         """Compute the soft taints that the pod does not tolerate. Never skip."""
         taints = self._untolerated_taints(cluster, pod, lambda taint: taint.effect == _PREFER_NO_SCHEDULE)
         return PreScoreResult(taints)
@@ -99,7 +97,7 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
         taint_counts = rows.column(rows.cluster.nodes.taint_counts)[:, list(state.columns)]
         return np.asarray(taint_counts.sum(axis=1, dtype=np.int64))
 
-    def normalize(self, state: _UntoleratedTaints, scores: Scores, feasible: npt.NDArray[np.int64]) -> Scores:
+    def normalize(self, state: _UntoleratedTaints, scores: Scores, feasible: Ints) -> Scores:
         """Give higher scores to nodes with fewer untolerated taints."""
         return default_normalize_score_reversed(scores)
 
@@ -114,22 +112,18 @@ class TaintToleration(Plugin[_UntoleratedTaints, _UntoleratedTaints]):
             for taint, text in zip(taints, texts, strict=True)
         )
 
-    def detail_inputs(self, state: _UntoleratedTaints, rows: Rows) -> tuple[npt.NDArray[np.int64]]:
+    def detail_inputs(self, state: _UntoleratedTaints, rows: Rows) -> tuple[Ints]:
         """Return each row's list of taints."""
         return (rows.column(rows.cluster.nodes.taint_lists),)
 
-    def details_of(
-        self, state: _UntoleratedTaints, rows: Rows, index: npt.NDArray[np.int64]
-    ) -> list[tuple[Detail, ...]]:
+    def details_of(self, state: _UntoleratedTaints, rows: Rows, index: Ints) -> list[tuple[Detail, ...]]:
         """Return details for many rows, sharing them between nodes with the same taints."""
         taints = rows.cluster.nodes.taint_lists[rows.index[index]].tolist()
         row_by_taints = dict(zip(taints, index.tolist(), strict=True))
         details = super().details_of(state, rows, np.array(list(row_by_taints.values()), np.int64))
         return list(map(dict(zip(row_by_taints, details, strict=True)).__getitem__, taints))
 
-    def score_gap(
-        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64], row: int, other: int
-    ) -> str:
+    def score_gap(self, pod: PodRecord, cluster: ClusterState, feasible: Ints, row: int, other: int) -> str:
         """Return the soft taints that count against either node."""
         nodes = cluster.nodes.objects
         return soft_taint_score_gap(pod.pod.spec.tolerations, [nodes[other], nodes[row]])

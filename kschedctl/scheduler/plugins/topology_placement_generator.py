@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 import numpy as np
-import numpy.typing as npt
 
+from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
@@ -24,7 +24,7 @@ class TopologyPlacementGenerator(Plugin[None, None]):
     spec = PluginSpec(name="TopologyPlacementGenerator", points=frozenset({ExtensionPoint.PLACEMENT_GENERATE}))
 
     def generate_placements(
-        self, group: PodGroupInfo, cluster: ClusterState, rows: npt.NDArray[np.int64]
+        self, group: PodGroupInfo, cluster: ClusterState, rows: Ints
     ) -> tuple[Placement, ...] | Status:
         """Return one placement per domain, or only the domain of any already scheduled members."""
         topology_key = group.topology_key

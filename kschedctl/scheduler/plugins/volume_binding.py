@@ -5,10 +5,10 @@ from __future__ import annotations
 from functools import cached_property
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct
 
 from kschedctl.objects.go_semantics import quote, round_half_away
+from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -152,9 +152,7 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
         codes = rejected_rows.astype(np.uint8) * np.uint8(Code.UNRESOLVABLE)
         return first_failures(*error_verdicts, Verdicts(codes if reasons else None, reasons))
 
-    def pre_score(
-        self, pod: PodRecord, cluster: ClusterState, feasible: npt.NDArray[np.int64]
-    ) -> PreScoreResult[_BindingState]:
+    def pre_score(self, pod: PodRecord, cluster: ClusterState, feasible: Ints) -> PreScoreResult[_BindingState]:
         """Use the same state as PreFilter. Skip unless storage capacity is scored."""
         if not self._scores_capacity:
             return PreScoreResult(skip=True)

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Mapping
 from functools import cached_property
 
 import numpy as np
-import numpy.typing as npt
 from msgspec import Struct, field
 
+from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.cache.bounded_cache import array_bytes
 from kschedctl.scheduler.framework.status import Code, Status
 
@@ -47,11 +47,11 @@ class Candidates(Mapping[int, Candidate]):
 
     def __init__(
         self,
-        rows: npt.NDArray[np.int64],
-        victim_offsets: npt.NDArray[np.int64],
-        victims: npt.NDArray[np.int64],
-        violates_pdb: npt.NDArray[np.bool_],
-        extender_violations: npt.NDArray[np.int64] | None = None,
+        rows: Ints,
+        victim_offsets: Ints,
+        victims: Ints,
+        violates_pdb: Mask,
+        extender_violations: Ints | None = None,
     ) -> None:
         self.rows = rows
         self.victim_offsets = victim_offsets
@@ -66,13 +66,13 @@ class Candidates(Mapping[int, Candidate]):
         return cls(no_ids, np.zeros(1, np.int64), no_ids, np.zeros(0, bool))
 
     @property
-    def num_pdb_violations(self) -> npt.NDArray[np.int64]:
+    def num_pdb_violations(self) -> Ints:
         """int64 (C,): the number of PDB violations on each node."""
         if self.extender_violations is not None:
             return self.extender_violations
         return self.sum_by_node(self.violates_pdb.astype(np.int64))
 
-    def sum_by_node(self, victim_values: npt.NDArray[np.int64]) -> npt.NDArray[np.int64]:
+    def sum_by_node(self, victim_values: Ints) -> Ints:
         """Return the sums over the victims of each candidate: int64 (V,) -> (C,)."""
         return np.add.reduceat(victim_values, self.victim_offsets[:-1]) if len(self.rows) else np.zeros(0, np.int64)
 
@@ -83,7 +83,7 @@ class Candidates(Mapping[int, Candidate]):
         pdb_violations = None if self.extender_violations is None else self.extender_violations[:count]
         return Candidates(rows, offsets, self.victims[:victim_end], self.violates_pdb[:victim_end], pdb_violations)
 
-    def on_rows(self, rows: npt.NDArray[np.int64]) -> Candidates:
+    def on_rows(self, rows: Ints) -> Candidates:
         """Return the candidates on `rows`, int64 (R,), in that order."""
         position_by_row = np.full(max(int(rows.max(initial=-1)), int(self.rows.max(initial=-1))) + 1, -1, np.int64)
         position_by_row[self.rows] = np.arange(len(self.rows))
@@ -95,7 +95,7 @@ class Candidates(Mapping[int, Candidate]):
         violations = None if self.extender_violations is None else self.extender_violations[positions]
         return Candidates(self.rows[positions], offsets, self.victims[victims], self.violates_pdb[victims], violations)
 
-    def with_rows(self, rows: npt.NDArray[np.int64], new_candidates: Candidates) -> Candidates:
+    def with_rows(self, rows: Ints, new_candidates: Candidates) -> Candidates:
         """Replace the candidates on `rows`, int64 (R,), with `new_candidates`.
 
         Neither side may have `extender_violations` counts.
@@ -136,7 +136,7 @@ class Candidates(Mapping[int, Candidate]):
 class SameStatus(Mapping[int, Status]):
     """One status for many rows, int64 (k,). They are indexed only if a report reads them."""
 
-    def __init__(self, rows: npt.NDArray[np.int64], status: Status) -> None:
+    def __init__(self, rows: Ints, status: Status) -> None:
         self._rows, self._status = rows, status
 
     @cached_property
