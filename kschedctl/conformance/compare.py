@@ -97,10 +97,9 @@ def _timeline_expectations(events: Sequence[Mapping[str, Any]]) -> dict[Expectat
     for event in events:
         event_fields = {name: value for name, value in event.items() if name not in _OMITTED_EVENT_FIELDS}
         expectations.setdefault(("events", event["pod"]), []).append(_normalize_value(event_fields))
+    decisions = (event for event in events if event["event"] in _DECISION_EVENTS)
     expectations["order", "decisions"] = [
-        (event["at"], event["event"], event["pod"], event.get("node", ""))
-        for event in events
-        if event["event"] in _DECISION_EVENTS
+        (each["at"], each["event"], each["pod"], each.get("node", "")) for each in decisions
     ]
     return expectations
 

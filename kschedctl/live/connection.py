@@ -71,9 +71,8 @@ class Connection:
         self._secret_mask = secret_mask
         self._proxy = proxy_for(url, cluster.proxy_url, environment)
         secret_mask.add(url.password or "", (self._proxy and self._proxy.password) or "")
-        self._url_auth = (
-            secret_mask.basic_header(unquote(url.username), unquote(url.password or "")) if url.username else ""
-        )
+        username, password = unquote(url.username or ""), unquote(url.password or "")
+        self._url_auth = secret_mask.basic_header(username, password) if url.username else ""
         self._headers = [
             ("Accept", "application/json"),
             ("Accept-Encoding", "identity" if cluster.disable_compression else "gzip"),

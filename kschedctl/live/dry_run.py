@@ -146,9 +146,8 @@ class DryRunClient:
 
 
 def _group_path(api_version: str) -> str:
-    return (
-        f"/{'apis' if '/' in api_version else 'api'}/{'/'.join(quote(p, safe='') for p in api_version.split('/', 1))}"
-    )
+    escaped = "/".join(quote(part, safe="") for part in api_version.split("/", 1))
+    return f"/apis/{escaped}" if "/" in api_version else f"/api/{escaped}"
 
 
 def _collection_path(manifest: Document, plural: str) -> str:

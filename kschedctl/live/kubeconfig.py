@@ -65,9 +65,8 @@ def select_context(
 
 
 def _kubeconfig_paths(kubeconfig: str | None, environment: Mapping[str, str]) -> list[str]:
-    candidate_paths = (
-        [kubeconfig] if kubeconfig else (environment.get("KUBECONFIG") or "~/.kube/config").split(os.pathsep)
-    )
+    search_path = environment.get("KUBECONFIG") or "~/.kube/config"
+    candidate_paths = [kubeconfig] if kubeconfig else search_path.split(os.pathsep)
     paths = [path for path in map(os.path.expanduser, candidate_paths) if os.path.exists(path)]
     # CI secrets are often passed as content where a path is expected; such a value must not be echoed.
     if not paths and any("\n" in path or "{" in path or len(path) > 255 for path in candidate_paths):

@@ -95,9 +95,8 @@ class RetryingReader:
                 retry_seconds = _OPTIONAL_RETRY_SECONDS if optional else _REQUIRED_RETRY_SECONDS
                 retry_seconds = inf if response.status == _TOO_MANY_REQUESTS else retry_seconds
             wait_seconds = max(backoff, retry_after)
-            if self._clock() + wait_seconds >= start_time + (
-                0 if optional and self._is_failing(path) else retry_seconds
-            ):
+            budget = 0 if optional and self._is_failing(path) else retry_seconds
+            if self._clock() + wait_seconds >= start_time + budget:
                 self._failing_groups.add(_api_group_path(path))
                 raise Unavailable(f"{self.connection}: GET {path} keeps failing: {failure_reason}")
             self._wait(wait_seconds, path, failure_reason)

@@ -236,9 +236,8 @@ def _relist_new_nodes(
 
 def _unknown_nodes(listings: dict[type[TopLevel], Listing]) -> set[str]:
     known_node_names = {node.name for node in listings[Node].objects}
-    bound_node_names = {
-        pod.spec.node_name for pod in listings[Pod].objects if isinstance(pod, Pod) and not pod.is_terminal
-    }
+    pods = listings[Pod].objects
+    bound_node_names = {pod.spec.node_name for pod in pods if isinstance(pod, Pod) and not pod.is_terminal}
     return bound_node_names - known_node_names - {""}
 
 

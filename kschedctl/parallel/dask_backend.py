@@ -36,9 +36,8 @@ def run_on_dask(
     """Yield the results as they arrive. Without an address, start a cluster of `process_count` workers on loopback."""
     with ExitStack() as exit_stack:
         exit_stack.enter_context(dask.config.set({"distributed.admin.large-graph-warning-threshold": "1TB"}))
-        dask_client = exit_stack.enter_context(
-            _connect(address or exit_stack.enter_context(_local_cluster(process_count)))
-        )
+        address = address or exit_stack.enter_context(_local_cluster(process_count))
+        dask_client = exit_stack.enter_context(_connect(address))
         try:
             yield from _stream_results(dask_client, pickled_job, work_items, max_in_flight)
         except distributed.KilledWorker as error:

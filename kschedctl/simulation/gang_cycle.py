@@ -56,8 +56,8 @@ def evaluate_gang_member(session: Session, pod: PodRecord) -> Iterator[Decision]
         outcome=(GroupOutcome.SCHEDULED if has_quorum else GroupOutcome.UNSCHEDULABLE).value,
         message=message,
         members=tuple(
-            member if member.node is None else replace(member, bound=has_quorum, text=message)
-            for member in member_results
+            member_summary if member_summary.node is None else replace(member_summary, bound=has_quorum, text=message)
+            for member_summary in member_results
         ),
     )
     for earlier_member in takewhile(lambda pod_record: pod_record.id != pod.id, pending_members):

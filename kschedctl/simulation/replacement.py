@@ -91,7 +91,9 @@ def rebuild_from_template(store: Store, loaded_store: Store, replacement: Pod) -
     loaded_owner = loaded_store.find(kind, owner_reference.name, replacement.namespace)
     template = owner.spec.template
     is_edited = (
-        loaded_owner is not owner and loaded_owner and not is_same_template(loaded_owner.spec.template, template)
+        loaded_owner is not None
+        and loaded_owner is not owner
+        and not is_same_template(loaded_owner.spec.template, template)
     )
     if isinstance(owner, DaemonSet):
         generation = (loaded_owner or owner).metadata.annotations.get(GENERATION_ANNOTATION)
@@ -100,7 +102,7 @@ def rebuild_from_template(store: Store, loaded_store: Store, replacement: Pod) -
         pods = expand_daemon_set(owner, [node]).pods if node and (is_edited or is_outdated) else ()
         return replace(pods[0], metadata=replace(pods[0].metadata, name=replacement.name)) if pods else None
     if not isinstance(owner, StatefulSet):
-        is_outdated = bool(is_edited) or _requests_more(template.spec, replacement)
+        is_outdated = is_edited or _requests_more(template.spec, replacement)
         return pod_from_template(template, owner, replacement.name) if is_outdated else None
     if pod_ordinal(replacement.name) not in desired_ordinals(owner)[update_partition(owner) :]:
         return None

@@ -54,9 +54,7 @@ class ImmediateVolumes:
 
 def _allowed_segments(store: Store, storage_class: StorageClass) -> list[_Segment]:
     """Return the topology segments of the driver's nodes that the class allows."""
-    volumes = (
-        volume for volume in store.all(PersistentVolume) if volume.spec.storage_class_name == storage_class.name
-    )
+    volumes = (each for each in store.all(PersistentVolume) if each.spec.storage_class_name == storage_class.name)
     if any(volume.spec.node_affinity is None for volume in volumes):
         return []  # the class has shown that its volumes are not limited to a zone
     terms = [term.match_label_expressions for term in storage_class.allowed_topologies]

@@ -42,9 +42,8 @@ class NodeUsage:
         pod_ids = assigned_pod_ids[np.argsort(row, kind="stable")]
         end_offsets = np.cumsum(self.pod_count)
         pods.place[pod_ids] = np.arange(len(pod_ids)) - np.repeat(end_offsets - self.pod_count, self.pod_count)
-        self.pods: list[list[int]] = [
-            pod_ids[start:end].tolist() for start, end in pairwise([0, *end_offsets.tolist()])
-        ]
+        bounds = pairwise([0, *end_offsets.tolist()])
+        self.pods: list[list[int]] = [pod_ids[start:end].tolist() for start, end in bounds]
         self._all_pod_ids: Ints | None = None
         for node in range(node_count) if pods.classes.resources.may_saturate else ():
             self._recount_requests(node)

@@ -240,7 +240,5 @@ class PodCountCache:
 
 
 def _sparse_weights(weights: Ints, first_class: int) -> dict[int, int]:
-    return {
-        first_class + class_offset: weight
-        for class_offset, weight in ClassWeights.from_dense(weights[first_class:]).amounts.items()
-    }
+    new_weights = ClassWeights.from_dense(weights[first_class:]).amounts
+    return {first_class + offset: weight for offset, weight in new_weights.items()}

@@ -51,35 +51,24 @@ class PodDemand(Struct, frozen=True, eq=False, dict=True):
     def requests(self) -> dict[str, int]:
         """`quantities` in scheduler units: millicores for cpu, whole units otherwise."""
         to_units = to_saturated_units if self.rules.saturates else to_resource_units
-        return {
-            resource_name: to_units(resource_name, quantity) for resource_name, quantity in self.quantities.items()
-        }
+        return {name: to_units(name, quantity) for name, quantity in self.quantities.items()}
 
     @cached_property
     def spec_requests(self) -> dict[str, int]:
         """The requests in the spec alone, in scheduler units."""
         to_units = to_saturated_units if self.rules.saturates else to_resource_units
-        return {
-            resource_name: to_units(resource_name, quantity)
-            for resource_name, quantity in pod_requests(self.spec).items()
-        }
+        return {name: to_units(name, quantity) for name, quantity in pod_requests(self.spec).items()}
 
     @cached_property
     def scoring_requests(self) -> dict[str, int]:
         """The containers' requests with the scoring defaults, in scheduler units."""
-        return {
-            resource_name: to_resource_units(resource_name, quantity)
-            for resource_name, quantity in fit_score_requests(self.spec).items()
-        }
+        return {name: to_resource_units(name, quantity) for name, quantity in fit_score_requests(self.spec).items()}
 
     @cached_property
     def resize_growth(self) -> dict[str, int]:
         """The part of `requests` that an in-place resize asks for but the kubelet has not allocated."""
         requests_before = PodDemand(spec_before_resize(self.spec, self.status), self.status, self.rules).requests
-        return {
-            resource_name: amount - requests_before.get(resource_name, 0)
-            for resource_name, amount in self.requests.items()
-        }
+        return {name: amount - requests_before.get(name, 0) for name, amount in self.requests.items()}
 
     @cached_property
     def non_zero_requests(self) -> tuple[int, int]:
@@ -109,10 +98,8 @@ class DemandCache:
             demand_key = _encode((requests, init_requests, host_ports(spec), spec.overhead, spec.resources)), b""
             status = _NO_STATUS
         else:
-            demand_key = (
-                _encode((spec.containers, spec.init_containers, spec.overhead, spec.resources)),
-                resize_key(pod),
-            )
+            spec_key = _encode((spec.containers, spec.init_containers, spec.overhead, spec.resources))
+            demand_key = spec_key, resize_key(pod)
         demand = self._demand_by_key.get(demand_key)
         if demand is None:
             status = _NO_STATUS if self._resize_rules is None else status

@@ -108,9 +108,8 @@ class PodOperations:
     def bound_metadata(self, metadata: ObjectMeta, row: int) -> ObjectMeta:
         """Add a node's `copied_labels` to a pod's metadata, as the PodTopologyLabels admission plugin does."""
         labels, last_bound = self.nodes.labels(row), self._last_bound
-        if (
-            last_bound is not None and last_bound[0] is metadata and last_bound[1] is labels
-        ):  # binding follows assuming
+        # Binding follows assuming.
+        if last_bound is not None and last_bound[0] is metadata and last_bound[1] is labels:
             return last_bound[2]
         copied_node_labels = {label_key: labels[label_key] for label_key in self.copied_labels if label_key in labels}
         if copied_node_labels.items() <= metadata.labels.items():

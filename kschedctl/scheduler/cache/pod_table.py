@@ -118,10 +118,8 @@ class PodTable:
     def add_all(self, pods: Sequence[AdmittedPod], classes: Sequence[PodClass]) -> Sequence[PodRecord]:
         """Add unassigned pods whose classes are already known."""
         first_id = len(self.records)
-        records = [
-            PodRecord(first_id + i, pod, pod_class)
-            for i, (pod, pod_class) in enumerate(zip(pods, classes, strict=True))
-        ]
+        classified = zip(pods, classes, strict=True)
+        records = [PodRecord(pod_id, pod, pod_class) for pod_id, (pod, pod_class) in enumerate(classified, first_id)]
         self._ensure_capacity(first_id + len(records))
         self.records += records
         self.node[first_id:] = self.place[first_id:] = -1

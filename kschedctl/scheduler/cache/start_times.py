@@ -39,9 +39,7 @@ class StartTimes:
         removed_records, added_records = self._pod_cursor.read_changes()
         if removed_records or added_records:
             timestamps = [pod_record.pod.status.start_time for pod_record in added_records]
-            time_by_text = {
-                timestamp_text: parse_start_time(timestamp_text) for timestamp_text in dict.fromkeys(timestamps)
-            }
+            time_by_text = {text: parse_start_time(text) for text in dict.fromkeys(timestamps)}
             added_times = np.fromiter(map(time_by_text.__getitem__, timestamps), np.int64, len(timestamps))
             self._start_time_by_pod = np.append(
                 self._start_time_by_pod[: len(self._start_time_by_pod) - len(removed_records)], added_times
@@ -69,9 +67,8 @@ def parse_start_time(timestamp_text: str | None) -> int:
         return NO_START_TIME
     date_text, time_of_day, second_fraction, utc_offset = timestamp_match.groups()
     try:
-        start_datetime = datetime.fromisoformat(
-            f"{date_text}T{time_of_day}{'+00:00' if utc_offset in 'Zz' else utc_offset}"
-        )
+        offset = "+00:00" if utc_offset in "Zz" else utc_offset
+        start_datetime = datetime.fromisoformat(f"{date_text}T{time_of_day}{offset}")
     except ValueError:
         return NO_START_TIME
     seconds = (start_datetime - _EPOCH) // (start_datetime.resolution * 1_000_000)

@@ -141,8 +141,8 @@ class OpportunisticBatch(Struct):
         batch_state = self._state_by_profile.get(framework.profile.scheduler_name)
         if (
             batch_state is None
-            or not batch_state.batch
-            or not batch_state.batch.heap
+            or batch_state.batch is None
+            or not len(batch_state.batch.heap)
             or cycle != batch_state.last_cycle + 1
         ):
             return ""

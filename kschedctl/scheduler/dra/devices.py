@@ -254,13 +254,11 @@ def _parse_policy(policy: CapacityRequestPolicy | None) -> CapacityPolicy:
     if policy is None:
         return CapacityPolicy()
     valid_range = policy.valid_range
-    return CapacityPolicy(
-        _parse_nano(policy.default),
-        tuple(parse_quantity(value).nano for value in policy.valid_values),
-        None
-        if valid_range is None
-        else CapacityRange(_parse_nano(valid_range.min), _parse_nano(valid_range.max), _parse_nano(valid_range.step)),
-    )
+    capacity_range = None
+    if valid_range is not None:
+        capacity_range = CapacityRange(*map(_parse_nano, (valid_range.min, valid_range.max, valid_range.step)))
+    valid_values = tuple(parse_quantity(value).nano for value in policy.valid_values)
+    return CapacityPolicy(_parse_nano(policy.default), valid_values, capacity_range)
 
 
 def _parse_nano(raw_quantity: RawQuantity | None) -> int | None:

@@ -119,10 +119,9 @@ def describe_request(
         clauses.append("no candidate devices")
     sentences = ["; ".join(clauses)]
     for rejection in rejections:
+        rejected = rejection.devices
         blockers = {
-            blocker: None
-            for device, blocker in request_trace.blocked_by
-            if blocker != device and device in rejection.devices
+            blocker: None for device, blocker in request_trace.blocked_by if blocker != device and device in rejected
         }
         if blockers:  # only shared counters let one device block another
             overlap_text = f"part of the same hardware is already allocated as {format_devices(list(blockers))}"

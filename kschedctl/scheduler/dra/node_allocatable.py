@@ -81,12 +81,10 @@ class NodeAllocatable(Struct, frozen=True):
         if self.rules.node_costs_by_container:
             device_results = tuple(device_result for device_result in device_results if not device_result.admin_access)
         devices = (self._find_device(device_result, None) for device_result in device_results)
-        return any(
-            node_resource.mapping is not None
-            for device in devices
-            if device is not None
-            for node_resource in device.node_allocatable_resources.values()
+        resources = (
+            each for device in devices if device is not None for each in device.node_allocatable_resources.values()
         )
+        return any(resource.mapping is not None for resource in resources)
 
     def claim_statuses(self, claims: PodClaims, node_fit: NodeFit, node: Node) -> ClaimStatuses | DeviceClaimProblem:
         """Return the node resources that the pod would consume on a node, by claim or by device."""
@@ -267,10 +265,8 @@ def _allocation_results(allocation: AllocationResult | None) -> tuple[DeviceAllo
 
 def _claim_names(pod: AdmittedPod) -> dict[str, str | None]:
     generated_names = {status.name: status.resource_claim_name for status in pod.status.resource_claim_statuses}
-    return {
-        pod_claim.name: pod_claim.resource_claim_name or generated_names.get(pod_claim.name)
-        for pod_claim in pod.spec.resource_claims
-    }
+    claims = pod.spec.resource_claims
+    return {claim.name: claim.resource_claim_name or generated_names.get(claim.name) for claim in claims}
 
 
 def _refers_to(pod: AdmittedPod, claim: ResourceClaim) -> bool:

@@ -221,10 +221,8 @@ class SearchState:
         """Return the device whose capacity is checked. See `checks_nth_device_capacity`."""
         if not (self._rules.checks_nth_device_capacity and self._features.consumable_capacity):
             return candidate
-        placed_count = sum(
-            placement.request.request_name == request.request_name
-            for placement in self._placements_by_claim[request.claim_index]
-        )
+        placements = self._placements_by_claim[request.claim_index]
+        placed_count = sum(placement.request.request_name == request.request_name for placement in placements)
         devices = candidate.slice.devices
         if placed_count >= len(devices):
             raise UnsupportedError(

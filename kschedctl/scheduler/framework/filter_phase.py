@@ -74,9 +74,8 @@ class FilterPhase:
         """The size of its arrays."""
         verdicts = [(plugin_verdicts.codes, plugin_verdicts.reasons) for _, plugin_verdicts in self.verdicts]
         own_bytes = array_bytes(self.codes, self.evaluated, self._first_failing_plugin, verdicts)
-        return (
-            own_bytes if self._nominated_rejections is None else own_bytes + self._nominated_rejections.filters.nbytes
-        )
+        nominated = self._nominated_rejections
+        return own_bytes if nominated is None else own_bytes + nominated.filters.nbytes
 
     @property
     def feasible(self) -> Mask:
@@ -128,10 +127,7 @@ class FilterPhase:
         if plugin.name in plugin_states:
             return plugin.details_of(plugin_states[plugin.name], self.rows, row_indexes)
         reasons = [verdicts.reasons_of(row) for row in row_indexes.tolist()]
-        return [
-            tuple(Detail(plugin.name, reason_text, reason_text, reason_text) for reason_text in row_reasons)
-            for row_reasons in reasons
-        ]
+        return [tuple(Detail(plugin.name, text, text, text) for text in row_reasons) for row_reasons in reasons]
 
     def equivalence_keys(self, index: Ints | None = None) -> list[tuple[int, ...]]:
         """Return a key for each row, or those at `index`. Rows with equal keys have equal statuses and failures."""

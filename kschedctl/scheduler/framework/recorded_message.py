@@ -28,9 +28,7 @@ class ParsedMessage(Struct, frozen=True):
 
 def recorded_scheduler_message(pod: Pod) -> str | None:
     """Return kube-scheduler's last message for an unschedulable pod, if any."""
-    condition = next(
-        (pod_condition for pod_condition in pod.status.conditions if pod_condition.type == "PodScheduled"), None
-    )
+    condition = next((each for each in pod.status.conditions if each.type == "PodScheduled"), None)
     if condition is None or condition.status != "False" or condition.reason != "Unschedulable":
         return None
     return condition.message or None
@@ -48,8 +46,7 @@ def has_same_reasons(recorded_message: str, simulated_message: str) -> bool:
     def normalized_reasons(message: str) -> set[str]:
         message_reasons = filter_reasons(message) or [without_post_filter(_MESSAGE_PREFIX.sub("", message, 1))]
         return {
-            _TAINT_REASON if reason.startswith(_TAINT_REASON) else reason.partition(". ")[0]
-            for reason in message_reasons
+            _TAINT_REASON if text.startswith(_TAINT_REASON) else text.partition(". ")[0] for text in message_reasons
         }
 
     return normalized_reasons(recorded_message) == normalized_reasons(simulated_message)

@@ -97,9 +97,7 @@ class Framework:
         return self._evaluates_resizes and pod.pod.is_resize_deferred
 
     def _collect_plugins(self, point: ExtensionPoint) -> tuple[AnyPlugin, ...]:
-        return tuple(
-            self._plugins[plugin_name] for plugin_name in self.profile.plugins(point) if plugin_name in self._plugins
-        )
+        return tuple(self._plugins[name] for name in self.profile.plugins(point) if name in self._plugins)
 
     def plugins_at(self, point: ExtensionPoint) -> tuple[AnyPlugin, ...]:
         """Return the plugins of an extension point, in order."""
@@ -185,9 +183,8 @@ class Framework:
         """
         undecided_rows = np.ones(len(rows), bool) if row_mask is None else row_mask.copy()
         filter_phase = FilterPhase(rows, undecided_rows.copy())
-        plugins = [
-            each for each in self.plugins_at(ExtensionPoint.FILTER) if each.name not in pre_filter_phase.skipped
-        ]
+        skipped = pre_filter_phase.skipped
+        plugins = [plugin for plugin in self.plugins_at(ExtensionPoint.FILTER) if plugin.name not in skipped]
         if skip_node_filters:
             plugins = [plugin for plugin in plugins if plugin.spec.reads is not Reads.NODES]
         filter_phase.has_every_failure = run_all or self.has_only_in_tree_plugins
@@ -268,10 +265,8 @@ class Framework:
 
     def has_additive_row_states(self, pre_filter_phase: PreFilterPhase) -> bool:
         """Return whether all row states are sums over pods, so that n copies can be added in one step."""
-        return all(
-            plugin.spec.reads is Reads.PODS and not _is_out_of_tree(type(plugin))
-            for plugin in self._plugins_with_row_state(pre_filter_phase)
-        )
+        plugins = self._plugins_with_row_state(pre_filter_phase)
+        return all(plugin.spec.reads is Reads.PODS and not _is_out_of_tree(type(plugin)) for plugin in plugins)
 
     def tracks_pod_changes(self, plugin: AnyPlugin, pre_filter_phase: PreFilterPhase) -> bool:
         """Return whether a plugin tracks the pods added to and removed from hypothetical rows."""

@@ -73,9 +73,7 @@ class ScorePhase(Struct, frozen=True):
 
     def with_columns(self, score_columns: Sequence[ScoreColumn]) -> ScorePhase:
         """Return the table with more columns, which count in the totals."""
-        extra_totals = sum(
-            (score_column.weighted for score_column in score_columns), np.zeros(len(self.feasible), np.int64)
-        )
+        extra_totals = sum((column.weighted for column in score_columns), np.zeros(len(self.feasible), np.int64))
         return replace(self, columns=(*self.columns, *score_columns), totals=self.totals + extra_totals)
 
 
@@ -104,9 +102,8 @@ def run_score_plugins(
     for plugin in framework.plugins_at(ExtensionPoint.PRE_SCORE):
         pre_score_result = plugin.pre_score(pod, cluster, feasible)
         if pre_score_result.status is not None:
-            return _failed_phase(
-                feasible, f'running PreScore plugin "{plugin.name}": {pre_score_result.status.message}'
-            )
+            message = f'running PreScore plugin "{plugin.name}": {pre_score_result.status.message}'
+            return _failed_phase(feasible, message)
         score_states[plugin.name] = pre_score_result.state
         if pre_score_result.skip:
             skipped_plugins.add(plugin.name)
@@ -127,9 +124,8 @@ def run_score_plugins(
             error_message = f'plugin "{plugin.name}" failed with: {raw_scores.message}'
             return replace(_failed_phase(feasible, f"running Score plugins: {error_message}"), fault=raw_scores.fault)
         if cached_scores is not None:
-            raw_scores = np.append(
-                cached_scores.get(plugin.name, np.zeros(len(raw_scores) - 1, np.int64)), raw_scores[-1:]
-            )
+            old_scores = cached_scores.get(plugin.name, np.zeros(len(raw_scores) - 1, np.int64))
+            raw_scores = np.append(old_scores, raw_scores[-1:])
         weight = framework.profile.weight(plugin.name)
         score_column = ScoreColumn(plugin.name, weight, raw_scores, plugin.normalize(state, raw_scores, rows.index))
         if (range_error := _out_of_range_error(score_column)) is not None:

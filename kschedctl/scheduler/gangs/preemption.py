@@ -58,9 +58,8 @@ class NodeRanks:
         already_at_risk = {unit for row in member_rows for unit in self._units_by_row[row]}
         cost_by_row = self._cost_by_row.copy()
         for row in {row for unit in already_at_risk for row in self._rows_by_unit[unit]}:
-            cost_by_row[row] = self._victim_cost(
-                [unit for unit in self._units_by_row[row] if unit not in already_at_risk]
-            )
+            new_victims = [unit for unit in self._units_by_row[row] if unit not in already_at_risk]
+            cost_by_row[row] = self._victim_cost(new_victims)
         rank_by_cost = {cost: rank for rank, cost in enumerate(sorted(set(cost_by_row)))}
         return np.array([rank_by_cost[cost] for cost in cost_by_row], np.int64)
 

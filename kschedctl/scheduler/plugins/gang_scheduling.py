@@ -97,9 +97,8 @@ class GangScheduling(Plugin[None, None]):
         placed_pod_ids = {pod.id, *group_members.scheduled_pod_ids(group_key)}
         if len(placed_pod_ids) >= group_policy.gang.min_count:
             return PermitResult(lets_go=waiting_members)
-        unplaced_pod_ids = tuple(
-            pod_id for pod_id in group_members.known_pod_ids(group_key) if pod_id not in placed_pod_ids
-        )
+        known_pod_ids = group_members.known_pod_ids(group_key)
+        unplaced_pod_ids = tuple(pod_id for pod_id in known_pod_ids if pod_id not in placed_pod_ids)
         return PermitResult(
             wait=PERMIT_TIMEOUT_SECONDS,
             reason=REASON_TOO_FEW_AT_PERMIT,

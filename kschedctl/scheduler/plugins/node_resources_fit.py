@@ -285,9 +285,8 @@ class NodeResourcesFit(Plugin[tuple[_ResourceRequest, ...], tuple[ScoredResource
             is_insufficient, free, total = resource_amounts[3 * position : 3 * position + 3]
             if not is_insufficient:
                 continue
-            request_text, free_text, total_text = format_distinct_amounts(
-                request.name, (request.amount, abs(free), total)
-            )
+            amounts = (request.amount, abs(free), total)
+            request_text, free_text, total_text = format_distinct_amounts(request.name, amounts)
             reason = f"Insufficient {request.name}"
             text = f"{reason}: requests {request_text}, {free_text} of {total_text} free"
             if free < 0:

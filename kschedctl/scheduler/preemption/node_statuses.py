@@ -61,7 +61,5 @@ def _group_by_reasons(verdicts: Verdicts, rows: Ints) -> list[Ints]:
             _, reason_pattern = np.unique(reason_pattern, return_inverse=True)
         if not isinstance(reason, str):
             has_fixed_text &= ~mask[rows]
-    return [
-        np.flatnonzero(has_fixed_text & (reason_pattern == distinct_pattern))
-        for distinct_pattern in sorted(set(reason_pattern[has_fixed_text].tolist()))
-    ]
+    patterns = sorted(set(reason_pattern[has_fixed_text].tolist()))
+    return [np.flatnonzero(has_fixed_text & (reason_pattern == pattern)) for pattern in patterns]

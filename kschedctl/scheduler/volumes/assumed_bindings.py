@@ -61,8 +61,7 @@ class AssumedBindings(Struct):
         """Apply a plan and return an undo function. Undo commits in reverse order."""
         undo_steps: list[Callable[[], object]] = []
         undo_steps += [
-            _set_with_undo(self.claim_by_volume, volume, claim_reference)
-            for volume, claim_reference in binding_plan.static_bindings
+            _set_with_undo(self.claim_by_volume, volume, claim) for volume, claim in binding_plan.static_bindings
         ]
         undo_steps += [
             _set_with_undo(self.node_by_claim, claim, binding_plan.node) for claim in binding_plan.claims_to_provision

@@ -59,10 +59,9 @@ class CsiNodeColumns:
             portworx_by_annotation: Whether Portworx counts only where the CSINode lists it, as in 1.34.
         """
         counts_portworx = self.migrated_nodes(PORTWORX) if portworx_by_annotation else np.ones(len(self._nodes), bool)
+        without_portworx = COUNTED_PLUGINS - {PORTWORX.name}
         return [
-            (COUNTED_PLUGINS if with_portworx else COUNTED_PLUGINS - {PORTWORX.name})
-            if node is not None
-            else frozenset()
+            frozenset() if node is None else COUNTED_PLUGINS if with_portworx else without_portworx
             for node, with_portworx in zip(self._nodes, counts_portworx, strict=True)
         ]
 

@@ -187,7 +187,7 @@ class ReplayLoop(InFlightLoop):
         elif api_state.pod(pod_key(pod)) is not None:
             message = f"pods {pod.name!r} already exists"
             rejected_pod = TrackedPod(
-                pod, None, api_state.workload_of(pod), PodOrigin.NEW, Outcome.INVALID, None, message
+                pod, None, api_state.workload_of(pod), PodOrigin.NEW, Outcome.INVALID, message=message
             )
             api_state.tracked_pods[rejected_pod] = None
         else:

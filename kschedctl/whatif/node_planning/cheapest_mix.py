@@ -196,9 +196,8 @@ class _MixSearch:
         simulation_result = self._best_simulation
         cost = float(self._full_problem.price @ self._best_mix)
         has_unplaceable_pods = any(self._key(pod) in self._unplaceable_keys for pod in trial.unscheduled)
-        may_have_plan = (lower_bounds or self._autoscales) and not (
-            has_unplaceable_pods or self._requirements.questions
-        )
+        is_open = not (has_unplaceable_pods or self._requirements.questions)
+        may_have_plan = is_open and (lower_bounds or self._autoscales)
         if not search_finished and may_have_plan and not self._is_solved:
             trials_text = plural(len(self._trials_by_mix), "trial")
             raise UsageError(
@@ -425,9 +424,7 @@ class _MixSearch:
     def _deficit(self, node_mix: Ints) -> tuple[float, float]:
         """Count the placeable pods left unscheduled: without failures, and summed over all required failures."""
         mix_trial = self._cached_trial(node_mix)
-        unscheduled_count = sum(
-            self._key(tracked_pod) not in self._unplaceable_keys for tracked_pod in mix_trial.unscheduled
-        )
+        unscheduled_count = sum(self._key(pod) not in self._unplaceable_keys for pod in mix_trial.unscheduled)
         if mix_trial.blocker:
             return 0, inf
         if mix_trial.failed:
@@ -443,9 +440,8 @@ class _MixSearch:
             self._trials_by_mix[node_mix.tobytes()], simulation_result = self._mixes.simulate(node_mix)
             if self._deficit(node_mix) != _NO_DEFICIT:
                 self._failed_mixes.append(node_mix)
-            new_rank, best_rank = (
-                (self._deficit(mix), self._cost_sort_key(mix)) for mix in (node_mix, self._best_mix)
-            )
+            new_rank = self._deficit(node_mix), self._cost_sort_key(node_mix)
+            best_rank = self._deficit(self._best_mix), self._cost_sort_key(self._best_mix)
             if new_rank < best_rank:
                 self._best_mix, self._best_simulation = node_mix, simulation_result
         return self._trials_by_mix[node_mix.tobytes()]

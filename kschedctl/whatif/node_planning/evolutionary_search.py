@@ -79,11 +79,8 @@ class EvolutionarySearch:
         population_size = self.generation_size(best_mix)
         for _ in range(_GENERATIONS):
             self._breed(population_size)
-        working_mixes = sorted(
-            (cost, mix_columns)
-            for mix_columns, (cost, pending_counts) in self._cost_and_pending_by_mix.items()
-            if not pending_counts and cost < max_cost
-        )
+        results = self._cost_and_pending_by_mix.items()
+        working_mixes = sorted((cost, mix) for mix, (cost, pending) in results if not pending and cost < max_cost)
         finalist_mixes = [node_columns for _, node_columns in working_mixes[: population_size // _RECHECK_COUNT + 1]]
         if not finalist_mixes:
             return []

@@ -94,9 +94,8 @@ class PackingProblem(Struct, frozen=True):
             cheapest_column, remaining_columns = remaining_columns[0], remaining_columns[1:]
             kept_columns.append(cheapest_column)
             if self.limit[self.shape[cheapest_column]] is None:
-                remaining_columns = remaining_columns[
-                    (capacities[remaining_columns] > capacities[cheapest_column]).any(axis=1)
-                ]
+                is_larger = (capacities[remaining_columns] > capacities[cheapest_column]).any(axis=1)
+                remaining_columns = remaining_columns[is_larger]
         return np.array(sorted(kept_columns), np.int64)
 
 
@@ -146,9 +145,8 @@ def cost_lower_bound(problem: PackingProblem) -> CostBound | None:
 
 def normalized_amounts(problem: PackingProblem) -> tuple[Floats, Floats, Floats]:
     """Return the three arguments as fractions of the largest amount of each resource."""
-    resource_scale = np.maximum(
-        np.maximum(problem.room.max(axis=0, initial=0), problem.request.max(axis=0, initial=0)), 1
-    )
+    largest = np.maximum(problem.room.max(axis=0, initial=0), problem.request.max(axis=0, initial=0))
+    resource_scale = np.maximum(largest, 1)
     class_requests, free_capacity = problem.request / resource_scale, problem.free / resource_scale
     # HiGHS rejects tiny coefficients. Round requests down and capacity up, so the result stays a lower bound.
     class_requests = np.where(class_requests < _MIN_COEFFICIENT, 0, class_requests)

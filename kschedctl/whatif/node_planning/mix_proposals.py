@@ -72,9 +72,8 @@ def spread_over_zones(problem: PackingProblem, node_mix: Ints, zone_by_column: I
         if lost_zones < len(same_type_columns):
             node_count = -(-node_count * len(same_type_columns) // (len(same_type_columns) - lost_zones))
         for _ in range(min(node_count, remaining_node_allowance(problem, zone_spread_mix)[column])):
-            cost_by_zone = np.bincount(zone_by_column, zone_spread_mix * problem.price)[
-                zone_by_column[same_type_columns]
-            ]
+            zone_costs = np.bincount(zone_by_column, zone_spread_mix * problem.price)
+            cost_by_zone = zone_costs[zone_by_column[same_type_columns]]
             zone_spread_mix[same_type_columns[np.lexsort((same_type_columns != column, cost_by_zone))[0]]] += 1
     return zone_spread_mix
 

@@ -63,7 +63,7 @@ class MixSimulator:
         """Add the nodes of a mix, and return which pods still lack one."""
         requirements, columns = self._requirements, self._columns
         additions = [
-            requirements.node_types[column.node_type_index].add_nodes_change(column.zone, count)
+            requirements.node_types[column.node_type_index].add_nodes_change(column.zone, int(count))
             for column, count in zip(columns, node_mix.tolist(), strict=True)
             if count
         ]

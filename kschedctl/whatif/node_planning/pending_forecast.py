@@ -117,9 +117,8 @@ class PendingPodForecast(Struct, frozen=True):
             new_node_columns: The column of each new node, padded with -1, int64 (nodes, M).
             rng: Breaks ties between nodes.
         """
-        nodes = np.vstack(
-            [np.repeat(self.existing_nodes[:, None], new_node_columns.shape[1], axis=1), new_node_columns]
-        )
+        existing_nodes = np.repeat(self.existing_nodes[:, None], new_node_columns.shape[1], axis=1)
+        nodes = np.vstack([existing_nodes, new_node_columns])
         free_capacity, pending_counts = (self.free.T.take(nodes, axis=1) * (nodes >= 0), np.zeros(nodes.shape[1]))
         for pod_batch in self.batches:
             placed_counts = self._place_batch(pod_batch, nodes, free_capacity, rng.random_sample(nodes.shape))
@@ -127,9 +126,8 @@ class PendingPodForecast(Struct, frozen=True):
             pending_counts += pod_batch.count - placed_counts.sum(axis=0)
         if (victim_requests := self.preemptible.sum(axis=0)).any():
             # Preempted pods need a node too. An overdrawn node has negative slots for the average victim.
-            pending_counts += np.maximum(
-                -_pod_slots(free_capacity, victim_requests / victim_requests[-1]).sum(axis=0), 0
-            )
+            victim_slots = _pod_slots(free_capacity, victim_requests / victim_requests[-1]).sum(axis=0)
+            pending_counts += np.maximum(-victim_slots, 0)
         return pending_counts
 
     def _place_batch(self, batch: QueuedPods, nodes: Ints, free_capacity: Floats, tie_break_noise: Floats) -> Floats:

@@ -96,9 +96,8 @@ class RemovalSearch:
             reasons = self.keep_reasons((), decision_inspector)
             emptied_nodes = [name for name, reason in reasons.items() if reason.code is KeepReasonCode.SEARCH_LIMIT]
             if emptied_nodes:
-                best_removal_set = self._stabilize(
-                    self._remove_in_order(sorted(emptied_nodes, key=self._removal_order), ())
-                )
+                removal_order = sorted(emptied_nodes, key=self._removal_order)
+                best_removal_set = self._stabilize(self._remove_in_order(removal_order, ()))
         return self._swap_for_costlier_nodes(best_removal_set)
 
     def keep_reasons(
@@ -261,12 +260,12 @@ class RemovalSearch:
     def _swap_for_costlier_nodes(self, nodes: list[str]) -> list[str]:
         """Try removing a more expensive node instead of a cheaper one."""
         while not self._is_optimal(nodes):
+            prices = self._price_by_node
             swap_candidates = sorted(
-                (self._price_by_node[restored_node] - self._price_by_node[node_name], restored_node, node_name)
+                (prices[restored_node] - prices[node_name], restored_node, node_name)
                 for restored_node in nodes
-                for node_name in self._price_by_node
-                if node_name not in nodes
-                and self._price_by_node[node_name] > self._price_by_node[restored_node] + _PRICE_EPSILON
+                for node_name in prices
+                if node_name not in nodes and prices[node_name] > prices[restored_node] + _PRICE_EPSILON
             )
             for _, restored_node, node_name in swap_candidates:
                 if not self.has_trials_left:
@@ -379,9 +378,7 @@ def _evict_all_pods(simulator: Simulator, node: str, *, until_pending: bool = Fa
         pod_records = [cluster.pods.records[pod] for pod in cluster.usage.pods[cluster.nodes.row_of[node]]]
         requests = request_matrix(cluster, pod_records)
         dominant_shares = (requests / np.maximum(free_capacity_per_node(cluster).clip(0).sum(axis=0), 1)).max(axis=1)
-        share_by_pod = {
-            pod_record.full_name: share for pod_record, share in zip(pod_records, dominant_shares, strict=True)
-        }
+        share_by_pod = {pod.full_name: share for pod, share in zip(pod_records, dominant_shares, strict=True)}
         pods.sort(key=lambda pod: -share_by_pod.get(pod.full_name, 0))
     while True:
         for pod in pods[:batch_size]:

@@ -115,6 +115,5 @@ def _keep_reasons(
     if node.name in unpriced_nodes:
         yield KeepReason(KeepReasonCode.PRICE, "Unknown price: no node type in the catalog matches")
     for blocker in scale_down_rules.permanent_blockers(node):
-        yield KeepReason(
-            _REASON_BY_BLOCKER.get(blocker.code, KeepReasonCode.AUTOSCALER), blocker.message, blocker.pods
-        )
+        code = _REASON_BY_BLOCKER.get(blocker.code, KeepReasonCode.AUTOSCALER)
+        yield KeepReason(code, blocker.message, blocker.pods)

@@ -53,9 +53,8 @@ def compare(
         # Advice repeats each blocked drain, so their number stays bounded.
         max_findings = MAX_FINDINGS if any(violation.drained or violation.failed for violation in caused) else None
         return replace(result, findings=limited(caused, max_findings, "finding"), excused=existing)
-    return replace(
-        result, findings=(*caused, *existing, *(other for other in result.findings if other.cause == OMITTED))
-    )
+    omitted = [finding for finding in result.findings if finding.cause == OMITTED]
+    return replace(result, findings=(*caused, *existing, *omitted))
 
 
 def _amounts(violation: Violation) -> Mapping[str, float]:

@@ -9,10 +9,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.well_known import UNREACHABLE_TAINT
 from kschedctl.observer import Observer
 from kschedctl.parallel import Workers
 from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.line_map import FieldPath
@@ -121,9 +121,7 @@ class CheckContext:
     def nodes_by_pod(self, key: WorkloadKey) -> dict[str, str]:
         """Map a workload's pods to their final nodes, omitting terminating pods and those on unreachable nodes."""
         api_state = self.result.api_state
-        nodes = (
-            node.name for node in api_state.nodes if all(taint.key != UNREACHABLE_TAINT for taint in node.spec.taints)
-        )
+        nodes = (node.name for node in api_state.nodes if not is_unreachable(node))
         pods = (pod for pod in api_state.pods_on(nodes) if pod.namespace == key.namespace and not pod.is_terminating)
         return {pod.full_name: pod.spec.node_name for pod in pods if self._owns(pod, key)}
 

@@ -101,9 +101,8 @@ def check_drainable(
         for blocker in _blockers(drain_result, pdbs):
             existing_blocker = blockers_by_reason.setdefault(blocker.message, blocker)
             existing_blocker.drains.append(node_batch)
-    violations = limited(
-        [blocker.to_finding() for blocker in blockers_by_reason.values()], max_findings, "drain blocker"
-    )
+    findings = [blocker.to_finding() for blocker in blockers_by_reason.values()]
+    violations = limited(findings, max_findings, "drain blocker")
     title = _title(expectation, nodes)
     return ExpectationResult(
         ExpectationRule.DRAINABLE, title, ("drainable",), violations, tight_trials=tightest(trials)

@@ -69,10 +69,7 @@ def _parse(raw_expectation: Mapping[str, str] | list[Mapping[str, str]]) -> Iter
 
 def _check(expectation: _Headroom, context: CheckContext) -> list[ExpectationResult]:
     by_resource, pool_headrooms = expectation
-    cluster_wide = [
-        PoolHeadroom("", resource_name, free_percentage, (resource_name,))
-        for resource_name, free_percentage in by_resource.items()
-    ]
+    cluster_wide = [PoolHeadroom("", name, percentage, (name,)) for name, percentage in by_resource.items()]
     return [check_headroom(headroom, context.result) for headroom in (*cluster_wide, *pool_headrooms)]
 
 

@@ -103,14 +103,9 @@ class Impact:
     @cached_property
     def other_objects(self) -> list[WorkloadKey]:
         """The changed manifests, other than workloads, that scheduling or eviction reads."""
-        return sorted(
-            {
-                workload_key(obj)
-                for obj in self._applied_objects
-                if not isinstance(obj, (Pod, Service, *WORKLOAD_TYPES))
-                and _settings(self.before.api_state, obj) != _settings(self.after.api_state, obj)
-            }
-        )
+        objects = (obj for obj in self._applied_objects if not isinstance(obj, (Pod, Service, *WORKLOAD_TYPES)))
+        before, after = self.before.api_state, self.after.api_state
+        return sorted({workload_key(obj) for obj in objects if _settings(before, obj) != _settings(after, obj)})
 
     @property
     def _applied_objects(self) -> Sequence[TopLevel]:

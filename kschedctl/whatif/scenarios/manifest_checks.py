@@ -39,9 +39,8 @@ def _api_version_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
             problem_text = f"is not supported: use {join_with_or(kind.api_versions)}"
         else:
             continue
-        amounts: dict[str, float] = {
-            f"{api_version} {kind_name}": manifest_set.skipped_counts.get((api_version, kind_name), 1)
-        }
+        count = manifest_set.skipped_counts.get((api_version, kind_name), 1)
+        amounts: dict[str, float] = {f"{api_version} {kind_name}": count}
         yield Violation(f"{kind_name} in version {api_version} {problem_text}", place=skipped.place, amounts=amounts)
 
 

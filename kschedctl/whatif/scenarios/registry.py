@@ -84,10 +84,8 @@ def expectation_types() -> Mapping[str, ExpectationType[Any]]:
     """Return the records that the modules of this package define, by rule and in report order."""
     modules = pkgutil.iter_modules(scenarios.__path__, f"{scenarios.__name__}.")
     module_members = (module_value for module in modules for module_value in vars(import_module(module.name)).values())
-    sorted_types = sorted(
-        (module_member for module_member in module_members if isinstance(module_member, ExpectationType)),
-        key=attrgetter("order", "rule"),
-    )
+    expectation_types = (member for member in module_members if isinstance(member, ExpectationType))
+    sorted_types = sorted(expectation_types, key=attrgetter("order", "rule"))
     types_by_rule: dict[str, ExpectationType[Any]] = {}
     for expectation_type in sorted_types:
         if types_by_rule.setdefault(expectation_type.rule, expectation_type) is not expectation_type:

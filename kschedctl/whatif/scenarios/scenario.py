@@ -181,10 +181,8 @@ def scenario_from_document(document: Document, directory: Path) -> Scenario:
     )
     cluster = raw_scenario.get("cluster") or []
     cluster_paths = [cluster] if isinstance(cluster, str) else cluster
-    changes = [
-        *([{"replicas": raw_scenario["replicas"]}] if "replicas" in raw_scenario else []),
-        *(raw_scenario.get("changes") or []),
-    ]
+    changes = [{"replicas": raw_scenario["replicas"]}] if "replicas" in raw_scenario else []
+    changes += raw_scenario.get("changes") or []
     return Scenario(
         name=raw_scenario["metadata"]["name"],
         description=raw_scenario.get("description", ""),

@@ -128,9 +128,8 @@ def _preemption_step(workload: WorkloadKey | None, node_names: set[str], context
         free_amounts = []
         for node in state.original.all(Node):
             if node.name in node_names:
-                others = (
-                    pod for pod in state.original.pods_on([node.name]) if state.original.workload_of(pod) != workload
-                )
+                node_pods = state.original.pods_on([node.name])
+                others = (pod for pod in node_pods if state.original.workload_of(pod) != workload)
                 allocatable = parse_quantity(node.status.allocatable.get(resource, 0)).nano
                 free_amounts.append(allocatable - sum(_request(pod, resource) for pod in others))
         if 0 < (free := min(free_amounts, default=0)) < max((_request(pod, resource) for pod in new_pods), default=0):

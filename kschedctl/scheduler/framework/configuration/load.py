@@ -134,11 +134,10 @@ def _merge_profile(
     registry: Registry,
 ) -> MergedProfile:
     """Return the profile with merged plugin sets, and arguments for every plugin that takes some."""
-    disabled_at_reserve = [
-        PluginRef(name=default_plugin.name)
-        for default_plugin in version.plugins
-        if default_plugin.reserve_gate and not gates.enabled(default_plugin.reserve_gate)
-    ]
+    gated_plugins = (
+        plugin for plugin in version.plugins if plugin.reserve_gate and not gates.enabled(plugin.reserve_gate)
+    )
+    disabled_at_reserve = [PluginRef(name=plugin.name) for plugin in gated_plugins]
     reserve = replace(profile.plugins.reserve, disabled=(*profile.plugins.reserve.disabled, *disabled_at_reserve))
     plugins = merge_plugins(version.default_plugins(gates.enabled), replace(profile.plugins, reserve=reserve))
     configured_args = [

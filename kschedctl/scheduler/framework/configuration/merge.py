@@ -53,8 +53,7 @@ def merge_plugin_set(default_plugins: Sequence[PluginRef], custom_plugins: Plugi
             override_index = index_by_name.get(default_plugin.name)
             if override_index is not None:
                 replaced_indexes.add(override_index)
-            enabled_plugins.append(
-                default_plugin if override_index is None else custom_plugins.enabled[override_index]
-            )
+            plugin = default_plugin if override_index is None else custom_plugins.enabled[override_index]
+            enabled_plugins.append(plugin)
     enabled_plugins += (plugin for i, plugin in enumerate(custom_plugins.enabled) if i not in replaced_indexes)
     return PluginSet(enabled=tuple(enabled_plugins), disabled=disabled_plugins)

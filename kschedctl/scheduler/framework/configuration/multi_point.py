@@ -126,11 +126,9 @@ def _expand_point(
             raise _registered_twice_error(point, plugin)
         else:
             multi_point_only[plugin.name] = None
-    return (
-        *(plugin_name for plugin_name in explicit_plugins if plugin_name in overridden_plugins),
-        *multi_point_only,
-        *(plugin_name for plugin_name in explicit_plugins if plugin_name not in overridden_plugins),
-    )
+    overridden = [name for name in explicit_plugins if name in overridden_plugins]
+    others = [name for name in explicit_plugins if name not in overridden_plugins]
+    return (*overridden, *multi_point_only, *others)
 
 
 def _plugin_weights(
