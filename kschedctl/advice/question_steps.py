@@ -135,15 +135,17 @@ def _pool_limit_step(limit: RaisedLimit) -> ChangeStep:
 
 
 def uncordon_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Uncordon the healthy, empty nodes that the pods would use, before any are bought."""
+    """Uncordon the healthy nodes that are empty or that the pods ran on, before any are bought."""
     cluster, gone = failures.session.cluster, failures.closed_nodes
     retired = retired_pools(cluster.nodes.objects)
+    former_nodes = {pod.running_on for pod in failures.pods}
     idle = [
         node.name
         for row, node in enumerate(cluster.nodes.objects)
         if node.spec.unschedulable and node.name not in gone and node_pool(node) not in retired
         if all(taint.key == CORDON_TAINT or taint in lasting_taints(node) for taint in node.spec.taints)
-        if all(is_daemon_set_pod(cluster.pods.records[pod].pod) for pod in cluster.usage.pods[row])
+        if node.name in former_nodes
+        or all(is_daemon_set_pod(cluster.pods.records[pod].pod) for pod in cluster.usage.pods[row])
     ]
     if not idle or failures.are_misconfigured:
         return
@@ -155,7 +157,7 @@ def uncordon_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
                 "uncordon",
                 f"Uncordon {format_names(used)}"
                 if len(used) < 3
-                else f"Uncordon {len(used)} empty nodes ({format_names(used, 2)})",
+                else f"Uncordon {len(used)}{' empty' * former_nodes.isdisjoint(used)} nodes ({format_names(used, 2)})",
                 tuple(Cordon(name, cordoned=False) for name in used),
                 consequence="first make sure that their maintenance is over",
             ),

@@ -118,6 +118,7 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
         scheduler=header.scheduler,
         cluster=replace(summary, caveats=[each for each in summary.caveats if _concerns(each, question.namespace)]),
         fail_on=RiskEffect(question.fail_on),
+        fail_mode=risks.fail_mode,
         events=[event for event in RiskEvent if risks.search.has_trials(event)],
         workloads=[
             CheckedWorkload(
@@ -190,13 +191,13 @@ def _accepted_events(key: WorkloadKey, objects: Iterable[TopLevel], observer: Ob
 def _rank(row: tuple[WorkloadRisk, FoundRisk]) -> tuple[object, ...]:
     risk = row[0]
     order = list(RiskEvent).index(risk.event)
-    return not risk.is_open, risk.expected, risk.effect.rank, risk.likelihood == "possible", order, -risk.desired
+    return not risk.is_open, risk.expected, risk.likelihood == "possible", risk.effect.rank, order, -risk.desired
 
 
 def _order_caveats(risks: Iterable[WorkloadRisk], question: CheckQuestion, cluster: Cluster) -> Iterator[Caveat]:
     severe = (risk for risk in risks if risk.is_open and risk.effect.rank <= RiskEffect(question.fail_on).rank)
     if names := list(dict.fromkeys(risk.title for risk in severe if risk.likelihood == "possible")):
-        finding = ORDER_DEPENDENT.finding(f"in some orders of events, {format_names(names)} would not come back")
+        finding = ORDER_DEPENDENT.finding(f"in some orders of events, {format_names(names)} may not come back")
         yield caveat_of(finding, cluster.allowed_caveats)
 
 
@@ -236,7 +237,20 @@ def _with_fixes(
     if needed and is_small:
         together = _verified_together(needed, risks.cluster, question)
         fixes = [together, *(fix for fix in fixes if fix.changes != together.changes)]
-    return replace(report, groups=[*groups, *report.groups[len(groups) :]], fixes=fixes)
+    report = replace(report, groups=[*groups, *report.groups[len(groups) :]])
+    return replace(_merged_by_fix(report, found), fixes=list({repr(fix.changes): fix for fix in fixes}.values()))
+
+
+def _merged_by_fix(report: Check, found: Sequence[Sequence[ReportedFix]]) -> Check:
+    """Merge the groups that the same changes fix. They show different symptoms of one cause."""
+    keys = [repr(own[0].fix.changes) if own and own[0].remedy.complete else index for index, own in enumerate(found)]
+    keys += range(len(found), len(report.groups))
+    new_indexes = {key: index for index, key in enumerate(dict.fromkeys(keys))}
+    return replace(
+        report,
+        risks=[replace(risk, group=new_indexes[keys[risk.group]]) for risk in report.risks],
+        groups=[report.groups[keys.index(key)] for key in new_indexes],
+    )
 
 
 def _verified_together(found: Sequence[ReportedFix], cluster: Cluster, question: CheckQuestion) -> FixReport:

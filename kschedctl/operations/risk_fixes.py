@@ -16,6 +16,7 @@ from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.question import FailedPart, Review, TrialInputs
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS
 from kschedctl.objects.apps import Deployment
+from kschedctl.objects.node import Node
 from kschedctl.operations.apply_changes import with_changes_applied
 from kschedctl.operations.fix_reports import ReportedFix, reported_fix
 from kschedctl.operations.fixes import Advice
@@ -41,10 +42,10 @@ _NEW_PODS: Final = FailedPart(Question(), lambda pod: not pod.was_pending)
 
 @best_effort
 def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[ReportedFix]:
-    """Return the fixes with which the workloads of a group come through its most frequent event."""
-    event = min((risk.event for risk in group), key=list(RiskEvent).index)
-    group = [risk for risk in group if risk.event is event]
-    if group[0].obstacle.cause.code == "all-replicas-lost":
+    """Return the fixes with which the workloads of a group no longer have its cause, in any of its events."""
+    group = sorted(group, key=lambda risk: list(RiskEvent).index(risk.event))
+    event, code = group[0].event, group[0].obstacle.cause.code
+    if code == "all-replicas-lost":
         return _spread_fixes(risks, group)
     if not group[0].obstacle.is_fixable or group[0].obstacle.cycles * MIN_RUNS > MAX_CYCLES:
         return []
@@ -69,16 +70,23 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Rep
         if _NEW_PODS.problem(settled):
             return Review([_NEW_PODS])
         changed = ClusterRisks(cluster, settled, _among(keys), risks.fail_mode, is_review=True)
+        failing = dict.fromkeys(
+            impact.disruption
+            for risk in changed.find(dict.fromkeys(risk.event for risk in group))
+            for impact in risk.impacts
+            if impact.obstacle and not risk.is_expected and (risk.event is event or impact.obstacle.cause.code == code)
+        )
         # A node that a step has added may have another name next time.
-        failing = changed.failing_disruptions(event)
-        old = [each for each in failing if event not in (RiskEvent.NODE_LOSS, RiskEvent.DRAIN) or each.target in nodes]
+        old = [each for each in failing if each.target in nodes or not settled.api_state.find(Node, each.target)]
         return Review(list(map(part, old[:_MAX_PARTS])), is_blocked=bool(failing and not old))
 
     nodes = set(cluster.session.cluster.nodes.names)
     first = main.question.run(cluster.session, prepared.scheduling, SimulationSpec())
     pods = by_workload(pod for pod in first.unscheduled if pod.workload in keys)
     Diagnoser(cluster, {}).inspect(first, [own[0] for own in pods.values()])
-    review_cycles = len({each.disruption for risk in group for each in risk.impacts}) * len(first.tasks)
+    review_cycles = len({each.disruption for risk in group if risk.event is event for each in risk.impacts}) * len(
+        first.tasks
+    )
     return Advice(prepared, prepared.scheduling, first, main.question, review, review_cycles).found
 
 
@@ -89,7 +97,7 @@ def _among(keys: Container[WorkloadKey]) -> Selects:
 def _spread_fixes(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[ReportedFix]:
     """Add a spread constraint to the Deployments whose pods it spreads without giving them another risk."""
     cluster, store, topology_key = risks.cluster, risks.settled.api_state, str(group[0].obstacle.key)
-    workloads = (store.ownership.workload(risk.workload) for risk in group)
+    workloads = map(store.ownership.workload, dict.fromkeys(risk.workload for risk in group))
     deployments = [each for each in workloads if isinstance(each, Deployment)][:_MAX_SPREAD_WORKLOADS]
     steps = {workload_key(each): _spread_step(each, topology_key) for each in deployments}
     events = [RiskEvent.NOW, RiskEvent.ROLLOUT, RiskEvent.NODE_LOSS, RiskEvent.DRAIN, group[0].event]

@@ -24,7 +24,7 @@ from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.whatif.changes.targets import ALL_NODES
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.manifests import ManifestSet
-from kschedctl.whatif.risks.disruption import Disruption, has_rollouts
+from kschedctl.whatif.risks.disruption import has_rollouts
 from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
 from kschedctl.whatif.risks.search import Impact, RiskSearch, pods_by_workload
 from kschedctl.whatif.scenarios.values import DrainableExpectation
@@ -170,14 +170,9 @@ class ClusterRisks:
     def _is_expected(self, impact: Impact[Obstacle]) -> bool:
         return is_expected(impact, self.search.running[impact.workload], self._store)
 
-    def failing_disruptions(self, event: RiskEvent) -> list[Disruption]:
-        """Return the disruptions of one kind after which a workload lacks pods, other than by design."""
-        risks = (risk for risk in self.find([event]) if not risk.is_expected and risk.impacts[0].obstacle)
-        return list(dict.fromkeys(impact.disruption for risk in risks for impact in risk.impacts))
-
 
 def _severity(impact: Impact[Obstacle]) -> tuple[int, int, int]:
-    return impact.effect.rank, get_args(Likelihood).index(impact.likelihood), impact.running
+    return get_args(Likelihood).index(impact.likelihood), impact.effect.rank, impact.running
 
 
 def _with_group(risk: FoundRisk, earlier: Collection[FoundRisk]) -> FoundRisk:
@@ -191,6 +186,12 @@ def _with_group(risk: FoundRisk, earlier: Collection[FoundRisk]) -> FoundRisk:
         is_basic = other.event in (RiskEvent.NOW, RiskEvent.POD_DELETION)
         is_alike = is_basic or risk.event is RiskEvent.DRAIN or not risk.obstacle.diagnosis
         has_no_pod = is_basic and other.effect is RiskEffect.DOWN and is_replacement
+        # A drain adds a cordon to the reasons, which hides that the pod cannot leave the node in any case.
+        is_same_move = (other.event, risk.event) == (RiskEvent.NODE_LOSS, RiskEvent.DRAIN) and (
+            other.obstacle.diagnosis and risk.obstacle.diagnosis and risk.targets[0] in other.targets
+        )
+        if is_same_move and other.is_expected == risk.is_expected:
+            return replace(risk, group=other.group)
         if has_no_pod or (is_alike and (other.obstacle.cause.code, other.is_expected) == (code, risk.is_expected)):
             return replace(risk, obstacle=other.obstacle, group=other.group, is_expected=other.is_expected)
     diagnosis = risk.obstacle.diagnosis

@@ -48,7 +48,11 @@ def documents(reports: Iterable[Check], context: DocumentContext) -> Iterator[Re
     """Lay out each report."""
     for report in reports:
         document = ReportDocument(
-            Headline(Tone.NO if report.failing else Tone.YES, sentences.verdict(report)),
+            Headline(
+                Tone.NO if report.failing else Tone.YES,
+                sentences.verdict(report),
+                is_qualified=any(risk.is_open for risk in report.risks),
+            ),
             header_line=header_line(report, context.now),
             changes=report.cluster.changes,
             build_charts=partial(_pool_charts, report),
@@ -82,6 +86,7 @@ def _blocks(report: Check) -> Iterator[Block]:
     if untried := [sentences.EVENT_LABELS[event] for event in RiskEvent if event not in report.events]:
         unit = "zone" if RiskEvent.NODE_LOSS in report.events else "node"
         yield FactList.from_pairs([("not tried", f"{format_names(untried)}, as the cluster has no second {unit}")])
+    yield wide_only(FactList.from_pairs([("assuming", report.fail_mode.assumption)]))
     yield from caveat_blocks(report.cluster.caveats)
     yield MediaSpecificBlock(frozenset({OutputMedium.HTML}), lambda: _matrix(report))
     if report.pools:
@@ -168,8 +173,11 @@ def _pool_table(report: Check) -> Table:
             Row([sentences.pool_name(first, report), first.nodes, *(free.get(name, "") for name in resources)])
         )
     columns = [Column("pool", CellKind.NAME_CUT), Column("nodes", CellKind.NUMBER)]
-    columns += (Column(name, CellKind.NUMBER, keep_title_case="/" in name) for name in resources)
-    note = "Free after the loss of the pool's largest node."
+    columns += (
+        Column(name if "/" in name else f"free {name}", CellKind.NUMBER, keep_title_case="/" in name)
+        for name in resources
+    )
+    note = "What each pool has free after its worst node loss."
     return Table(columns, rows, row_noun="pool", notes=[note], is_essential=True, min_rows=1)
 
 

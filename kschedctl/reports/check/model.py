@@ -26,6 +26,7 @@ from kschedctl.reports.model import (
 from kschedctl.reports.simulate.model import Load
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.suggest.remedies import RemedyReport
+from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
 
 
@@ -54,11 +55,7 @@ class WorkloadRisk(ReportObject, frozen=True, kw_only=True):
     running: Annotated[int, doc("The pods that run afterward, in the worst case.")]
     desired: Annotated[int, doc("The pods that it should have.")]
     likelihood: Annotated[
-        Likelihood,
-        doc(
-            "`certain` if it happens in every order of events that was tried, `one-of-several` if each order hits "
-            "this or another workload as hard, and `possible` if some order hits none."
-        ),
+        Likelihood, doc("`certain` in every order of events that was tried, `likely` in most, `possible` in a few.")
     ] = "certain"
     expected: Annotated[bool, doc("Whether it is true by design, as for a single replica.")] = False
     accepted: Annotated[bool, doc("Whether an annotation of the workload accepts it.")] = False
@@ -108,6 +105,7 @@ class Check(DiagnosedReport, frozen=True, kw_only=True, dict=True):
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     fail_on: Annotated[RiskEffect, doc("The mildest effect that makes the verdict no.")]
+    fail_mode: Annotated[FailMode, doc("Whether the Node objects of lost nodes are deleted or stay.")]
     events: Annotated[list[RiskEvent], doc("The events that were tried. The only node or zone is not failed.")]
     workloads: Annotated[list[CheckedWorkload], doc("The workloads that were checked, by name.")]
     risks: Annotated[list[WorkloadRisk], doc("The risks: the open ones first, then by effect and event.")]

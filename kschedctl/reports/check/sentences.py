@@ -26,6 +26,7 @@ EVENT_LABELS: Final = {
     RiskEvent.DRAIN: "drain",
     RiskEvent.ZONE_LOSS: "zone loss",
 }
+_ORDERS: Final = {"certain": "", "likely": ", in most orders of events", "possible": ", in a few orders of events"}
 _PREDICATES: Final = {
     RiskEffect.DOWN: "would stay down",
     RiskEffect.INTERRUPTED: "would be down until rescheduled",
@@ -42,13 +43,13 @@ def worst_by_workload(risks: Iterable[WorkloadRisk]) -> list[WorkloadRisk]:
 def verdict(report: Check) -> str:
     """Count the workloads by their worst open risk."""
     total = plural(len(report.workloads), "workload")
-    open_risks = worst_by_workload([*report.failing, *(risk for risk in report.risks if risk.is_open)])
+    open_risks = worst_by_workload(risk for risk in report.risks if risk.is_open)
     by_effect = grouped(open_risks, lambda risk: (risk.effect, risk.likelihood == "possible"))
     clauses = [f"{len(same)} {_predicate(same[0], len(same))}" for same in by_effect]
     if report.failing:
         return ", ".join([clauses[0].replace(" ", f" of {total} ", 1), *clauses[1:]])
     if clauses:
-        return f"Checked {total}: {', '.join(clauses)}"
+        return f"Of {total}, {', '.join(clauses)}"
     if any(risk.known or risk.accepted for risk in report.risks if not risk.expected):
         return f"No new risk in {total}"
     return f"{'All ' * bool(report.workloads[1:])}{total} would come back"
@@ -62,7 +63,11 @@ def _predicate(risk: WorkloadRisk, count: int) -> str:
 
 def condition(risk: WorkloadRisk) -> str:
     """Say when a risk comes true."""
-    names = format_names(risk.targets, 2).replace(" and ", " or ")
+    names = (
+        " or ".join(risk.targets)
+        if len(risk.targets) < 3
+        else f"{risk.targets[0]} or one of {len(risk.targets) - 1} others"
+    )
     match risk.event:
         case RiskEvent.NOW:
             return "now"
@@ -82,16 +87,15 @@ def condition(risk: WorkloadRisk) -> str:
 def outcome(risk: WorkloadRisk) -> str:
     """Say how many pods run then."""
     if risk.effect is RiskEffect.INTERRUPTED:
-        return "until its pods are rescheduled"
+        return "down until rescheduled"
     if risk.running >= risk.desired:
         return "it does not finish" if risk.event in (RiskEvent.ROLLOUT, RiskEvent.DRAIN) else "new pods are missing"
-    return f"{risk.running} of {plural(risk.desired, 'pod')} running"
+    return f"{risk.running}/{risk.desired} running"
 
 
 def risk_text(risk: WorkloadRisk) -> str:
     """Say when a risk comes true, and what follows."""
-    order = "" if risk.likelihood == "certain" else ", in some orders of events"
-    return f"{condition(risk)} ({outcome(risk)}{order})"
+    return f"{condition(risk)} ({outcome(risk)}{_ORDERS[risk.likelihood]})"
 
 
 def status(risk: WorkloadRisk) -> str:
@@ -104,12 +108,7 @@ def closed_risks_text(risks: Sequence[WorkloadRisk]) -> str:
     names = [risk.title for risk in worst_by_workload(risks)]
     if not risks[0].expected:
         return f"{plural(len(risks), 'risk')} of {format_names(names, 2)}"
-    single_count = len({risk.workload for risk in risks if risk.desired <= 1})
-    parts = [
-        *[f"{plural(single_count, 'workload')} with a single pod"] * bool(single_count),
-        *[f"{len(names) - single_count} with pods that cannot move"] * (len(names) > single_count),
-    ]
-    return f"{' and '.join(parts)}, see -o wide"
+    return f"{plural(len(names), 'workload')} with a single pod, or with pods that cannot move"
 
 
 def pool_name(pool: PoolReserve, report: Check) -> str:

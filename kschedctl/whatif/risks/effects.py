@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Literal
 
-Likelihood = Literal["certain", "one-of-several", "possible"]
+Likelihood = Literal["certain", "likely", "possible"]
 
 
 class RiskEvent(StrEnum):

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property
+from math import inf
 from typing import Final, Generic, TypeVar
 
 from msgspec import Struct
@@ -31,7 +32,7 @@ from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 T = TypeVar("T")
 
-_ORDERS: Final = 6
+_ORDERS: Final = 7
 _MAX_REPEATED_PODS: Final = 200
 _CYCLES_FOR_REPEATS: Final = 3000
 """For each kind of event. Work is counted and not timed, so that the result is the same on every machine."""
@@ -46,7 +47,7 @@ class Impact(Struct, Generic[T], frozen=True):
         effect: The effect.
         running: The pods that run afterward.
         obstacle: Why the others do not. None if they are lost only because they ran on the failed nodes.
-        likelihood: Whether it happens in every order of events, to some workload in every order, or in some only.
+        likelihood: Whether it happens in every order of events, in most, or in a few.
     """
 
     workload: WorkloadKey
@@ -148,7 +149,9 @@ class RiskSearch(Generic[T]):
         impacts = self._repeated_trial(disruption) if needs_trial else []
         yield from impacts
         lost_nodes = set(nodes)
-        for key in () if is_drain else sorted(hosted - {each.workload for each in impacts}):
+        for key in (
+            () if is_drain else sorted(hosted - {each.workload for each in impacts if each.likelihood != "possible"})
+        ):
             if all(pod.spec.node_name in lost_nodes for pod in self.running[key]):
                 is_replaced = self.running[key][0].metadata.controller is not None
                 yield Impact(key, disruption, RiskEffect.INTERRUPTED if is_replaced else RiskEffect.DOWN, 0)
@@ -202,10 +205,7 @@ class RiskSearch(Generic[T]):
         for seed in range(1, self._orders or _ORDERS):
             self._spare_cycles -= len(result.tasks)
             runs.append(self._trial(disruption, seed))
-        effects = [{each.workload: each.effect.rank for each in run} for run in runs]
-        worst = sorted((each for run in runs for each in run), key=lambda each: (each.effect.rank, each.running))
-        by_effect = {(each.workload, each.effect): each for each in reversed(worst)}
-        return [replace(each, likelihood=_likelihood(each, effects)) for each in by_effect.values()]
+        return _merged_orders(runs)
 
     def _trial(self, disruption: Disruption, seed: int = 0) -> list[Impact[T]]:
         with self._simulator.fork() as fork:
@@ -242,9 +242,21 @@ def _effect(event: RiskEvent, running: int) -> RiskEffect:
     return RiskEffect.DEGRADED if running else RiskEffect.DOWN
 
 
-def _likelihood(impact: Impact[T], ranks_by_order: Collection[Mapping[WorkloadKey, int]]) -> Likelihood:
-    rank = impact.effect.rank
-    if all(ranks.get(impact.workload, rank + 1) <= rank for ranks in ranks_by_order):
-        return "certain"
-    is_unavoidable = all(min(ranks.values(), default=rank + 1) <= rank for ranks in ranks_by_order)
-    return "one-of-several" if is_unavoidable else "possible"
+def _merged_orders(runs: Sequence[Sequence[Impact[T]]]) -> list[Impact[T]]:
+    """Return the worst case of each workload and effect, with how often it or something worse happens."""
+    ranks_by_run = [{each.workload: each.effect.rank for each in run} for run in runs]
+
+    def frequency(impact: Impact[T]) -> int:
+        return sum(ranks.get(impact.workload, inf) <= impact.effect.rank for ranks in ranks_by_run)
+
+    impacts = sorted((each for run in runs for each in run), key=lambda each: -each.running)
+    worst_cases = {(each.workload, each.effect): each for each in impacts}.values()
+    unavoidable_rank = max(min(ranks.values(), default=inf) for ranks in ranks_by_run)
+    merged: list[Impact[T]] = []
+    for impact in sorted(worst_cases, key=lambda each: -frequency(each)):
+        # If every order takes some workload down, the most frequent victim stands for the others.
+        is_likely = 2 * frequency(impact) > len(runs) or impact.effect.rank == unavoidable_rank
+        unavoidable_rank = inf if is_likely and impact.effect.rank <= unavoidable_rank else unavoidable_rank
+        likelihood: Likelihood = "certain" if frequency(impact) == len(runs) else "likely" if is_likely else "possible"
+        merged.append(replace(impact, likelihood=likelihood))
+    return merged
