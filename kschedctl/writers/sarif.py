@@ -107,7 +107,8 @@ def _sarif_results(scenario: ScenarioResult, index_by_rule: Mapping[str, int]) -
             "level": "error",
             "message": {"text": f"{scenario.name}: {message}"},
             "locations": [_location(source_location)],
-            "partialFingerprints": {"kschedctl/v1": fingerprint},
+            # GitHub matches alerts only by the first key.
+            "partialFingerprints": {"primaryLocationLineHash": f"{fingerprint}:1", "kschedctl/v1": fingerprint},
         }
 
 

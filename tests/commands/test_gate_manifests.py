@@ -105,7 +105,7 @@ def test_each_misspelled_field_is_a_separate_sarif_result(run, scenario):
     done = run("gate", scenario({"noUnread": True}, release), "-o", "sarif")
 
     (log,) = json.loads(done.out)["runs"]
-    assert len({result["partialFingerprints"]["kschedctl/v1"] for result in log["results"]}) == 3
+    assert len({result["partialFingerprints"]["primaryLocationLineHash"] for result in log["results"]}) == 3
 
 
 def test_text_output_names_the_helm_template(run, scenario):
