@@ -5,6 +5,9 @@ inputs:
   snapshot:
     description: The file from `kschedctl snapshot take`.
     required: true
+  render:
+    description: >-
+      Arguments of fixtures/ci/render.py, such as `--base ../base clusters/prod`. Its results replace manifests and base.
   manifests:
     description: Rendered files or directories, one per line. Directories are read recursively.
   base:
@@ -39,20 +42,42 @@ runs:
     - id: python
       uses: actions/setup-python@v6
       with: {python-version: "3.12", update-environment: false}
-    - name: Install kschedctl
+    # hashFiles reads only the workspace, and the Action is outside of it.
+    - id: lock
+      name: Compute the cache key
+      shell: bash
+      run: echo "hash=$(git hash-object "$GITHUB_ACTION_PATH/requirements.lock")" >> "$GITHUB_OUTPUT"
+    # It holds only downloads, which pip checks against the lock file again.
+    - uses: actions/cache@v4
+      with:
+        path: ${{ runner.temp }}/kschedctl-pip
+        key: kschedctl-${{ runner.os }}-${{ runner.arch }}-${{ steps.lock.outputs.hash }}
+    - id: install
+      name: Install kschedctl and missing tools
       shell: bash
       env:
         PYTHON: ${{ steps.python.outputs.python-path }}
+        GATE_RENDER: ${{ inputs.render }}
+        GATE_KUSTOMIZE: ${{ inputs.kustomize }}${{ inputs.base-kustomize }}
       run: |
-        "$PYTHON" -I -m venv "$RUNNER_TEMP/kschedctl"
-        "$RUNNER_TEMP/kschedctl/bin/python" -I -m pip install --quiet --disable-pip-version-check "$GITHUB_ACTION_PATH"
+        PIP_CACHE_DIR="$RUNNER_TEMP/kschedctl-pip" bash "$GITHUB_ACTION_PATH/fixtures/ci/install.sh" \
+          "$RUNNER_TEMP/kschedctl" ${GATE_RENDER:+helm kustomize} ${GATE_KUSTOMIZE:+kustomize}
+    - id: render
+      name: Render both revisions
+      if: inputs.render != ''
+      shell: bash
+      env:
+        GATE_RENDER: ${{ inputs.render }}
+      run: |
+        PATH="$RUNNER_TEMP/kschedctl/bin:$PATH"
+        python -I "$GITHUB_ACTION_PATH/fixtures/ci/render.py" --output "$RUNNER_TEMP/rendered" @<(printenv GATE_RENDER)
     - id: gate
       name: Run the gate
       shell: bash
       env:
         GATE_SNAPSHOT: ${{ inputs.snapshot }}
-        GATE_MANIFESTS: ${{ inputs.manifests }}
-        GATE_BASE: ${{ inputs.base }}
+        GATE_MANIFESTS: ${{ inputs.render && format('{0}/rendered/head', runner.temp) || inputs.manifests }}
+        GATE_BASE: ${{ inputs.render && format('{0}/rendered/base', runner.temp) || inputs.base }}
         GATE_KUSTOMIZE: ${{ inputs.kustomize }}
         GATE_BASE_KUSTOMIZE: ${{ inputs.base-kustomize }}
         GATE_NAMESPACE: ${{ inputs.namespace }}
@@ -63,4 +88,5 @@ runs:
         GATE_NAME: ${{ inputs.name }}
         GATE_TOKEN: ${{ inputs.token }}
       run: |
-        "$RUNNER_TEMP/kschedctl/bin/python" -P -m kschedctl.commands.ci
+        PATH="$RUNNER_TEMP/kschedctl/bin:$PATH"
+        python -P -m kschedctl.commands.ci

@@ -13,6 +13,7 @@ import re
 import shlex
 import subprocess
 import sys
+import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from http.client import HTTPException
@@ -33,15 +34,18 @@ _OPTIONS: Final = {
     "GATE_MAX_AGE": "--max-age",
     "GATE_ALLOW_CAVEATS": "--allow-caveat",
 }
+_QUEUE_EVENTS: Final = {("GITHUB_EVENT_NAME", "merge_group"), ("CI_MERGE_REQUEST_EVENT_TYPE", "merge_train")}
 _NO_VERDICT: Final = 2
 _PAGE_SIZE: Final = 100
 _MAX_PAGES: Final = 100
 _MAX_ERROR_LENGTH: Final = 4000
 _TIMEOUT_SECONDS: Final = 30
+_MAX_RETRIES: Final = 3
+_MAX_WAIT_SECONDS: Final = 300
 
 
 class _ApiError(Exception):
-    """A request failed. `status` is 0 if there was no usable response."""
+    """A request failed. `status` is 0 if there was no usable response, and 429 for any rate limit."""
 
     def __init__(self, message: str, status: int = 0) -> None:
         super().__init__(message)
@@ -66,7 +70,7 @@ class _Thread:
     edit_method: str
     author_key: str
 
-    def keep_comment(self, marker: str, text: str) -> None:
+    def keep_comment(self, marker: str, text: str, *, may_create: bool) -> None:
         """Update this token's comment that starts with a marker, or create it."""
         body, user_id = f"{marker}\n{text}", self._user_id()
         for comment in self._comments():
@@ -76,7 +80,8 @@ class _Thread:
                 if old_body.strip() != body.strip():
                     self._send(self.edit_method, f"{self.edit_path}/{int(comment['id'])}", body)
                 return
-        self._send("POST", self.comments_path, body)
+        if may_create:
+            self._send("POST", self.comments_path, body)
 
     def _user_id(self) -> object:
         try:
@@ -93,7 +98,7 @@ class _Thread:
             if len(comments) < _PAGE_SIZE:
                 return
 
-    def _send(self, method: str, path: str, body: str | None = None) -> Any:
+    def _send(self, method: str, path: str, body: str | None = None, retries: int = 0) -> Any:
         url, data = f"{self.api_url.rstrip('/')}/{path}", None if body is None else json.dumps({"body": body}).encode()
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
         try:
@@ -101,10 +106,26 @@ class _Thread:
             with build_opener(_NoRedirects).open(request, timeout=_TIMEOUT_SECONDS) as response:
                 return json.load(response)
         except HTTPError as error:
-            error.close()
-            raise _ApiError(f"the API answered {error.code}", error.code) from None
+            with error:
+                seconds = _rate_limit_seconds(error, retries)
+            if seconds is None:
+                raise _ApiError(f"the API answered {error.code}", error.code) from None
+            if retries == _MAX_RETRIES or seconds > _MAX_WAIT_SECONDS:
+                raise _ApiError("the API's rate limit is exceeded", 429) from None
+            time.sleep(seconds)
+            return self._send(method, path, body, retries + 1)
         except (OSError, HTTPException, ValueError) as error:  # their messages can quote the token
             raise _ApiError(f"the request failed with {type(error).__name__}") from None
+
+
+def _rate_limit_seconds(response: HTTPError, retries: int) -> float | None:
+    """Return how long to wait if a response is a rate limit, in the order that GitHub's documentation gives."""
+    headers = response.headers
+    if response.code in (403, 429) and headers.get("Retry-After", "").isdecimal():
+        return int(headers["Retry-After"])
+    if response.code in (403, 429) and headers.get("X-RateLimit-Remaining") == "0":
+        return max(int(headers.get("X-RateLimit-Reset", 0)) - time.time(), 0) + 1
+    return 60 << retries if response.code == 429 or b"rate limit" in response.read(1000) else None
 
 
 def _current_thread(environment: Mapping[str, str]) -> _Thread | None:
@@ -112,9 +133,11 @@ def _current_thread(environment: Mapping[str, str]) -> _Thread | None:
     if not (token := environment.get("GATE_TOKEN", "").strip()):
         return None
     if (api_url := environment.get("GITHUB_API_URL")) and (event_path := environment.get("GITHUB_EVENT_PATH")):
-        if not (pull_request := json.loads(Path(event_path).read_bytes()).get("pull_request")):
+        event = json.loads(Path(event_path).read_bytes())
+        queued = re.search(r"/pr-(\d+)-\w+$", event.get("merge_group", {}).get("head_ref", ""))
+        if not (number := int(queued[1] if queued else event.get("pull_request", {}).get("number", 0))):
             return None
-        issues, number = f"repos/{quote(environment['GITHUB_REPOSITORY'])}/issues", int(pull_request["number"])
+        issues = f"repos/{quote(environment['GITHUB_REPOSITORY'])}/issues"
         return _Thread(api_url, token, f"{issues}/{number}/comments", f"{issues}/comments", "PATCH", "user")
     if (api_url := environment.get("CI_API_V4_URL")) and (iid := environment.get("CI_MERGE_REQUEST_IID")):
         notes = f"projects/{int(environment['CI_MERGE_REQUEST_PROJECT_ID'])}/merge_requests/{int(iid)}/notes"
@@ -169,7 +192,9 @@ def _run_gate(environment: Mapping[str, str], extra_arguments: Sequence[str]) ->
         )
         sys.stderr.write(process.stderr)
         if not report_path.exists() or process.returncode not in (0, 1, _NO_VERDICT):
-            return _NO_VERDICT, _error_markdown(process.stderr or f"kschedctl ended with code {process.returncode}")
+            # Other lines, such as those of kustomize or an exception's text, can quote a manifest's values.
+            errors = re.findall(r"(?m)^(?:error: internal error|(?:error|hint): .*)", process.stderr)
+            return _NO_VERDICT, _error_markdown("\n".join([*errors, "The job's log has the details."]))
         return process.returncode, report_path.read_text("utf-8")
 
 
@@ -182,7 +207,9 @@ def _error_markdown(error_text: str) -> str:
 def main(environment: Mapping[str, str], extra_arguments: Sequence[str] = ()) -> int:
     """Run the gate, publish its report, and return its exit code. A failure to publish is only a warning."""
     exit_code, markdown = _run_gate(environment, extra_arguments)
-    name = re.sub(r"[^\w.]+", "-", environment.get("GATE_NAME", "")).strip("-")[:100]
+    # A queue also checks the changes ahead in it, so its verdict is separate, and worth a comment only if it fails.
+    is_queued = not _QUEUE_EVENTS.isdisjoint(environment.items())
+    name = re.sub(r"[^\w.]+", "-", environment.get("GATE_NAME", "")[:100] + " merge queue" * is_queued).strip("-")
     markdown = f"`{name}`\n\n{markdown}" if name else markdown
     prefix = "::warning::" if environment.get("GITHUB_ACTIONS") else "warning: "
     files = {
@@ -198,7 +225,9 @@ def main(environment: Mapping[str, str], extra_arguments: Sequence[str] = ()) ->
             print(f"{prefix}cannot write {path}: {error.strerror}")
     try:
         if (thread := _current_thread(environment)) is not None:
-            thread.keep_comment(f"<!-- kschedctl gate: {name} -->", markdown)
+            thread.keep_comment(
+                f"<!-- kschedctl gate: {name} -->", markdown, may_create=exit_code != 0 or not is_queued
+            )
     except _ApiError as error:
         hint = "; the token needs write access, which forks do not get" if error.status in (401, 403, 404) else ""
         print(f"{prefix}no comment was written: {error}{hint}. The report is in the job summary.")

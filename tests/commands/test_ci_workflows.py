@@ -7,12 +7,15 @@ import shutil
 import subprocess
 import sys
 import threading
+import tomllib
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+from types import SimpleNamespace
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
 import yaml
+from packaging.requirements import Requirement
 
 from commands import ci
 from tests.builders import node, pod
@@ -33,8 +36,10 @@ class Handler(BaseHTTPRequestHandler):
         comments_path, edit_method, edit_path, author_key = ROUTES[api.system]
         body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "{}")
         api.seen.append(self.command)
-        status, reply = 404, {}
-        if self.headers["Authorization"] != f"Bearer {TOKEN}":
+        status, reply, headers = 404, {}, {}
+        if api.limits:
+            status, headers, reply = api.limits.pop()
+        elif self.headers["Authorization"] != f"Bearer {TOKEN}":
             status = 401
         elif self.command != "GET" and api.write_status:
             status = api.write_status
@@ -51,6 +56,8 @@ class Handler(BaseHTTPRequestHandler):
             api.comments[int(url.path.rpartition("/")[2])] |= body
         self.send_response(status)
         self.send_header("Location", "/elsewhere")
+        for name, value in headers.items():
+            self.send_header(name, value)
         self.end_headers()
         self.wfile.write(json.dumps(reply).encode())
 
@@ -66,6 +73,7 @@ def api(request, in_tmp_path, monkeypatch):
     monkeypatch.setenv("no_proxy", "*")
     server = HTTPServer(("127.0.0.1", 0), Handler)
     server.system, server.comments, server.seen, server.write_status = request.param, [], [], 0
+    server.limits = []
     url = f"http://127.0.0.1:{server.server_port}"
     Path("event.json").write_text('{"pull_request": {"number": 7}}')
     github = {"GITHUB_ACTIONS": "true", "GITHUB_API_URL": url, "GITHUB_REPOSITORY": "acme/shop"}
@@ -121,6 +129,62 @@ def test_summary_and_verdict_do_not_depend_on_the_comment(api, publish, capsys, 
     assert ("no comment" in output, TOKEN in output) == (bool(token), False)
 
 
+@pytest.mark.parametrize(
+    ("limits", "waits", "is_written"),
+    [
+        ([(403, {"Retry-After": "7"}, {})], [7], True),
+        ([(429, {"Retry-After": "7"}, {})] * 3, [7] * 3, True),
+        ([(403, {"X-RateLimit-Remaining": "0", "X-RateLimit-Reset": "1030"}, {})], [31], True),
+        ([(403, {}, {"message": "You have exceeded a secondary rate limit"})] * 2, [60, 120], True),
+        ([(429, {}, {})] * 4, [60, 120, 240], False),
+        ([(403, {"X-RateLimit-Remaining": "0", "X-RateLimit-Reset": "4600"}, {})], [], False),
+    ],
+)
+def test_rate_limit_is_waited_for(api, publish, monkeypatch, capsys, limits, waits, is_written):
+    api.limits, seconds = list(limits), []
+    monkeypatch.setattr(ci, "time", SimpleNamespace(time=lambda: 1000, sleep=seconds.append))
+
+    assert (publish("report", 1), seconds, texts(api)) == (1, waits, ["report"] * is_written)
+    assert "write access" not in capsys.readouterr().out
+
+
+def test_merge_queue_has_its_own_comment_once_it_fails(api, publish):
+    publish("alone")
+    Path("event.json").write_text('{"merge_group": {"head_ref": "refs/heads/gh-readonly-queue/main/pr-7-0a1b"}}')
+    queued = (
+        {"GITHUB_EVENT_NAME": "merge_group"}
+        if api.system == "github"
+        else {"CI_MERGE_REQUEST_EVENT_TYPE": "merge_train"}
+    )
+
+    for text, code, expected in (("a", 0, []), ("b", 1, ["b"]), ("c", 0, ["c"])):
+        assert (publish(text, code, **queued), texts(api)) == (code, ["alone", *expected])
+
+
+def test_comment_repeats_only_the_gates_own_errors(monkeypatch):
+    stderr = "kustomize: s3cret\nerror: the build failed\nerror: internal error: KeyError: s3cret\n"
+    monkeypatch.setattr(subprocess, "run", lambda *_, **__: SimpleNamespace(returncode=2, stderr=stderr))
+    code, markdown = ci._run_gate({"GATE_SNAPSHOT": "a"}, ())
+
+    assert (code, "the build failed" in markdown, "s3cret" in markdown) == (2, True, False)
+
+
+def test_lock_file_pins_what_pyproject_requires():
+    text, project = (ROOT / "requirements.lock").read_text(), tomllib.loads((ROOT / "pyproject.toml").read_text())
+    entries = re.findall(r"(?m)^(\w.*?)(?: \\)?\n((?: .*\n)*)", text)
+    pins = [Requirement(line) for line, _ in entries]
+    required = list(map(Requirement, project["project"]["dependencies"]))
+
+    assert "://" not in text
+    assert all("--hash=sha256:" in details for _, details in entries)
+    direct = {pin.name for pin, (_, details) in zip(pins, entries, strict=True) if "pyproject.toml" in details}
+    assert direct == {each.name for each in required}, "run .ci/lock"
+    for each in (*required, *map(Requirement, project["build-system"]["requires"])):
+        versions = [next(iter(pin.specifier)).version for pin in pins if pin.name == each.name]
+        assert versions, "run .ci/lock"
+        assert all(map(each.specifier.contains, versions)), "run .ci/lock"
+
+
 def test_no_request_is_sent_without_an_api_address_or_a_pull_request(api, publish, monkeypatch):
     monkeypatch.setattr(ci, "build_opener", lambda *_, **__: pytest.fail("sent a request"))
     assert publish("report", GITHUB_API_URL="", CI_API_V4_URL="") == 0
@@ -154,9 +218,8 @@ def test_input_values_are_never_options_or_shell_code():
 def test_action_passes_every_input_through_the_environment():
     steps = ACTION["runs"]["steps"]
     assert not any("${{" in step.get("run", "") for step in steps)
-    assert steps[-1]["env"] == {
-        f"GATE_{n.upper().replace('-', '_')}": f"${{{{ inputs.{n} }}}}" for n in ACTION["inputs"]
-    }
+    environment = {name: value for step in steps for name, value in step.get("env", {}).items()}
+    assert all(f"inputs.{n} }}}}" in environment[f"GATE_{n.upper().replace('-', '_')}"] for n in ACTION["inputs"])
     assert all(f'"{name}"' in Path(ci.__file__).read_text() for name in steps[-1]["env"])
 
 
