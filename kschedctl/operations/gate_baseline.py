@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import KschedError, UsageError
-from kschedctl.findings.subjects import CheckedScenario, SettledCluster
+from kschedctl.findings.subjects import AppliedRelease, CheckedScenario, SettledCluster
 from kschedctl.observer import Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.simulate import (
@@ -127,6 +127,8 @@ class Baseline(Struct, frozen=True, dict=True):
         """What applying only the changed objects gives. That attributes a finding which names none of them."""
         assert self.base is not None
         manifests = change_alone(self.release, unchanged_keys(self.base, self.release))
+        if not (manifests.objects or self.question.pruned or self.question.changes):  # only pending pods would run
+            return self.cluster.caveats(AppliedRelease(self.cluster.input, manifests))
         with optional_check(self.observer, "the simulation of the change alone"):
             result = simulate_without_report(self.cluster, self.question, manifests)
             return self.cluster.caveats(SettledCluster(self.cluster.input, result, manifests))

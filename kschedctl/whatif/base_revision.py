@@ -96,7 +96,12 @@ def unchanged_keys(base: ManifestSet, release: ManifestSet) -> set[WorkloadKey]:
     changed_keys = {
         user_facing_key(obj) for key, obj in (*before.items(), *after.items()) if before.get(key) != after.get(key)
     }
-    return set(map(user_facing_key, after.values())) - changed_keys
+    skipped_keys = {
+        WorkloadKey(obj.kind, str(metadata.get("namespace") or release.namespace), str(metadata.get("name")))
+        for obj in release.skipped_objects
+        if obj.is_unchanged and (metadata := mapping_at(obj.data, "metadata"))
+    }
+    return {*map(user_facing_key, after.values()), *skipped_keys} - changed_keys
 
 
 def _by_key(manifest_set: ManifestSet) -> Mapping[WorkloadKey, TopLevel]:
