@@ -5,16 +5,17 @@ is therefore a copy of the keys in etcd, which also preserves the names and UIDs
 """
 
 import base64
+import contextlib
+import json
 import time
 from dataclasses import dataclass
-
-import requests
+from http import HTTPStatus
+from http.client import HTTPConnection
 
 from tests.e2e.control_plane import HOST, TIMEOUT_SECONDS, ControlPlane
 from tests.faults import live_cluster
 
 FLAGS = live_cluster.FLAGS | {
-    "etcd": ("--max-txn-ops=10000",),
     "kube-apiserver": (*live_cluster.FLAGS["kube-apiserver"], "--audit-policy-file=", "--audit-log-path="),
     "kube-controller-manager": tuple(
         f"{flag},ephemeral-volume-controller" if flag.startswith("--controllers=") else flag
@@ -28,6 +29,7 @@ _LAYERS = (
     ("pods",),
 )
 """Owners are deleted first and put back last, so that no controller sees a pod missing. Other resources follow."""
+_LAYER_SECONDS = 0.06  # for the controllers to see one layer before the next
 _EVENTS = "/registry/events/"
 _SKIPPED_PREFIXES = (_EVENTS, "/registry/leases/", "/registry/masterleases/", "/registry/peerserverleases/")
 
@@ -52,18 +54,17 @@ class RestorablePlane(ControlPlane):
         changed = [key for key, revision in checkpoint.revisions.items() if current.get(key) != revision]
         outdated = [key for key, revision in current.items() if checkpoint.revisions.get(key) != revision]
         # An object is deleted even if it is put back, because no cache expects an update to change a UID.
+        # Each write needs its own revision. A watch that resumes within a transaction would miss the rest of it.
         for keys in _in_layers(outdated):
-            self._write([{"request_delete_range": {"key": _encode(key)}} for key in keys])
+            for key in keys:
+                self._etcd("deleterange", key=_encode(key))
+            time.sleep(_LAYER_SECONDS)
         for keys in reversed(_in_layers(changed)):
-            puts = [{"request_put": {"key": _encode(key), "value": checkpoint.values[key]}} for key in keys]
-            checkpoint.revisions |= dict.fromkeys(keys, self._write(puts))
-        self._etcd("deleterange", **_prefix_range(_EVENTS))
-
-    def _write(self, operations):
-        """Return the revision of a transaction, after giving the controllers time to see it."""
-        revision = self._etcd("txn", success=operations)["header"]["revision"]
-        time.sleep(0.05 + 0.002 * len(operations))
-        return revision
+            for key in keys:
+                response = self._etcd("put", key=_encode(key), value=checkpoint.values[key])
+                checkpoint.revisions[key] = response["header"]["revision"]
+            time.sleep(_LAYER_SECONDS)
+        self._etcd("deleterange", **_prefix_range(_EVENTS))  # nothing watches them
 
     def _entries(self, **options):
         entries = self._etcd("range", **_prefix_range("/registry/"), **options)["kvs"]
@@ -71,12 +72,12 @@ class RestorablePlane(ControlPlane):
         return {key: entry for key, entry in by_key.items() if not key.startswith(_SKIPPED_PREFIXES)}
 
     def _etcd(self, method, **body):
-        with requests.Session() as http:
-            http.trust_env = False  # never through a proxy
-            url = f"http://{HOST}:{self._ports['etcd']}/v3/kv/{method}"
-            response = http.post(url, json=body, timeout=TIMEOUT_SECONDS)
-        response.raise_for_status()
-        return response.json()
+        with contextlib.closing(HTTPConnection(HOST, self._ports["etcd"], timeout=TIMEOUT_SECONDS)) as connection:
+            connection.request("POST", f"/v3/kv/{method}", json.dumps(body).encode())
+            response = connection.getresponse()
+            if response.status != HTTPStatus.OK:
+                raise OSError(f"etcd {method}: {response.status} {response.read().decode()}")
+            return json.load(response)
 
 
 def _in_layers(keys):

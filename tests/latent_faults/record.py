@@ -18,17 +18,27 @@ from .checkpoints import FLAGS, RestorablePlane
 from .watched_cluster import UnusableClusterError, WatchedCluster
 
 
-def _record_seed(make_record, seed, path):
-    """Write a record unless it exists, and return a line about it."""
-    if path.exists():
-        return f"skipped: {path} exists"
+def _record_seed(cluster, make_record, seed, path):
+    """Write a record, print a line about it, and return whether the seed was usable."""
     try:
-        record = make_record(seed)
+        record = make_record(cluster, seed=seed)
     except (UnusableClusterError, OSError) as error:
-        return f"skipped: {error}"
+        print(f"{seed}: skipped: {error}", flush=True)
+        return False
     path.write_text(json.dumps(record, separators=(",", ":")) + "\n")
     count = sum(len(cluster["experiments"]) for cluster in record["clusters"].values())
-    return f"{record['kind']}, {count} experiments"
+    print(f"{seed}: {record['kind']}, {count} experiments", flush=True)
+    return True
+
+
+def _record_seeds(binaries, make_record, paths):
+    """Record the seeds that have no file yet. Restart the control plane after an unusable one."""
+    pending = [(seed, path) for seed, path in paths.items() if not path.exists()]
+    while pending:
+        with tempfile.TemporaryDirectory() as logs, RestorablePlane(binaries, Path(logs), FLAGS) as plane:
+            cluster = WatchedCluster(plane)
+            while pending and _record_seed(cluster, make_record, *pending.pop(0)):
+                pass
 
 
 def main() -> int:
@@ -55,14 +65,10 @@ def main() -> int:
         del os.environ[name]  # snapshots are taken in this process, from loopback
     for number in (signal.SIGTERM, signal.SIGHUP):  # these must stop the servers too
         signal.signal(number, signal.default_int_handler)
-    with tempfile.TemporaryDirectory() as logs, RestorablePlane(binaries, Path(logs), FLAGS) as plane:
-        cluster = WatchedCluster(plane)
-        if options.kinds == "tight":
-            make_record = partial(recorder.record_tight, cluster, generator)
-        else:
-            make_record = partial(recorder.record_fault, cluster, options.kinds)
-        for seed, path in paths.items():
-            print(f"{seed}: {_record_seed(make_record, seed, path)}", flush=True)
+    if options.kinds == "tight":
+        _record_seeds(binaries, partial(recorder.record_tight, generator=generator), paths)
+    else:
+        _record_seeds(binaries, partial(recorder.record_fault, module_name=options.kinds), paths)
     return int(not any(path.exists() for path in paths.values()))
 
 
