@@ -238,3 +238,5 @@ class PodTemplateSpec(KubeObject, frozen=True):
     """Our digest of the fields that are not kept (see `template_digest`). Empty if it is unknown."""
     kschedctl_references: tuple[str, ...] = ()
     """The ConfigMaps and Secrets that the pods of a cluster's workload require. See `references.stored_form`."""
+    kschedctl_security: str = ""
+    """What Pod Security admission reads of a cluster's workload (see `security_fields`). Empty if it is unknown."""

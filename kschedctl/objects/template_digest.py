@@ -21,6 +21,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.quantity import QuantityError, parse_quantity
 from kschedctl.objects.references import required_references, stored_form
+from kschedctl.objects.security_fields import security_fields
 
 _T = TypeVar("_T", bound=TopLevel)
 
@@ -91,6 +92,7 @@ def with_digest(obj: _T, raw_workload: Mapping[str, Any] | msgspec.Raw | memoryv
                 template,
                 kschedctl_digest=compute_digest(source) if has_digest else "",
                 kschedctl_references=tuple(map(stored_form, names)) or template.kschedctl_references,
+                kschedctl_security=template.kschedctl_security or security_fields(source),
             )
     except (KeyError, TypeError, ValueError, RecursionError):
         return obj

@@ -146,7 +146,9 @@ def template_changed(old_template: PodTemplateSpec, new_template: PodTemplateSpe
 
 def with_changed_template(workload: _Rolled) -> _Rolled:
     """Return a workload that starts a rollout when it is applied."""
-    template = replace(workload.spec.template, kschedctl_digest=CHANGED_DIGEST, kschedctl_references=())
+    template = replace(
+        workload.spec.template, kschedctl_digest=CHANGED_DIGEST, kschedctl_references=(), kschedctl_security=""
+    )
     return replace(workload, spec=replace(workload.spec, template=template))
 
 

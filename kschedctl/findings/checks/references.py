@@ -93,8 +93,8 @@ def references_of_live_workloads(created: CreatedPods) -> Iterator[Finding]:
         return iter(())
     manifests, missing = AppliedObjects(created.cluster, created.release), list[_Missing]()
     applied = set(map(workload_key, created.release.objects))
-    for pod in created.cached(_new_pods):
-        owners = (ownership := created.cached(_ownership)).owner_chain(pod)
+    for pod in created.cached(new_pods):
+        owners = (ownership := created.cached(ownership_of)).owner_chain(pod)
         if isinstance(pod.spec, ManifestPodSpec) or not applied.isdisjoint(owners):
             continue
         account = f"ServiceAccount/{pod.spec.service_account_name or 'default'}"
@@ -107,13 +107,14 @@ def references_of_live_workloads(created: CreatedPods) -> Iterator[Finding]:
     return _findings(missing, manifests.release)
 
 
-def _new_pods(created: CreatedPods) -> list[Pod]:
+def new_pods(created: CreatedPods) -> list[Pod]:
     """Return one of each group of equivalent pods that the API server has yet to create."""
     pods = {each.pod_class.index: each.pod for each in created.pods if not each.pod.metadata.creation_timestamp}
     return [pod.source or Pod(metadata=pod.metadata, spec=pod.spec) for pod in pods.values()]
 
 
-def _ownership(created: CreatedPods) -> Ownership:
+def ownership_of(created: CreatedPods) -> Ownership:
+    """Return the workloads that may own the pods."""
     return created.simulator.api_state.ownership if created.simulator else Ownership(created.session.cluster.objects)
 
 
@@ -141,7 +142,7 @@ def missing_classes(created: CreatedPods) -> Iterator[Finding]:
     """Report each RuntimeClass and PriorityClass that new pods name, if the input has all of the cluster's."""
     cluster, context = created.cluster, created.session.admission.context
     if RuntimeClass not in cluster.absent and RuntimeClass not in cluster.gaps:
-        pods = [*created.cached(_new_pods), *created.rejected]  # a replacement is admitted like an existing pod
+        pods = [*created.cached(new_pods), *created.rejected]  # a replacement is admitted like an existing pod
         names = [(pod.spec.runtime_class_name or "", pod) for pod in pods]
         yield from _missing_classes(created, RUNTIME_CLASS_MISSING, "RuntimeClass", names, context.runtime_classes)
     names = [(pod.spec.priority_class_name, pod) for pod in created.rejected]
@@ -160,7 +161,7 @@ def _missing_classes(
     own_names = sorted(name for name in known_names if not name.startswith("system-"))
     for name in sorted({name for name, _ in names if name and name not in known_names}):
         closest = "".join(f". The closest name is {each}" for each in get_close_matches(name, own_names, 1, 0.5))
-        owners = {created.cached(_ownership).root_owner(pod): None for each, pod in names if each == name}
+        owners = {created.cached(ownership_of).root_owner(pod): None for each, pod in names if each == name}
         yield check.finding(
             f'{kind} "{name}" not found, so the API server rejects the new pods that name it{closest}',
             [WorkloadKey(kind, "", name)],

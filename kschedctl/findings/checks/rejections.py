@@ -82,8 +82,8 @@ POD_SECURITY = register(
     "pod-security",
     Stage.CREATE,
     Weight.BLOCKER,
-    "A manifest's pods violate the Pod Security level that their namespace enforces. An unknown if the release "
-    "creates none of them.",
+    "New pods violate the Pod Security level that their namespace enforces. An unknown if the release creates "
+    "none of them, or if a webhook may change those of a live workload.",
     "Pod Security would reject the pods of {}",
     "Change the pod template to meet that level, or use a namespace that allows these pods",
 )

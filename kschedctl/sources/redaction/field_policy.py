@@ -98,6 +98,7 @@ KEPT: Final = MappingProxyType(
         n.NodeStatus: ("declared_features",),
         n.NodeSystemInfo: ("kubelet_version",),
         p.PodSpec: ("priority_class_name", "preemption_policy", "runtime_class_name", "restart_policy"),
+        p.PodTemplateSpec: ("kschedctl_security",),
         containers.Container: ("restart_policy",),
         containers.ContainerResourceClaim: ("request",),
         containers.ContainerPort: ("protocol",),
