@@ -15,11 +15,11 @@ class Accelerator(ProductFact, frozen=True):
 
 
 ACCELERATORS: Final = (
-    Accelerator("gpu", source="kubernetes.io: Schedule GPUs"),
-    Accelerator(r"nvidia\.com/mig", source="NVIDIA/k8s-device-plugin: README.md, MIG_STRATEGY"),
-    Accelerator(r"\btpu", source="cloud.google.com: TPUs in GKE, resource google.com/tpu"),
-    Accelerator("neuron", source="aws/karpenter-provider-aws: pkg/apis/v1/labels.go"),
-    Accelerator("gaudi", source="aws/karpenter-provider-aws: pkg/apis/v1/labels.go"),
+    Accelerator("gpu", source="NVIDIA/k8s-device-plugin v0.20.0: README.md"),
+    Accelerator(r"nvidia\.com/mig", source="NVIDIA/k8s-device-plugin v0.20.0: README.md, MIG_STRATEGY"),
+    Accelerator(r"\btpu", source="https://cloud.google.com/kubernetes-engine/docs/concepts/tpus"),
+    Accelerator("neuron", source="aws/karpenter-provider-aws v1.14.1: pkg/apis/v1/labels.go"),
+    Accelerator("gaudi", source="aws/karpenter-provider-aws v1.14.1: pkg/apis/v1/labels.go"),
 )
 
 

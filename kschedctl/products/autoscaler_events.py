@@ -19,12 +19,12 @@ AUTOSCALER_EVENTS: Final = (
     AutoscalerEvents(
         "karpenter",
         "Disrupt|Drain|Terminat|Repair|Consistency|TaintMissing|Interrupt|Instance(Stopping|Unhealthy)",
-        source="kubernetes-sigs/karpenter: pkg/events/reason.go; aws/karpenter-provider-aws: interruption/events",
+        source="kubernetes-sigs/karpenter v1.15.2: pkg/events/reason.go; the AWS provider's interruption/events",
     ),
     AutoscalerEvents(
         "cluster-autoscaler",
         "ScaleDown|Cleanup|DeleteUnregistered|PriorityConfigMap",
-        source="kubernetes/autoscaler: cluster-autoscaler/core, utils/taints and expander/priority",
+        source="sigs.k8s.io/cluster-autoscaler v0.0.0-k8s.v1.37.0: pkg/core/, pkg/utils/taints/, pkg/expander/",
     ),
 )
 AUTOSCALER_COMPONENTS: Final = tuple(row.component for row in AUTOSCALER_EVENTS)

@@ -40,7 +40,7 @@ _HELM_SIGNS: Final = (
 )
 BUNDLE_KINDS: Final = (
     BundleKind(
-        source="fluxcd/helm-controller: api/v2/helmrelease_types.go",
+        source="fluxcd/helm-controller v1.6.3: api/v2/helmrelease_types.go",
         group="helm.toolkit.fluxcd.io",
         kind="HelmRelease",
         commands=(
@@ -52,7 +52,7 @@ BUNDLE_KINDS: Final = (
         namespaces=("{spec[targetNamespace]}", "{metadata[namespace]}"),
     ),
     BundleKind(
-        source="fluxcd/flux2: cmd/flux/build_kustomization.go",
+        source="fluxcd/flux2 v2.9.4: cmd/flux/build_kustomization.go",
         group="kustomize.toolkit.fluxcd.io",
         kind="Kustomization",
         commands=(
@@ -69,7 +69,7 @@ BUNDLE_KINDS: Final = (
         ),
     ),
     BundleKind(
-        source="argoproj/argo-cd: docs/user-guide/resource_tracking.md, docs/user-guide/helm.md",
+        source="argoproj/argo-cd v3.5.1: docs/user-guide/resource_tracking.md, docs/user-guide/helm.md",
         group="argoproj.io",
         kind="Application",
         commands=(
@@ -89,7 +89,7 @@ BUNDLE_KINDS: Final = (
         transforms=("{spec[source][helm]}", "{spec[source][kustomize]}", "{spec[source][plugin]}"),
     ),
     BundleKind(
-        source="argoproj/argo-cd: cmd/argocd/commands/applicationset.go",
+        source="argoproj/argo-cd v3.5.1: cmd/argocd/commands/applicationset.go",
         group="argoproj.io",
         kind="ApplicationSet",
         commands=("argocd appset generate FILE -o yaml",),

@@ -9,7 +9,7 @@ class ProductFact(Struct, frozen=True, kw_only=True):
     """A fact about one product. The code that reads it knows no product.
 
     Attributes:
-        source: Where its maker states it: a repository with a file or function, or a documentation page.
+        source: Where its maker states it: `OWNER/REPOSITORY VERSION: PATH`, with a tag or commit, or a URL.
     """
 
     source: str = ""

@@ -18,11 +18,11 @@ GANG_KINDS: Final = (
     GangKinds(
         ("JAXJob", "MPIJob", "PaddleJob", "PyTorchJob", "TFJob", "XGBoostJob"),
         "training.kubeflow.org/replica-type",
-        source="kubeflow/training-operator: REPLICA_TYPE_LABEL",
+        source="kubeflow/trainer v1.9.3: pkg/apis/kubeflow.org/v1/common_types.go",
     ),
     GangKinds(
         ("JobSet",),
         "jobset.sigs.k8s.io/replicatedjob-name",
-        source="kubernetes-sigs/jobset: ReplicatedJobNameKey",
+        source="kubernetes-sigs/jobset v0.12.0: api/jobset/v1alpha2/jobset_types.go",
     ),
 )

@@ -30,8 +30,8 @@ GATEWAY_IMPLEMENTATIONS: Final = (
         "istio-proxy",
         {"requests": {"cpu": "100m", "memory": "128Mi"}, "limits": {"cpu": "2", "memory": "1Gi"}},
         {"sidecar.istio.io/inject": "false"},
-        source="istio/istio: manifests/charts/istio-control/istio-discovery/files/kube-gateway.yaml",
+        source="istio/istio 1.30.3: manifests/charts/istio-control/istio-discovery/files/kube-gateway.yaml",
     ),
-    GatewayImplementation("traefik", source="traefik/traefik-helm-chart: traefik/templates/gateway.yaml"),
-    GatewayImplementation("gke-l7-*", source="GKE documentation"),
+    GatewayImplementation("traefik", source="traefik/traefik-helm-chart v41.3.0: traefik/templates/gateway.yaml"),
+    GatewayImplementation("gke-l7-*", source="https://cloud.google.com/kubernetes-engine/docs/concepts/gateway-api"),
 )

@@ -18,7 +18,7 @@ NODE_LABELERS: Final = (
     NodeLabeler(
         ("feature.node.kubernetes.io/",),
         ("nfd-worker", "node-feature-discovery"),
-        source="kubernetes-sigs.github.io/node-feature-discovery: Introduction",
+        source="kubernetes-sigs/node-feature-discovery v0.19.0: docs/get-started/introduction.md",
     ),
     NodeLabeler(
         # Not all of nvidia.com/gpu.* and nvidia.com/mig.*: the GPU Operator sets gpu.present and mig.config.
@@ -31,6 +31,6 @@ NODE_LABELERS: Final = (
             )
         ),
         ("gpu-feature-discovery",),
-        source="NVIDIA/k8s-device-plugin: docs/gpu-feature-discovery/README.md and internal/lm/resource.go",
+        source="NVIDIA/k8s-device-plugin v0.20.0: docs/gpu-feature-discovery/README.md and internal/lm/resource.go",
     ),
 )

@@ -51,19 +51,29 @@ UPGRADE_STRATEGIES: Final = (
         cordons_all=True,
         needs_empty_node=True,
         drain_timeout=900,
-        source="Amazon EKS User Guide",
+        source="awsdocs/amazon-eks-user-guide 4d52b4d0: latest/ug/nodes/managed-node-update-behavior.adoc",
     ),
-    UpgradeStrategy("gke", max_batch=100, by_zone=True, drain_timeout=3600, source="GKE documentation"),
+    UpgradeStrategy(
+        "gke",
+        max_batch=100,
+        by_zone=True,
+        drain_timeout=3600,
+        source="https://cloud.google.com/kubernetes-engine/docs/concepts/node-pool-upgrade-strategies",
+    ),
     UpgradeStrategy(
         "aks",
         temporary_surge=True,
         in_place=True,
         drain_timeout=1800,
         max_surge="10%",
-        source="AKS REST API: AgentPoolUpgradeSettings.maxSurge",
+        source="MicrosoftDocs/azure-aks-docs fb060abe6: articles/aks/upgrade-options.md; maxSurge in the REST API",
     ),
     UpgradeStrategy(
-        "openshift", max_unavailable=1, temporary_surge=True, in_place=True, source="OpenShift documentation"
+        "openshift",
+        max_unavailable=1,
+        temporary_surge=True,
+        in_place=True,
+        source="openshift/openshift-docs 22a44cce66: modules/update-mco-process.adoc",
     ),
 )
 
@@ -79,15 +89,20 @@ PLATFORM_LABELS: Final = (
     PlatformLabels(
         ("kubernetes.io", "k8s.io"),
         r"(.+\.)?node-(role|restriction)\.kubernetes\.io/.+|kubernetes\.io/(?!(hostname|os|arch)$).+",
-        source="kubernetes/kubernetes: plugin/pkg/admission/noderestriction/admission.go, getForbiddenLabels",
+        source="kubernetes/kubernetes v1.37.3: plugin/pkg/admission/noderestriction/admission.go",
     ),
-    PlatformLabels(("amazonaws.com", "k8s.aws"), source="Amazon EKS User Guide"),
-    PlatformLabels(("cloud.google.com", "gke.io"), source="GKE documentation"),
-    PlatformLabels(("azure.com",), source="AKS documentation"),
+    PlatformLabels(
+        ("amazonaws.com", "k8s.aws"),
+        source="awsdocs/amazon-eks-user-guide 4d52b4d0: latest/ug/nodes/managed-node-groups.adoc",
+    ),
+    PlatformLabels(
+        ("cloud.google.com", "gke.io"), source="https://cloud.google.com/kubernetes-engine/docs/concepts/node-pools"
+    ),
+    PlatformLabels(("azure.com",), source="MicrosoftDocs/azure-aks-docs fb060abe6: articles/aks/use-labels.md"),
     PlatformLabels(
         ("nvidia.com",),
         r".+\.config",
-        source="NVIDIA/k8s-device-plugin: README.md; NVIDIA/gpu-operator: controllers/state_manager.go",
+        source="NVIDIA/k8s-device-plugin v0.20.0: README.md; NVIDIA/gpu-operator v26.7.0: controllers/",
     ),
 )
 
@@ -124,7 +139,7 @@ DRAIN_CONTROLLERS: Final = (
         "upgrade.cattle.io",
         "Plan",
         "spec.concurrency",
-        source="rancher/system-upgrade-controller: pkg/upgrade/job/job.go",
+        source="rancher/system-upgrade-controller v0.20.1: pkg/upgrade/job/job.go",
     ),
 )
 

@@ -35,7 +35,7 @@ LIFTED_BUDGETS: Final = (
         "switches over to a replica",
         standby={"cnpg.io/instanceRole": "replica"},
         next_step="Check with kubectl cnpg status why no replica takes over, and that the operator runs",
-        source="cloudnative-pg/cloudnative-pg: internal/controller/replicas.go, setPrimaryOnSchedulableNode",
+        source="cloudnative-pg/cloudnative-pg v1.30.0: internal/controller/replicas.go",
     ),
     LiftedBudget(
         "Longhorn",
@@ -45,6 +45,6 @@ LIFTED_BUDGETS: Final = (
         "which by default needs a healthy replica of each volume elsewhere",
         next_step="Check Longhorn's node-drain-policy Setting, and give each volume whose only replica is on the node "
         "a replica elsewhere (kubectl get replicas.longhorn.io -A). Longhorn recreates a deleted PDB",
-        source="longhorn/longhorn-manager: controller/instance_manager_controller.go, canDeleteInstanceManagerPDB",
+        source="longhorn/longhorn-manager v1.12.1: controller/instance_manager_controller.go",
     ),
 )

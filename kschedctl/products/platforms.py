@@ -44,7 +44,7 @@ OPENSHIFT: Final = Platform(
     node_labels=("node.openshift.io/os_id",),
     selector_annotation="openshift.io/node-selector",
     default_selector_setting="spec.defaultNodeSelector of Scheduler cluster",
-    source="OpenShift documentation: Creating daemon sets",
+    source="openshift/openshift-docs 0b60d86aad: modules/nodes-pods-daemonsets-creating.adoc",
 )
 EKS: Final = Platform(
     "eks",
@@ -52,7 +52,7 @@ EKS: Final = Platform(
     node_labels=("eks.amazonaws.com/nodegroup", "eks.amazonaws.com/capacityType", EKS_COMPUTE_TYPE),
     schedulers=(FARGATE_SCHEDULER,),
     tolerates_extended_resources=True,
-    source="Amazon EKS User Guide",
+    source="awsdocs/amazon-eks-user-guide 4d52b4d0: latest/ug/clusters/platform-versions.adoc, nodes/",
 )
 GKE: Final = Platform(
     "gke",
@@ -60,7 +60,7 @@ GKE: Final = Platform(
     node_labels=("cloud.google.com/gke-nodepool",),
     schedulers=(GKE_BIN_PACKING, "gke.io/default-scheduler"),
     tolerates_extended_resources=True,
-    source="GKE documentation",
+    source="https://cloud.google.com/kubernetes-engine/docs/concepts/cluster-autoscaler",
 )
 AKS: Final = Platform(
     "aks",
@@ -68,7 +68,7 @@ AKS: Final = Platform(
     schedulers=("aks-system",),
     tolerates_extended_resources=True,
     selector_annotation="scheduler.alpha.kubernetes.io/node-selector",
-    source="AKS documentation",
+    source="MicrosoftDocs/azure-aks-docs fb060abe6: articles/aks/faq.yml, use-labels.md, configure-aks-scheduler.md",
 )
 
 
@@ -103,7 +103,7 @@ LIMITED_PRIORITIES: Final = (
         ("system-cluster-critical", "system-node-critical"),
         "gcp-critical-pods",
         ("kube-system", "gke-managed-*"),
-        source="istio.io: Platform-Specific Prerequisites, GKE; fluxcd/flux2 pull request 3879",
+        source="istio/istio.io 00d0cab15e: content/en/docs/ambient/install/platform-prerequisites/index.md",
     ),
 )
 
@@ -138,5 +138,5 @@ EKS_FARGATE: Final = ServerlessPods(
     ("hostNetwork", "hostPort", "privileged"),
     ("ebs.csi.aws.com", "kubernetes.io/aws-ebs"),
     {EKS_COMPUTE_TYPE: FARGATE, "kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64"},
-    source="awsdocs/amazon-eks-user-guide: latest/ug/nodes/fargate.adoc and fargate-pod-configuration.adoc",
+    source="awsdocs/amazon-eks-user-guide 4d52b4d0: latest/ug/nodes/fargate.adoc and fargate-pod-configuration.adoc",
 )

@@ -17,7 +17,9 @@ class NodeAgentKind(ProductFact, frozen=True):
 
 NODE_AGENT_KINDS: Final = (
     NodeAgentKind(
-        "longhorn.io", "InstanceManager", source="longhorn/longhorn-manager: controller/instance_manager_controller.go"
+        "longhorn.io",
+        "InstanceManager",
+        source="longhorn/longhorn-manager v1.12.1: controller/instance_manager_controller.go",
     ),
 )
 
@@ -33,7 +35,9 @@ class SimulatedQueue(ProductFact, frozen=True):
     prefix: str
 
 
-SIMULATED_QUEUES: Final = (SimulatedQueue("kueue.x-k8s.io/", source="kubernetes-sigs/kueue"),)
+SIMULATED_QUEUES: Final = (
+    SimulatedQueue("kueue.x-k8s.io/", source="kubernetes-sigs/kueue v0.17.8: pkg/controller/constants/constants.go"),
+)
 
 
 def is_simulated_key(key: str) -> bool:
@@ -50,10 +54,11 @@ class GangAnnotations(ProductFact, frozen=True):
 GANG_ANNOTATIONS: Final = (
     GangAnnotations(
         ("scheduling.k8s.io/group-name", "scheduling.volcano.sh/group-name"),
-        source="volcano-sh/apis: pkg/apis/scheduling/v1beta1/labels.go",
+        source="volcano-sh/apis v1.15.0: pkg/apis/scheduling/v1beta1/labels.go",
     ),
     GangAnnotations(
-        ("yunikorn.apache.org/task-group-name",), source="apache/yunikorn-k8shim: pkg/common/constants/constants.go"
+        ("yunikorn.apache.org/task-group-name",),
+        source="apache/yunikorn-k8shim v1.9.0: pkg/common/constants/constants.go",
     ),
 )
 GANG_ANNOTATION_KEYS: Final = tuple(key for row in GANG_ANNOTATIONS for key in row.keys)
@@ -66,7 +71,7 @@ class CatchAllWebhook(ProductFact, frozen=True):
 
 
 CATCH_ALL_WEBHOOKS: Final = (
-    CatchAllWebhook("validation.gatekeeper.sh", source="open-policy-agent/gatekeeper: pkg/webhook/policy.go"),
+    CatchAllWebhook("validation.gatekeeper.sh", source="open-policy-agent/gatekeeper v3.23.0: pkg/webhook/policy.go"),
 )
 
 

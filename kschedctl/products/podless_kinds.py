@@ -22,79 +22,117 @@ class PodlessKinds(ProductFact, frozen=True):
 
 
 PODLESS_KINDS: Final = (
-    PodlessKinds("argoproj.io", "AppProject", source="argoproj/argo-cd"),
-    PodlessKinds("argoproj.io", "AnalysisTemplate ClusterAnalysisTemplate", source="argoproj/argo-rollouts"),
-    PodlessKinds("argoproj.io", "WorkflowTemplate ClusterWorkflowTemplate", source="argoproj/argo-workflows"),
-    PodlessKinds("bitnami.com", "SealedSecret", source="bitnami-labs/sealed-secrets"),
-    PodlessKinds("cert-manager.io", source="cert-manager/cert-manager"),
-    PodlessKinds("cilium.io", source="cilium/cilium"),
-    PodlessKinds("cloud.google.com", "BackendConfig", source="kubernetes/ingress-gce"),
-    PodlessKinds("crd.projectcalico.org projectcalico.org", source="projectcalico/calico"),
-    PodlessKinds("elbv2.k8s.aws", source="kubernetes-sigs/aws-load-balancer-controller"),
-    PodlessKinds("external-secrets.io", source="external-secrets/external-secrets"),
+    PodlessKinds("argoproj.io", "AppProject", source="argoproj/argo-cd v3.5.1: manifests/crds/"),
+    PodlessKinds(
+        "argoproj.io",
+        "AnalysisTemplate ClusterAnalysisTemplate",
+        source="argoproj/argo-rollouts v1.9.1: manifests/crds/",
+    ),
+    PodlessKinds(
+        "argoproj.io",
+        "WorkflowTemplate ClusterWorkflowTemplate",
+        source="argoproj/argo-workflows v4.1.2: manifests/base/crds/minimal/",
+    ),
+    PodlessKinds(
+        "bitnami.com", "SealedSecret", source="bitnami-labs/sealed-secrets v0.36.6: helm/sealed-secrets/crds/"
+    ),
+    PodlessKinds("cert-manager.io", source="cert-manager/cert-manager v1.21.1: deploy/crds/"),
+    PodlessKinds("cilium.io", source="cilium/cilium 20d7be9448: pkg/k8s/apis/cilium.io/client/crds/v2/"),
+    PodlessKinds(
+        "cloud.google.com", "BackendConfig", source="kubernetes/ingress-gce acbcf5d66: pkg/apis/backendconfig/"
+    ),
+    PodlessKinds(
+        "crd.projectcalico.org projectcalico.org",
+        source="projectcalico/calico 118f5f4f07: api/pkg/apis/projectcalico/v3/register.go",
+    ),
+    PodlessKinds("elbv2.k8s.aws", source="kubernetes-sigs/aws-load-balancer-controller v3.5.0: config/crd/bases/"),
+    PodlessKinds("external-secrets.io", source="external-secrets/external-secrets v2.9.0: config/crds/bases/"),
     PodlessKinds(
         "config.gatekeeper.sh constraints.gatekeeper.sh templates.gatekeeper.sh",
-        source="open-policy-agent/gatekeeper: config/crd/bases",
+        source="open-policy-agent/gatekeeper v3.23.0: charts/gatekeeper/crds/",
     ),
-    PodlessKinds("mutations.gatekeeper.sh", mutation_key="location", source="open-policy-agent/gatekeeper: apis"),
+    PodlessKinds(
+        "mutations.gatekeeper.sh",
+        mutation_key="location",
+        source="open-policy-agent/gatekeeper v3.23.0: apis/mutations/v1/",
+    ),
     PodlessKinds(
         "grafana.integreatly.org",
         "GrafanaDashboard GrafanaDatasource GrafanaFolder",
-        source="grafana/grafana-operator",
+        source="grafana/grafana-operator v5.24.0: config/crd/bases/",
     ),
     PodlessKinds(
         "kafka.strimzi.io",
         "KafkaConnector KafkaRebalance KafkaTopic KafkaUser",
-        source="strimzi/strimzi-kafka-operator: install/cluster-operator",
+        source="strimzi/strimzi-kafka-operator 1.2.0: install/cluster-operator",
     ),
-    PodlessKinds("keda.sh", "TriggerAuthentication ClusterTriggerAuthentication", source="kedacore/keda: apis/keda"),
+    PodlessKinds(
+        "keda.sh",
+        "TriggerAuthentication ClusterTriggerAuthentication",
+        source="kedacore/keda v2.20.2: config/crd/bases/",
+    ),
     PodlessKinds(
         "kyverno.io",
         "CleanupPolicy ClusterCleanupPolicy ClusterPolicy Policy PolicyException",
         mutation_key="mutate",
-        source="kyverno/kyverno: config/crds/kyverno",
+        source="kyverno/kyverno v1.19.0: config/crds/kyverno",
     ),
-    PodlessKinds("linkerd.io", "ServiceProfile", source="linkerd/linkerd2: charts/linkerd-crds"),
-    PodlessKinds("policy.linkerd.io", source="linkerd/linkerd2: charts/linkerd-crds"),
+    PodlessKinds("linkerd.io", "ServiceProfile", source="linkerd/linkerd2 b24cd4059: charts/linkerd-crds"),
+    PodlessKinds("policy.linkerd.io", source="linkerd/linkerd2 b24cd4059: charts/linkerd-crds"),
     PodlessKinds(
         "monitoring.coreos.com",
         "AlertmanagerConfig PodMonitor Probe PrometheusRule ScrapeConfig ServiceMonitor",
-        source="prometheus-operator/prometheus-operator",
+        source="prometheus-operator/prometheus-operator v0.93.0: example/prometheus-operator-crd/",
     ),
-    PodlessKinds(
+    PodlessKinds(  # not Rules: the first one starts the rule evaluator and Alertmanager
         "monitoring.googleapis.com",
-        "PodMonitoring ClusterPodMonitoring Rules",
-        source="GoogleCloudPlatform/prometheus-engine",
+        "PodMonitoring ClusterPodMonitoring",
+        source="GoogleCloudPlatform/prometheus-engine v0.17.2: manifests/setup.yaml, pkg/operator/rules.go",
     ),
-    PodlessKinds("networking.gke.io", "FrontendConfig", source="kubernetes/ingress-gce"),
-    PodlessKinds("networking.gke.io", "ManagedCertificate", source="GoogleCloudPlatform/gke-managed-certs"),
     PodlessKinds(
-        "networking.istio.io security.istio.io telemetry.istio.io", source="istio/istio: manifests/charts/base"
+        "networking.gke.io", "FrontendConfig", source="kubernetes/ingress-gce acbcf5d66: pkg/apis/frontendconfig/"
+    ),
+    PodlessKinds(
+        "networking.gke.io", "ManagedCertificate", source="GoogleCloudPlatform/gke-managed-certs v1.2.12: deploy/"
+    ),
+    PodlessKinds(
+        "networking.istio.io security.istio.io telemetry.istio.io", source="istio/istio 1.30.3: manifests/charts/base"
     ),
     PodlessKinds(
         "operator.victoriametrics.com",
         "VMAlertmanagerConfig VMNodeScrape VMPodScrape VMProbe VMRule VMScrapeConfig VMServiceScrape VMStaticScrape "
         "VMUser",
-        source="VictoriaMetrics/helm-charts: charts/victoria-metrics-operator",
+        source="VictoriaMetrics/operator v0.74.1: api/operator/v1beta1/",
     ),
     PodlessKinds(
         "postgresql.cnpg.io",
         "Backup ScheduledBackup Database ImageCatalog ClusterImageCatalog Publication Subscription",
-        source="cloudnative-pg/cloudnative-pg: api/v1",
+        source="cloudnative-pg/cloudnative-pg v1.30.0: config/crd/bases/",
     ),
-    PodlessKinds("projectcontour.io", "HTTPProxy TLSCertificateDelegation", source="projectcontour/contour"),
-    PodlessKinds("route.openshift.io", source="openshift/api"),
-    PodlessKinds("secrets-store.csi.x-k8s.io", source="kubernetes-sigs/secrets-store-csi-driver"),
-    PodlessKinds("serving.knative.dev", "Route DomainMapping", source="knative/serving"),
+    PodlessKinds(
+        "projectcontour.io",
+        "HTTPProxy TLSCertificateDelegation",
+        source="projectcontour/contour v1.33.6: examples/contour/01-crds.yaml",
+    ),
+    PodlessKinds("route.openshift.io", source="openshift/api 2a3d73913: route/v1/types.go"),
+    PodlessKinds(
+        "secrets-store.csi.x-k8s.io", source="kubernetes-sigs/secrets-store-csi-driver v1.6.0: config/crd/bases/"
+    ),
+    PodlessKinds(
+        "serving.knative.dev", "Route DomainMapping", source="knative/serving v0.50.0: config/core/300-resources/"
+    ),
     PodlessKinds(
         "source.toolkit.fluxcd.io notification.toolkit.fluxcd.io image.toolkit.fluxcd.io",
-        source="fluxcd/flux2: manifests/crds",
+        source="fluxcd/flux2 v2.9.4: manifests/crds",
     ),
-    PodlessKinds("traefik.io traefik.containo.us", source="traefik/traefik"),
+    PodlessKinds("traefik.io traefik.containo.us", source="traefik/traefik-helm-chart v41.3.0: traefik/crds/"),
 )
 MACHINE_KINDS: Final = (
-    PodlessKinds("cluster.x-k8s.io controlplane.cluster.x-k8s.io", source="kubernetes-sigs/cluster-api"),
-    PodlessKinds("machine.openshift.io", source="openshift/machine-api-provider-aws: pkg/actuators/machine"),
+    PodlessKinds(
+        "cluster.x-k8s.io controlplane.cluster.x-k8s.io",
+        source="kubernetes-sigs/cluster-api v1.14.0: core/reconcilers/machinedeployment/",
+    ),
+    PodlessKinds("machine.openshift.io", source="openshift/machine-api-provider-aws 10718580c: pkg/actuators/machine"),
 )
 """Kinds whose FailedCreate Events are about nodes. In a release they can change the nodes, so they keep the caveat."""
 

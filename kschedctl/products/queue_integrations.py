@@ -21,7 +21,7 @@ class QueueIntegration(ProductFact, frozen=True):
     group_label: str = ""
 
 
-_DEFAULTS: Final = "kubernetes-sigs/kueue v0.17, config/components/manager/controller_manager_config.yaml"
+_DEFAULTS: Final = "kubernetes-sigs/kueue v0.17.8: config/components/manager/controller_manager_config.yaml"
 
 QUEUE_INTEGRATIONS: Final = (
     QueueIntegration(
@@ -33,7 +33,7 @@ QUEUE_INTEGRATIONS: Final = (
         "leaderworkerset.x-k8s.io",
         ("LeaderWorkerSet",),
         "leaderworkerset.sigs.k8s.io/group-index",
-        source="kubernetes-sigs/kueue v0.17, pkg/controller/jobs/leaderworkerset",
+        source="kubernetes-sigs/kueue v0.17.8: pkg/controller/jobs/leaderworkerset/leaderworkerset_reconciler.go",
     ),
 )
 

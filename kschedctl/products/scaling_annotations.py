@@ -19,7 +19,7 @@ class ScalingSwitch(ProductFact, frozen=True):
         return annotations.get(self.key, "false").lower() not in ("false", "f", "0")
 
 
-_EXECUTOR: Final = "kedacore/keda: pkg/scaling/executor/scale_scaledobjects.go"
+_EXECUTOR: Final = "kedacore/keda v2.20.2: apis/keda/v1alpha1/scaledobject_types.go"
 PAUSED: Final = ScalingSwitch(KEDA_PAUSED, source=_EXECUTOR)
 PAUSED_SCALE_IN: Final = ScalingSwitch("autoscaling.keda.sh/paused-scale-in", source=_EXECUTOR)
 PAUSED_SCALE_OUT: Final = ScalingSwitch("autoscaling.keda.sh/paused-scale-out", source=_EXECUTOR)

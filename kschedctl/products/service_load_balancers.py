@@ -32,6 +32,6 @@ HOST_PORT_BALANCERS: Final = (
         "svccontroller.k3s.cattle.io/svcname",
         "svccontroller.k3s.cattle.io/svcnamespace",
         "svccontroller.k3s.cattle.io/lbpool",
-        source="k3s-io/k3s: pkg/cloudprovider/servicelb.go, newDaemonSet",
+        source="k3s-io/k3s 0821db5a08: pkg/cloudprovider/servicelb.go, newDaemonSet",
     ),
 )

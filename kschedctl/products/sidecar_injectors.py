@@ -93,7 +93,7 @@ _VAULT_LIMITS: Final = {
     "cpu": "vault.hashicorp.com/agent-limits-cpu",
     "memory": "vault.hashicorp.com/agent-limits-mem",
 }
-_VAULT_SOURCE: Final = "hashicorp/vault-k8s: agent-inject/agent/annotations.go"
+_VAULT_SOURCE: Final = "hashicorp/vault-k8s v1.7.6: agent-inject/agent/annotations.go"
 INJECTORS: Final = (
     Injector(
         "Istio",
@@ -102,7 +102,7 @@ INJECTORS: Final = (
         {"cpu": "sidecar.istio.io/proxyCPU", "memory": "sidecar.istio.io/proxyMemory"},
         {"cpu": "sidecar.istio.io/proxyCPULimit", "memory": "sidecar.istio.io/proxyMemoryLimit"},
         drops_defaults=True,
-        source="istio/istio: manifests/charts/istio-control/istio-discovery/files/injection-template.yaml",
+        source="istio/istio 1.30.3: manifests/charts/istio-control/istio-discovery/files/injection-template.yaml",
     ),
     Injector(
         "Linkerd",
@@ -111,7 +111,7 @@ INJECTORS: Final = (
         {"cpu": "config.linkerd.io/proxy-cpu-request", "memory": "config.linkerd.io/proxy-memory-request"},
         {"cpu": "config.linkerd.io/proxy-cpu-limit", "memory": "config.linkerd.io/proxy-memory-limit"},
         inherits_annotations=True,
-        source="linkerd/linkerd2: pkg/inject/inject.go, AppendNamespaceAnnotations",
+        source="linkerd/linkerd2 b24cd4059: pkg/inject/inject.go, AppendNamespaceAnnotations",
     ),
     Injector("Vault", ("vault-agent",), _vault_applies, _VAULT_REQUESTS, _VAULT_LIMITS, source=_VAULT_SOURCE),
     Injector(
@@ -123,7 +123,7 @@ INJECTORS: Final = (
         _dapr_applies,
         {"cpu": "dapr.io/sidecar-cpu-request", "memory": "dapr.io/sidecar-memory-request"},
         {"cpu": "dapr.io/sidecar-cpu-limit", "memory": "dapr.io/sidecar-memory-limit"},
-        source="dapr/dapr: pkg/injector/annotations/annotations.go",
+        source="dapr/dapr v1.18.3: pkg/injector/annotations/annotations.go",
     ),
 )
 INJECTED_CONTAINERS: Final = frozenset(name for injector in INJECTORS for name in injector.containers)

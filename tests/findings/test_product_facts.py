@@ -1,6 +1,7 @@
 """What the rows about platforms, operators and injectors do to a verdict, each with a healthy twin."""
 
 import json
+import re
 from importlib import import_module
 from pathlib import Path
 from pkgutil import iter_modules
@@ -10,6 +11,7 @@ import pytest
 from kschedctl import products
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
+from kschedctl.products.deploy_tools import DEPLOY_TOOLS
 from kschedctl.products.fact import ProductFact
 from kschedctl.products.platforms import PLATFORMS
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings, upgrade_pools
@@ -30,6 +32,9 @@ from tests.findings.asking import (
 )
 from tests.simulation.owned import running
 
+SOURCE = re.compile(r"https://[\w.]+/\S+|[\w.-]+/[\w.-]+ ((\w+/)?v?\d+\.\d+\.\d\S*|[0-9a-f]{8,40}): [\w-]+[./]\S*")
+"""A page, or a repository with a tag or commit and a path."""
+
 
 def test_every_row_has_a_source():
     modules = [import_module(f"{products.__name__}.{module.name}") for module in iter_modules(products.__path__)]
@@ -38,6 +43,8 @@ def test_every_row_has_a_source():
     facts = [row for row in rows if isinstance(row, ProductFact)]
     assert len(facts) > 50
     assert {getattr(fact, "name", fact) for fact in facts if not fact.source} <= {"auto", "generic"}
+    vague_sources = {fact.source for fact in facts if fact.source and not SOURCE.match(fact.source)}
+    assert vague_sources <= {tool.source for tool in DEPLOY_TOOLS}
     assert [platform.name for platform in PLATFORMS.values() if not platform.source] == ["auto", "none"]
 
 
@@ -226,6 +233,7 @@ def gateway(class_name):
         (m.manifest("kafka.strimzi.io/v1", "KafkaTopic", "orders"), 1, 0),
         (m.manifest("kafka.strimzi.io/v1", "Kafka", "orders"), 1, 2),
         (m.manifest("source.toolkit.fluxcd.io/v1", "HelmRepository", "charts"), 1, 0),
+        (m.manifest("monitoring.googleapis.com/v1", "Rules", "alerts"), 1, 2),
         (m.manifest("kyverno.io/v1", "ClusterPolicy", "labels"), 1, 0),
         (m.manifest("operator.victoriametrics.com/v1beta1", "VMServiceScrape", "web"), 1, 0),
     ],
