@@ -7,6 +7,7 @@ import pytest
 from commands.options import DEFAULT_TIMEOUT
 from commands.output import _MAX_WIDTH
 from kschedctl.cel import budget as cel_budget
+from kschedctl.kueue.quota_tree import MAX_COHORT_DEPTH
 from kschedctl.objects.quantity import MAX_DIGITS
 from kschedctl.operations.feature_gate_effects import _MAX_GATES_TIMES_OBJECTS
 from kschedctl.scheduler.dra import search
@@ -40,6 +41,7 @@ MIB, GIB = 2**20, 2**30
         ("replicas", f"{MAX_REPLICAS:,}"),
         ("Created pods", f"{MAX_GENERATED_PODS:,}"),
         ("Added nodes", f"{MAX_ADDED_NODES:,}"),
+        ("Nested Cohorts", f"{MAX_COHORT_DEPTH} levels"),
         ("Failure combinations", f"{_MAX_TRIALS:,}"),
         ("Scenarios", f"{_MAX_SCENARIOS:,}"),
         ("Sets that", f"{DEFAULT_MAX_SETS:,}"),

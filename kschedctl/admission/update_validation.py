@@ -1,21 +1,26 @@
 """Validation of an applied object against the live one: immutable fields and PVC expansion.
 
-An apply leaves an omitted field as it is unless the same tool set it before, so an omitted field is never a change.
+An apply leaves an omitted field as it is unless the same tool set it before, so an omitted field proves no change.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
 
 from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.admission.pod_updates import changed_digests, changed_pod_fields
 from kschedctl.admission.rejection import FieldProblem
 from kschedctl.admission.validation.field import Field, Problems
+from kschedctl.admission.validation.value_types import without_unknown_fields
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.core import PriorityClass
+from kschedctl.objects.field_digests import field_digests
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import parse_quantities
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
 from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
@@ -27,6 +32,12 @@ _STATEFUL_SET_MESSAGE: Final = (
 _CLAIM_MESSAGE: Final = (
     "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims"
 )
+_POD_MESSAGE: Final = (
+    "pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,"
+    "`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),"
+    "`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)"
+)
+_CLASS_ANNOTATION: Final = "volume.beta.kubernetes.io/storage-class"
 _UNEXPANDABLE_MESSAGE: Final = (
     "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize"
 )
@@ -38,7 +49,12 @@ def update_problem(old_object: TopLevel, new_object: TopLevel) -> str:
 
 
 def update_problems(
-    old_object: TopLevel, new_object: TopLevel, gates: AdmissionGates | None = None, *, is_complete: bool = False
+    old_object: TopLevel,
+    new_object: TopLevel,
+    gates: AdmissionGates | None = None,
+    *,
+    is_complete: bool = False,
+    document: Mapping[str, Any] | None = None,
 ) -> Problems:
     """Say why a manifest cannot be applied to an existing object.
 
@@ -47,29 +63,55 @@ def update_problems(
         new_object: The manifest.
         gates: Affects only the wording.
         is_complete: Whether a field that the live object lacks is known to be unset.
+        document: The manifest as written, to compare the fields that are not read.
     """
     old_fields = _immutable_fields(old_object, is_complete=is_complete)
-    for path, new_value in _immutable_fields(new_object, is_complete=False).items():
-        if new_value is not None and old_fields.get(path) not in (None, new_value):
-            problem, hint = _immutable_error(Field(path, new_value), new_object, gates), f"Restore the live {path}"
-            yield replace(problem, hint="Give the Job a new name" if isinstance(new_object, Job) else hint)
+    changes = {
+        path: new_value
+        for path, new_value in _immutable_fields(new_object, is_complete=False).items()
+        if new_value is not None and old_fields.get(path) not in (None, new_value)
+    }
+    paths = _changed_unread_fields(old_object, new_object, document or {}, is_complete=is_complete)
+    if isinstance(old_object, Pod) and isinstance(new_object, Pod):
+        paths[:0] = changed_pod_fields(old_object.spec, new_object.spec, is_complete=is_complete)
+    for path, new_value in (dict.fromkeys(paths[:1]) | changes).items():
+        problem, hint = _immutable_error(Field(path, new_value), new_object, gates), f"Restore the live {path}"
+        yield replace(problem, hint="Give the Job a new name" if isinstance(new_object, Job) else hint)
     if isinstance(old_object, PersistentVolumeClaim) and isinstance(new_object, PersistentVolumeClaim):
         yield from _claim_size_problems(old_object, new_object)
     elif isinstance(old_object, Job) and isinstance(new_object, Job):
         yield from _completions_problems(old_object, new_object)
 
 
+def _changed_unread_fields(
+    old: TopLevel, new: TopLevel, document: Mapping[str, Any], *, is_complete: bool
+) -> list[str]:
+    """Compare the digests. A field that we do not know may be one that the server drops, or one of a newer version."""
+    if (old_digests := old.metadata.kschedctl_digests) is None or not isinstance(new, Pod | Job | StatefulSet):
+        return []
+    changed = []
+    for source in (document, without_unknown_fields(document)):
+        digests = field_digests(new, source) or {}
+        if isinstance(new, StatefulSet):  # a patch replaces the whole list, with anything that admission added
+            changed.append([path for path, digest in digests.items() if old_digests.get(path) != digest])
+        else:
+            changed.append(list(changed_digests(old_digests, digests, is_complete=is_complete)))
+    return [path for path in changed[0] if path in changed[1]]
+
+
 def _immutable_error(field: Field, obj: TopLevel, gates: AdmissionGates | None) -> FieldProblem:
     match obj:
         case StatefulSet() if not (gates and gates.facts.names_immutable_stateful_set_fields):
             return Field("spec").forbidden(_STATEFUL_SET_MESSAGE)
-        case PersistentVolumeClaim():
+        case PersistentVolumeClaim() if field.path.startswith("spec."):
             return Field("spec").forbidden(_CLAIM_MESSAGE)
+        case Pod():
+            return Field("spec").forbidden(_POD_MESSAGE)
         case PriorityClass() if field.path == "value":
             return field.forbidden("may not be changed in an update.")
         case StorageClass() if field.path == "provisioner":
             return field.forbidden("updates to provisioner are forbidden.")
-    if isinstance(field.value, list):
+    if isinstance(field.value, list | None):
         return FieldProblem(field.path, "Invalid value: field is immutable")
     return field.invalid_value(msgspec.to_builtins(field.value), "field is immutable")
 
@@ -147,7 +189,9 @@ def _immutable_fields(obj: TopLevel, *, is_complete: bool) -> dict[str, object]:
                 "spec.managedBy": default(obj.spec.managed_by, ""),
             }
         case PersistentVolumeClaim():
+            annotated_class = obj.metadata.annotations.get(_CLASS_ANNOTATION)
             return {
+                f"metadata.annotations[{_CLASS_ANNOTATION}]": default(annotated_class, ""),
                 "spec.accessModes": obj.spec.access_modes or None,
                 "spec.dataSource": default(obj.spec.data_source and obj.spec.data_source.restored_name, ""),
                 "spec.selector": default(obj.spec.selector, ()),

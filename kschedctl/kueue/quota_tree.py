@@ -5,10 +5,13 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 
+from kschedctl.errors import UnsupportedError
 from kschedctl.kueue.pod_resources import to_amount
 from kschedctl.kueue.workload_info import FlavorResource, Usage, WorkloadInfo
 from kschedctl.objects.kueue import ClusterQueue, Cohort, QuotaResourceGroup, ResourceFlavor
 from kschedctl.objects.selectors import NOTHING, SelectorError, parse_label_selector
+
+MAX_COHORT_DEPTH = 100
 
 
 class QuotaNode:
@@ -174,6 +177,8 @@ def build_queues(
         while parent_name and parent_name not in path:
             path[parent_name] = None
             parent_name = cohort_specs[parent_name].parent_name if parent_name in cohort_specs else ""
+        if len(path) > MAX_COHORT_DEPTH:
+            raise UnsupportedError(f"the Cohorts above {node.name} are nested more than {MAX_COHORT_DEPTH} deep")
         if path and not parent_name:
             node.ancestors = list(map(cohort_node, path))
             node.parent = node.ancestors[0]

@@ -8,7 +8,12 @@ from functools import cached_property
 from kschedctl.kueue.manager import QueueManager
 from kschedctl.kueue.quota_tree import QueueNode, QuotaNode
 from kschedctl.kueue.workload_info import WorkloadInfo
+from kschedctl.objects.apps import Deployment, Job, StatefulSet
+from kschedctl.objects.dra import DeviceClass
 from kschedctl.objects.kueue import TOPOLOGY_ANNOTATIONS, ClusterQueue, Cohort
+from kschedctl.products.add_on_versions import KUEUE, KUEUE_DEFAULTS
+
+_JOB_TYPES: dict[str, type[Job | StatefulSet]] = {"Job": Job, "StatefulSet": StatefulSet}
 
 
 class UnmodeledFeatures:
@@ -17,6 +22,7 @@ class UnmodeledFeatures:
     def __init__(self, manager: QueueManager) -> None:
         self._manager = manager
         self._transformations: dict[QueueNode, str] = {}
+        self._version = KUEUE.version(manager.objects.all(Deployment))
 
     def of(self, workload: WorkloadInfo) -> Iterator[str]:
         """Yield each feature that could change the decision for a workload, or the nodes of its pods."""
@@ -34,6 +40,9 @@ class UnmodeledFeatures:
             yield "the topology request of its pod template"
         if is_admitted and not workload.source.is_waiting and not workload.preemptions:
             return  # Kueue has already decided
+        if defaults := [row for row in KUEUE_DEFAULTS if row.holds_in(self._version)]:
+            traits, version = set(self._traits(workload, queue)), ".".join(map(str, self._version))
+            yield from (f"Kueue {version} {row.effect}, which" for row in defaults if traits.intersection(row.traits))
         rules = queue.spec.admission_checks_strategy.admission_checks
         checks = [rule.name for rule in rules if not rule.on_flavors or set(flavors) & set(rule.on_flavors)]
         for check in (*queue.spec.admission_checks, *checks) if is_admitted else ():
@@ -45,6 +54,27 @@ class UnmodeledFeatures:
             if queue not in self._transformations:
                 self._transformations[queue] = _transformed_resource(queue)
             yield from filter(None, [self._transformations[queue]])
+
+    def _traits(self, workload: WorkloadInfo, queue: QueueNode) -> Iterator[str]:
+        """Yield what a changed default of a later version can depend on."""
+        objects, source = self._manager.objects, workload.source
+        for owner in source.metadata.owner_references:
+            yield owner.kind
+            if owner.kind in _JOB_TYPES and (
+                job := objects.find(_JOB_TYPES[owner.kind], owner.name, source.namespace)
+            ):
+                yield from job.metadata.annotations
+        for pod_set in source.spec.pod_sets:
+            yield from pod_set.template.metadata.annotations
+            if pod_set.template.spec.resource_claims:
+                yield "claims"
+        device_resources = {each.spec.extended_resource_name for each in objects.all(DeviceClass)}
+        if any(device_resources.intersection(pod_set.requests) for pod_set in workload.pod_sets):
+            yield "devices"
+        conditions = (each for admitted in queue.admitted for each in admitted.source.status.conditions)
+        is_waiting = workload.assigned is None and workload.waiting.code.is_temporary
+        if is_waiting and any((each.type, each.status) == ("PodsReady", "False") for each in conditions):
+            yield "waits for unready pods"
 
     @cached_property
     def _contested_trees(self) -> set[QuotaNode]:

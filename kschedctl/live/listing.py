@@ -14,6 +14,7 @@ from kschedctl.live.decoders import DECODE_ERRORS, OBJECT_DECODERS, PAGE_DECODER
 from kschedctl.live.errors import Unavailable, decode_status, unexpected_response_error
 from kschedctl.live.retry import RetryingReader
 from kschedctl.objects.events import ROUTINE_REASONS
+from kschedctl.objects.field_digests import with_field_digests
 from kschedctl.objects.kinds import EVENTS, Kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.template_digest import with_digest
@@ -205,7 +206,7 @@ class _Lister:
         except DECODE_ERRORS as error:
             raise self._decode_error((), str(error)) from None
         try:
-            obj = decode_auxiliary(raw_object, self._kind)
+            obj = with_field_digests(decode_auxiliary(raw_object, self._kind), raw_object)
         except SchemaMismatchError as error:
             self._listing.notes.append(malformed_note(raw_object, self._kind, error))
             return None
@@ -225,6 +226,7 @@ class _Lister:
                 raise self._decode_error(first_mismatch.path, first_mismatch.message) from None
             except DECODE_ERRORS as error:
                 raise self._decode_error((), str(error)) from None
+        obj = with_field_digests(obj, raw_json)
         obj = with_change_time(with_autoscaler_command(with_digest(obj, raw_json), raw_json), raw_json)
         for path, raw_quantity in self._quantity_check.find_invalid(obj):
             raise self._decode_error(path, quantity_message(path, raw_quantity))

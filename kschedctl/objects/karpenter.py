@@ -166,8 +166,9 @@ class Ec2AmiSelectorTerm(KubeObject, frozen=True):
     """An entry of `amiSelectorTerms`. An alias such as `bottlerocket@latest` implies the AMI family."""
 
     alias: str = ""
+    id: str = ""
 
-    unread_fields = "id name owner ssmParameter tags"
+    unread_fields = "name owner ssmParameter tags"
 
 
 class Ec2BlockDevice(KubeObject, frozen=True):
@@ -201,7 +202,7 @@ class Ec2NetworkInterface(KubeObject, frozen=True):
 
 
 class Ec2NodeClassSpec(KubeObject, frozen=True):
-    """`spec` of an EC2NodeClass. User data, roles and tags are not read."""
+    """`spec` of an EC2NodeClass. User data, roles and tags are only digested."""
 
     ami_family: str = ""
     ami_selector_terms: tuple[Ec2AmiSelectorTerm, ...] = ()
@@ -226,10 +227,18 @@ class Ec2Subnet(KubeObject, frozen=True):
     zone_id: str = field(default="", name="zoneID")
 
 
+class Ec2Ami(KubeObject, frozen=True):
+    """An AMI that an EC2NodeClass selects. The name of an EKS AMI ends with its version."""
+
+    id: str = ""
+    name: str = ""
+
+
 class Ec2NodeClassStatus(KubeObject, frozen=True):
     """`status` of an EC2NodeClass."""
 
     subnets: tuple[Ec2Subnet, ...] = ()
+    amis: tuple[Ec2Ami, ...] = ()
     conditions: tuple[Condition, ...] = ()
 
 

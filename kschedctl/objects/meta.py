@@ -66,6 +66,8 @@ class ObjectMeta(KubeObject, frozen=True):
     creation_timestamp: str | None = None
     deletion_timestamp: str | None = None
     generation: Int64 = 0
+    kschedctl_digests: dict[str, str] | None = None
+    """Our digests of fields that are not kept (see `field_digests`). None if they are unknown."""
 
     unread_fields = "clusterName deletionGracePeriodSeconds finalizers managedFields selfLink"
 

@@ -28,10 +28,10 @@ _T = TypeVar("_T", bound=TopLevel)
 ROLLOUT_KINDS: Final = (Deployment, StatefulSet, DaemonSet)
 UNKNOWN_DIGEST: Final = "unknown"
 """Marks a template outside a snapshot whose ignored fields were dropped without a digest."""
-_CONTAINER_LISTS: Final = ("containers", "initContainers")
+CONTAINER_LISTS: Final = ("containers", "initContainers")
 # Typed fields are compared directly. Those that are only partly typed stay in the digest.
-_TYPED_POD_FIELDS: Final = frozenset(PodSpec.__struct_encode_fields__) - {"volumes"} | {"serviceAccount"}
-_TYPED_CONTAINER_FIELDS: Final = frozenset(Container.__struct_encode_fields__) - {"volumeMounts", "ports"}
+TYPED_POD_FIELDS: Final = frozenset(PodSpec.__struct_encode_fields__) - {"volumes"} | {"serviceAccount"}
+TYPED_CONTAINER_FIELDS: Final = frozenset(Container.__struct_encode_fields__) - {"volumeMounts", "ports"}
 _RESTARTED: Final = "kubectl.kubernetes.io/restartedAt"
 """`kubectl rollout restart` sets this annotation, and applying a manifest keeps it."""
 _SET_BY_KUEUE: Final = ("kueue.x-k8s.io/workload", "kueue.x-k8s.io/pod-suspending-parent")
@@ -54,6 +54,7 @@ _DEFAULTS: Final[Mapping[object, tuple[object, ...]]] = {
     "timeoutSeconds": (1, 0),
     "volumeMode": ("Filesystem",),
     **dict.fromkeys(("hostIPC", "hostPID", "hostPort", "initialDelaySeconds", "readOnly", "stdin", "tty"), (0,)),
+    "stdinOnce": (0,),
 }
 """Values that mean the same as an absent field, because the API server fills them in or omits them."""
 _QUANTITY_FIELDS: Final = frozenset({"divisor", "sizeLimit", "quantity"})
@@ -109,26 +110,26 @@ def compute_digest(template: Mapping[str, Any]) -> str:
 def ignored_fields(template: Mapping[str, Any]) -> object:
     """Return the fields of a template that the digest covers, without default values."""
     spec, metadata = template.get("spec") or {}, template.get("metadata") or {}
-    digest_fields = {name: value for name, value in spec.items() if name not in _TYPED_POD_FIELDS}
+    digest_fields = {name: value for name, value in spec.items() if name not in TYPED_POD_FIELDS}
     digest_fields["serviceAccountName"] = spec.get("serviceAccountName") or spec.get("serviceAccount")
     entries = (metadata.get("annotations") or {}).items()
     digest_fields["annotations"] = {key: value for key, value in entries if key not in _IGNORED_ANNOTATIONS}
-    for name in _CONTAINER_LISTS:
+    for name in CONTAINER_LISTS:
         digest_fields[name] = {
             index: _ignored_container_fields(container or {}) for index, container in enumerate(spec.get(name) or ())
         }
-    return _normalized(digest_fields)
+    return normalized(digest_fields)
 
 
 def canonical_spec(spec: PodSpec) -> object:
     """Return the typed fields of a spec in a form that ignores spelling, such as `1000m` for `1`."""
     # Empty values are significant in selectors, so those fields are compared as they are.
     verbatim_fields = (spec.node_selector or None, spec.affinity or Affinity(), spec.topology_spread_constraints)
-    return verbatim_fields, _normalized(msgspec.to_builtins(spec))
+    return verbatim_fields, normalized(msgspec.to_builtins(spec))
 
 
 def _ignored_container_fields(container: Mapping[str, Any]) -> dict[str, Any]:
-    digest_fields = {name: value for name, value in container.items() if name not in _TYPED_CONTAINER_FIELDS}
+    digest_fields = {name: value for name, value in container.items() if name not in TYPED_CONTAINER_FIELDS}
     name, _, digest = (container.get("image") or "").rpartition("/")[2].partition("@")
     tag = name.partition(":")[2] or ("" if digest else "latest")
     if digest_fields.get("imagePullPolicy") == ("Always" if tag == "latest" else "IfNotPresent"):
@@ -136,7 +137,7 @@ def _ignored_container_fields(container: Mapping[str, Any]) -> dict[str, Any]:
     return digest_fields
 
 
-def _normalized(value: object, name: object = "") -> object:
+def normalized(value: object, name: object = "") -> object:
     """Drop defaults and empty values. Return None if nothing remains."""
     if not isinstance(value, (str, int)):
         if isinstance(value, (dict, Mapping)):
@@ -145,11 +146,11 @@ def _normalized(value: object, name: object = "") -> object:
             for key, item in value.items():
                 if item.__class__ is str and item and not has_quantities and key not in _NORMALIZED_FIELDS:
                     digest_fields[str(key)] = item
-                elif (normalized := _normalized(item, "quantity" if has_quantities else key)) is not None:
-                    digest_fields[str(key)] = normalized
+                elif (kept := normalized(item, "quantity" if has_quantities else key)) is not None:
+                    digest_fields[str(key)] = kept
             return digest_fields or None
         if isinstance(value, (list, tuple)):
-            return [_normalized(nested_value) for nested_value in value] or None
+            return [normalized(nested_value) for nested_value in value] or None
     if value == "" or (name in _DEFAULTS and value in _DEFAULTS[name]):
         return None
     if name in _QUANTITY_FIELDS and value is not None:

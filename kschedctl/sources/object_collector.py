@@ -14,6 +14,8 @@ import msgspec
 from msgspec import field
 
 from kschedctl.errors import InputError
+from kschedctl.objects.field_digests import with_field_digests
+from kschedctl.objects.karpenter import Ec2NodeClass, NodePool
 from kschedctl.objects.kind_names import suggest_kind
 from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, KIND_BY_GVK, Kind
 from kschedctl.objects.kueue import KUEUE_GROUP
@@ -94,7 +96,7 @@ class ObjectCollector(CollectedObjects):
         if obj.__class__ is not Pod:
             return self._with_digest(obj, source)
         self._shared_parts.share(obj)
-        return obj
+        return obj if obj.metadata.owner_references or self._in_snapshot else with_field_digests(obj, source)
 
     def _add_snapshot(self, json_text: bytes | memoryview | msgspec.Raw, object_path: FieldPath) -> int:
         """Add a snapshot's objects. Return how many pods come first, whose templates are already validated."""
@@ -327,7 +329,10 @@ class ObjectCollector(CollectedObjects):
         if self._in_snapshot:
             return obj
         if self.check_fields:
-            return with_autoscaler_command(obj, source)
+            # Validation digests the other kinds itself, and only if they exist.
+            is_karpenter = isinstance(obj, NodePool | Ec2NodeClass)
+            return with_field_digests(obj, source) if is_karpenter else with_autoscaler_command(obj, source)
+        obj = with_field_digests(obj, source)
         return with_change_time(with_autoscaler_command(with_digest(obj, source), source), source)
 
 

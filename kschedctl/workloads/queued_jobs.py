@@ -42,7 +42,7 @@ CONFIGURATION_KINDS: Final[tuple[type[TopLevel], ...]] = (
 _TYPES: Final[Mapping[str, type[Job | ReplicaSet | StatefulSet | Deployment]]] = {
     kind.__name__: kind for kind in (Job, ReplicaSet, StatefulSet, Deployment)
 }
-_UNMANAGED_NAMESPACES: Final = ("kube-system", "kueue-system")
+UNMANAGED_NAMESPACES: Final = ("kube-system", "kueue-system")
 
 
 class QueuedJob(Struct, frozen=True):
@@ -86,7 +86,7 @@ class QueuedJob(Struct, frozen=True):
 def queued_job(pod: ObjectMeta, find: ObjectLookup) -> QueuedJob | None:
     """Return the job that a pod is admitted with, or None if it is in no queue."""
     namespace = pod.namespace or "default"
-    if namespace in _UNMANAGED_NAMESPACES:
+    if namespace in UNMANAGED_NAMESPACES:
         return None
     has_default = find(LocalQueue, DEFAULT_QUEUE, namespace) is not None
     controller = _controller(pod, namespace, find)

@@ -4,11 +4,10 @@ import pytest
 from kubernetes.client import models
 
 from kschedctl.admission.pod_security_standards import security_violations
-from kschedctl.admission.validation.field import Field
 from kschedctl.admission.validation.value_types import validate_value_types
 from tests.consistency import rejections as r
 
-SAMPLES = {"str": "text", "int": 1, "bool": True, "object": 1, "datetime": "2026-01-01T00:00:00Z"}
+SAMPLES = {"str": "1", "int": 1, "bool": True, "object": 1, "datetime": "2026-01-01T00:00:00Z"}
 
 
 def sample(type_name):
@@ -16,7 +15,7 @@ def sample(type_name):
     if type_name.lower().startswith("list["):
         return [sample(type_name[5:-1])]
     if type_name.lower().startswith("dict"):
-        return {"name": 1, "optional": "text"}
+        return {"name": "1", "optional": "2"}
     if type_name in SAMPLES:
         return SAMPLES[type_name]
     model = getattr(models, type_name)
@@ -25,10 +24,19 @@ def sample(type_name):
 
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
-    "kind", ["CronJob", "DaemonSet", "Deployment", "StatefulSet", "PodDisruptionBudget", "PersistentVolumeClaim"]
+    ("api_version", "kind"),
+    [
+        *(("apps/v1", kind) for kind in ("DaemonSet", "Deployment", "StatefulSet")),
+        *(("v1", kind) for kind in ("PersistentVolumeClaim", "Service")),
+        ("batch/v1", "CronJob"),
+        ("networking.k8s.io/v1", "Ingress"),
+        ("policy/v1", "PodDisruptionBudget"),
+    ],
 )
-def test_value_types_accept_every_field_of_the_api(kind):
-    assert list(validate_value_types(Field("spec", sample(f"V1{kind}Spec")))) == []
+def test_value_types_accept_every_field_of_the_api(api_version, kind):
+    document = sample(f"V1{kind}") | {"apiVersion": api_version, "kind": kind}
+    assert list(validate_value_types(document)) == []
+    assert [problem.path for problem in validate_value_types(document | {"spec": []})] == ["spec"]
 
 
 @pytest.mark.parametrize(

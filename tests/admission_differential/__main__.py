@@ -6,7 +6,7 @@ import tempfile
 from collections import Counter
 from pathlib import Path
 
-from .comparison import has_same_words, our_rejection, read_cases, write_cases
+from .comparison import has_same_words, our_answer, read_cases, write_cases
 from .generator import generate
 from .server import ApiServer
 
@@ -18,6 +18,7 @@ def main() -> int:
     parser.add_argument("--record", type=Path, metavar="FILE", help="save the cases with the server's answers")
     parser.add_argument("--replay", type=Path, metavar="FILE", help="use saved answers instead of E2E_BINARIES")
     parser.add_argument("--wording", action="store_true", help="also print rejections whose wording differs")
+    parser.add_argument("--snapshot", action="store_true", help="read the live objects from a snapshot")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
@@ -26,9 +27,10 @@ def main() -> int:
             write_cases(options.record, cases)
         counts = Counter()
         for case in cases:
-            real, ours = case["apply"] or case["create"], our_rejection(case, directory)
-            result = f"{'rejected' if real else 'valid'}, we {'reject' if ours else 'accept'}"
-            if real and ours and not has_same_words(case, ours):
+            real = case["apply"] or case["create"]
+            answer, ours = our_answer(case, directory, as_snapshot=options.snapshot)
+            result = f"{'rejected' if real else 'valid'}, we {answer}"
+            if real and answer == "reject" and not has_same_words(case, ours):
                 result += " in other words"
             counts[result] += 1
             if bool(real) != bool(ours) or (options.wording and "words" in result):
@@ -36,7 +38,9 @@ def main() -> int:
                 print(f"{case['seed']}: {operation} {case['manifest']['kind']}: {'; '.join(case['mutations'])}")
                 print(f"  server: {real[:300]!r}\n  ours:   {ours[:300]!r}")
     print(*(f"{count:5} {result}" for result, count in sorted(counts.items())), sep="\n")
-    agreement = 1 - (counts["rejected, we accept"] + counts["valid, we reject"]) / len(cases)
+    agreement = 1 - (counts["rejected, we accept"] + counts["valid, we reject"] + counts["valid, we doubt"]) / len(
+        cases
+    )
     print(f"agreement: {agreement:.2%}")
     return int(agreement < 0.99 or counts["valid, we reject"] > 0)
 

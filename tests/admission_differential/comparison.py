@@ -23,29 +23,42 @@ def write_cases(path: Path, cases: list[dict]) -> None:
     path.write_bytes(gzip.compress("".join(f"{json.dumps(case)}\n" for case in cases).encode(), mtime=0))
 
 
-def our_rejection(case: dict, directory: Path) -> str:
-    """Return why kschedctl expects the manifest or its pod to be rejected, or "" if it does not."""
+def our_answer(case: dict, directory: Path, *, as_snapshot: bool = False) -> tuple[str, str]:
+    """Return kschedctl's answer for the manifest and its pod (`reject`, `doubt` or `accept`), and the reasons."""
     manifest = case["manifest"]
     cluster = [m.node("a1", cpu=64_000), *CLUSTER_OBJECTS, *namespace_objects(manifest["metadata"]["namespace"])]
     files = {"cluster.json": [*cluster, *filter(None, [case["live"]])], "release.json": [manifest]}
     for name, objects in files.items():
         (directory / name).write_text(json.dumps(m.as_list(objects)))
-    release, options = str(directory / "release.json"), ("-c", str(directory / "cluster.json"), "-o", "json")
-    options += ("--kubernetes-version", VERSION)
+    release, cluster_path = str(directory / "release.json"), str(directory / "cluster.json")
+    if as_snapshot:
+        cli.run("snapshot", "convert", cluster_path, "-o", cluster_path := str(directory / "snapshot.json"))
+    options = ("-c", cluster_path, "-o", "json", "--kubernetes-version", VERSION)
     try:
-        try:
-            report = cli.run("explain", release, *options).report
-        except cli.NoAnswerError as error:
-            if "contains no pods" not in str(error):
-                raise
-            report = cli.run("simulate", "-f", release, *options).report
+        report = _report(case, release, options)
     except cli.NoAnswerError as error:
         if "internal error" in str(error):
             raise
-        return str(error).partition("\n")[2]
-    blockers = [finding for finding in report["findings"] if finding["weight"] == "blocker"]
-    messages = [finding["message"] for finding in blockers if finding["stage"] in ("apply", "create")]
-    return "\n".join([*messages, *report.get("problems", ())])
+        return "reject", str(error).partition("\n")[2]
+    findings = [finding for finding in report["findings"] if finding["stage"] in ("apply", "create")]
+    if messages := [
+        *(each["message"] for each in findings if each["weight"] == "blocker"),
+        *report.get("problems", ()),
+    ]:
+        return "reject", "\n".join(messages)
+    doubts = [each["message"] for each in findings if each["code"] == "apply-rejected"]
+    return "doubt" if doubts else "accept", "\n".join(doubts)
+
+
+def _report(case, release, options):
+    """Ask about the pod if there is one. `explain` takes a bare Pod for a new one, so `simulate` gets its updates."""
+    if not (case["live"] and case["manifest"]["kind"] == "Pod"):
+        try:
+            return cli.run("explain", release, *options).report
+        except cli.NoAnswerError as error:
+            if "contains no pods" not in str(error):
+                raise
+    return cli.run("simulate", "-f", release, *options).report
 
 
 def has_same_words(case: dict, rejection: str) -> bool:

@@ -1,4 +1,4 @@
-"""Generate a case from a seed: a valid manifest, one or two mutations, and a namespace with some policy."""
+"""Generate a case from a seed: a valid manifest, up to two mutations, and a namespace with some policy."""
 
 import copy
 import json
@@ -8,7 +8,8 @@ from tests.consistency import manifests as m
 
 KINDS = (
     "Deployment", "Deployment", "StatefulSet", "StatefulSet", "DaemonSet", "ReplicaSet", "Job", "Job", "CronJob",
-    "CronJob", "PodDisruptionBudget", "PersistentVolumeClaim", "PersistentVolumeClaim",
+    "CronJob", "PodDisruptionBudget", "PersistentVolumeClaim", "PersistentVolumeClaim", "Pod", "Pod", "Pod", "Service",
+    "ConfigMap",
 )  # fmt: skip
 GPU = "example.com/gpu"
 _SECURITY = "pod-security.kubernetes.io/enforce"
@@ -141,6 +142,42 @@ _OPTIONAL_FIELDS = {
 }
 """Fields that a mutation may set, by their parent. `#` marks a number and `?` a boolean."""
 _NUMBERS = (-1, 0, 0, 1, 2, 3, 80, 600, 700, 100_001)
+_UNSCHEDULED_KINDS = ("Service", "ConfigMap")
+"""Only the types of their fields are checked."""
+_METADATA_ENTRIES = {
+    "labels": [("chart", "web-1"), ("chart", "web-2"), ("tier", "front"), ("tier", ""), ("tier", "a b"), ("/", "a")],
+    "annotations": [
+        ("checksum", "1"), ("checksum", "2"), ("team", "shop"), ("team", ""), ("a b", "c"), (_APPARMOR, "unconfined"),
+        ("volume.beta.kubernetes.io/storage-class", "zonal"), ("controller.kubernetes.io/pod-deletion-cost", "low"),
+    ],
+}  # fmt: skip
+_CONTAINER_EXTRAS = (
+    {"command": ["serve"], "workingDir": "/srv", "imagePullPolicy": "IfNotPresent", "stdin": False},
+    {"envFrom": [{"prefix": "APP_", "configMapRef": {"name": "settings", "optional": True}}]},
+    {"env": [{"name": "NODE", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}}, {"name": "EMPTY"}]},
+    {"env": [{"name": "CPUS", "valueFrom": {"resourceFieldRef": {"resource": "limits.cpu", "divisor": "1"}}}]},
+    {"lifecycle": {"preStop": {"exec": {"command": ["sleep", "5"]}}, "postStart": {"httpGet": {"port": 80}}}},
+    {"livenessProbe": {"httpGet": {"port": 80, "httpHeaders": [{"name": "Host", "value": "web"}]}}},
+    {"startupProbe": {"grpc": {"port": 80}, "failureThreshold": 30}},
+    {"resizePolicy": [{"resourceName": "cpu", "restartPolicy": "NotRequired"}]},
+    {"imagePullSecret": "misplaced", "lifecycle": {"preStop": {"sleep": {"seconds": 5}, "misspelt": 1}}},
+)
+_POD_EXTRAS = (
+    {"dnsConfig": {"nameservers": ["192.0.2.1"], "options": [{"name": "ndots", "value": "2"}]}},
+    {"hostAliases": [{"ip": "192.0.2.1", "hostnames": ["db"]}], "enableServiceLinks": False},
+    {"imagePullSecrets": [{"name": "registry"}], "dnsPolicy": "ClusterFirst", "automountServiceAccountToken": False},
+    {"readinessGates": [{"conditionType": "example.com/ready"}], "terminationGracePeriodSeconds": 60},
+    {"activeDeadlineSeconds": 600},
+    {"nodeSelector": {m.HOSTNAME: "a1"}, "enableServiceLinks": True},
+    {"schedulingGates": [{"name": "example.com/wait"}]},
+)
+_VOLUME_EXTRAS = (
+    {"configMap": {"name": "settings", "optional": True, "items": [{"key": "a", "path": "a", "mode": 256}]}},
+    {"emptyDir": {"medium": "Memory", "sizeLimit": "1024Mi"}},
+    {"projected": {"sources": [{"serviceAccountToken": {"path": "token", "audience": "vault"}}]}},
+    {"downwardAPI": {"items": [{"path": "labels", "fieldRef": {"fieldPath": "metadata.labels"}}]}},
+    {"csi": {"driver": "secrets.example.com", "readOnly": True, "volumeAttributes": {"class": "web"}}},
+)
 
 
 def generate(seed: int) -> dict:
@@ -149,9 +186,14 @@ def generate(seed: int) -> dict:
     kind, prefix = rng.choice(KINDS), rng.choice(("plain", "plain", "plain", "baseline", "restricted", "quota"))
     namespace = rng.choice([name for name in NAMESPACES if name.startswith(prefix)])
     valid = json.loads(json.dumps(_valid_manifest(rng, kind, f"web-{seed}", namespace)))
-    is_update = prefix != "quota" and rng.random() < 0.4
-    manifest = copy.deepcopy(valid)
-    mutations = [_mutate(rng, manifest, prefix, is_update) for _ in range(rng.choice((1, 1, 1, 2)))]
+    is_update = prefix != "quota" and rng.random() < 0.6
+    manifest, mutations = copy.deepcopy(valid), []
+    if kind not in _UNSCHEDULED_KINDS:
+        for _ in range(rng.choice((0, 1, 1, 1, 1, 2))):
+            is_metadata = rng.random() < 0.3
+            mutations.append(_edit_entry(rng, manifest) if is_metadata else _mutate(rng, manifest, prefix, is_update))
+    if not mutations and rng.random() < 0.7:
+        mutations.append(_change_type(rng, manifest))
     return {
         "seed": seed,
         "mutations": mutations,
@@ -164,7 +206,7 @@ def generate(seed: int) -> dict:
 def _valid_manifest(rng, kind, name, namespace):
     claim = m.CLAIM_SPEC | {"storageClassName": rng.choice(("zonal", "fixed"))}
     claim["resources"] = {"requests": {"storage": "2Gi"}}
-    template = {"metadata": {"labels": {"app": "web"}}, "spec": _pod_spec(rng)}
+    template = {"metadata": _metadata(rng, app="web"), "spec": _pod_spec(rng, kind)}
     spec = {"selector": m.selector("web"), "template": template}
     rolling = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
     api_version = "apps/v1"
@@ -177,26 +219,44 @@ def _valid_manifest(rng, kind, name, namespace):
             spec |= {"updateStrategy": rng.choice((rolling, {"rollingUpdate": {"maxUnavailable": "10%"}}))}
         case "StatefulSet":
             spec |= {"replicas": 1, "serviceName": "web", "ordinals": {"start": 0}}
+            spec |= rng.choice(({}, {"podManagementPolicy": "Parallel"}))
             spec |= {"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}}}
             if not namespace.startswith("quota"):
-                spec["volumeClaimTemplates"] = [{"metadata": {"name": "data"}, "spec": claim}]
+                spec["volumeClaimTemplates"] = [{"metadata": {"name": "data", **_metadata(rng)}, "spec": claim}]
         case "Job" | "CronJob":
             template["spec"]["restartPolicy"] = "Never"
             indexed = {"completionMode": "Indexed", "completions": 4, "parallelism": 1, "backoffLimitPerIndex": 1}
             indexed["successPolicy"] = {"rules": [{"succeededIndexes": "0-2", "succeededCount": 2}]}
             extras = rng.choice(({}, {"completions": 2}, indexed, {"podFailurePolicy": {"rules": _FAILURE_RULES}}))
             api_version, spec = "batch/v1", {"template": template, **extras}
+            spec |= rng.choice(({}, {}, {}, {"suspend": True}))
             if kind == "CronJob":
-                spec = {"schedule": "*/5 * * * *", "jobTemplate": {"spec": spec}}
+                spec = {"schedule": "*/5 * * * *", "jobTemplate": {"metadata": _metadata(rng), "spec": spec}}
+        case "Pod":
+            api_version, spec = "v1", template["spec"]
+        case "Service":
+            api_version, spec = "v1", {"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": 8080}]}
+        case "ConfigMap":
+            return m.manifest("v1", kind, name, namespace, data={"port": "80", "debug": "true"}, immutable=False)
         case "PodDisruptionBudget":
             api_version = "policy/v1"
             spec = {"selector": m.selector("web"), rng.choice(("minAvailable", "maxUnavailable")): 1}
         case _:
             api_version, spec = "v1", claim
-    return m.manifest(api_version, kind, name, namespace, spec=spec)
+    manifest = m.manifest(api_version, kind, name, namespace, spec=spec)
+    manifest["metadata"] |= _metadata(rng, app="web")
+    return manifest
 
 
-def _pod_spec(rng):
+def _metadata(rng, **labels):
+    metadata = {
+        "labels": labels | rng.choice(({}, {"chart": "web-1"})),
+        "annotations": rng.choice(({}, {"checksum": "1"})),
+    }
+    return {name: entries for name, entries in metadata.items() if entries}
+
+
+def _pod_spec(rng, kind):
     """Return a spec that meets the restricted Pod Security level."""
     context = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
     resources = {"requests": {"cpu": "100m", "memory": "128Mi"}, "limits": {"cpu": "200m", "memory": "256Mi"}}
@@ -207,7 +267,9 @@ def _pod_spec(rng):
         "ports": [{"name": "http", "containerPort": 80}],
         "readinessProbe": {"httpGet": {"path": "/ready", "port": "http"}, "periodSeconds": 5},
         "volumeMounts": [{"name": "cache", "mountPath": "/cache"}],
+        **rng.choice(_CONTAINER_EXTRAS),
     }
+    unread = [each for each in _POD_EXTRAS if "activeDeadlineSeconds" not in each or kind in ("Pod", "Job")]
     extras = (
         {},
         {"initContainers": [container | {"name": "init"}]},
@@ -218,9 +280,39 @@ def _pod_spec(rng):
     return {
         "containers": [main],
         "securityContext": {"runAsNonRoot": True, "seccompProfile": {"type": "RuntimeDefault"}},
-        "volumes": [{"name": "cache", "emptyDir": {}}],
+        "volumes": [{"name": "cache", "emptyDir": {}}, {"name": "extra", **rng.choice(_VOLUME_EXTRAS)}],
         **rng.choice(extras),
+        **rng.choice(unread),
     }
+
+
+def _edit_entry(rng, manifest):
+    """Set or remove a label or an annotation, of the object or of one of its templates."""
+    path, parent = rng.choice([(path, parent) for path, parent in _fields(manifest, ()) if path[-1] == "metadata"])
+    name = rng.choice(list(_METADATA_ENTRIES))
+    parent["metadata"] = parent["metadata"] or {}
+    entries = parent["metadata"][name] = parent["metadata"].get(name) or {}
+    key, value = rng.choice(_METADATA_ENTRIES[name])
+    if key in entries and rng.random() < 0.4:
+        del entries[key]
+        return f"remove {_dotted(path)}.{name}[{key}]"
+    entries[key] = value
+    return f"{_dotted(path)}.{name}[{key}] = {json.dumps(value)}"
+
+
+def _change_type(rng, manifest):
+    """Give any field but the object's identity another JSON type, the way that a template or a slip does."""
+    identity = {("apiVersion",), ("kind",), ("metadata",), ("metadata", "name"), ("metadata", "namespace")}
+    path, parent = rng.choice([(path, parent) for path, parent in _fields(manifest, ()) if path not in identity])
+    match value := parent[path[-1]]:
+        case list():
+            values = (value[0], {"name": "value"}, "text", [value])
+        case dict():
+            values = ([value], [f"{key}=1" for key in value], "text", True)
+        case _:
+            values = ([value], {"name": value}, 1.5, 2**40, True, *([] if isinstance(value, str) else ["1x"]))
+    parent[path[-1]] = copy.deepcopy(rng.choice(values))
+    return f"{_dotted(path)} = {json.dumps(parent[path[-1]])}"
 
 
 def _mutate(rng, manifest, policy, is_update):
@@ -259,7 +351,8 @@ def _fields(value, path):
 
 
 def _additions(manifest, fields):
-    parents = [(("spec",), manifest["spec"], manifest["kind"]), (("metadata",), manifest["metadata"], "metadata")]
+    role = "pod" if manifest["kind"] == "Pod" else manifest["kind"]
+    parents = [(("spec",), manifest["spec"], role), (("metadata",), manifest["metadata"], "metadata")]
     suffixes = {
         ("jobTemplate", "spec"): "Job",
         ("template", "metadata"): "metadata",
@@ -279,7 +372,7 @@ def _additions(manifest, fields):
 
 
 def _replacements(rng, path, value):
-    is_claim_resources = path[-1] == "resources" and "template" not in path
+    is_claim_resources = path[-1] == "resources" and not {"template", "containers", "initContainers"} & set(path)
     if path[-1] in _VALUES and not is_claim_resources and rng.random() < 0.75:
         return _VALUES[path[-1]]
     match value:

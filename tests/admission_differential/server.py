@@ -1,6 +1,8 @@
 """Ask a real API server about a case."""
 
 import copy
+import json
+import subprocess
 
 import requests
 
@@ -10,6 +12,7 @@ from tests.e2e.control_plane import ControlPlane
 from .generator import CLUSTER_OBJECTS, NAMESPACES
 
 _REJECTIONS = (400, 403, 422, 500)
+_LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 
 
 class ApiServer(ControlPlane):
@@ -40,6 +43,8 @@ class ApiServer(ControlPlane):
         manifest, previous, live = case["manifest"], case["previous"], None
         if previous is None:
             message = self._dry_run("POST", _collection(manifest), manifest)
+        elif previous["kind"] == "Pod":
+            return self._apply_pod(previous, manifest)
         else:
             live = self.request("POST", _collection(previous), previous).json()
             if previous["kind"] == "PersistentVolumeClaim" and case["bound"]:
@@ -49,6 +54,18 @@ class ApiServer(ControlPlane):
             message = self._dry_run("PATCH", _path(previous), _merge_patch(previous, manifest))
         rejections = (self._dry_run("POST", _collection(obj), obj) for obj in (() if message else _created(manifest)))
         return {"live": live, "apply": message, "create": next(filter(None, rejections), "")}
+
+    def _apply_pod(self, previous, manifest):
+        """Use kubectl, whose patch keeps what admission added to the lists of the live pod."""
+        annotations = previous["metadata"].get("annotations", {}) | {_LAST_APPLIED: json.dumps(previous)}
+        metadata = previous["metadata"] | {"annotations": annotations}
+        live = self.request("POST", _collection(previous), previous | {"metadata": metadata}).json()
+        del live["metadata"]["managedFields"], live["metadata"]["annotations"][_LAST_APPLIED]
+        command = [self.binaries / "kubectl", "--kubeconfig", self.kubeconfig, "--cache-dir", self.directory / "cache"]
+        command += ["apply", "--dry-run=server", "--validate=false", "--openapi-patch=false", "-f", "-"]
+        result = subprocess.run(command, input=json.dumps(manifest), capture_output=True, text=True, check=False)
+        assert "connection" not in result.stderr, result.stderr
+        return {"live": live, "apply": result.stderr[-2000:] if result.returncode else "", "create": ""}
 
     def _dry_run(self, method, path, body):
         try:
@@ -82,16 +99,17 @@ def _merge_patch(old, new):
 
 def _created(manifest):
     """Yield what the controllers create first for a manifest."""
-    spec, metadata = manifest["spec"], manifest["metadata"]
-    job_spec = spec.get("jobTemplate", manifest)["spec"]
+    spec, metadata = manifest.get("spec", {}), manifest["metadata"]
+    job_spec = spec["jobTemplate"]["spec"] if "jobTemplate" in spec else spec
     is_cron_job = manifest["kind"] == "CronJob"
-    if job_spec.get("completions") == 0 or (
+    has_pods = job_spec.get("completions") != 0 and not (
         is_cron_job and (job_spec.get("suspend") or job_spec.get("parallelism") == 0)
-    ):
-        return
-    if is_cron_job:
-        yield m.manifest("batch/v1", "Job", f"{metadata['name']}-29000000", metadata["namespace"], spec=job_spec)
-    if "template" in job_spec:
+    )
+    # A quota on Jobs stops no pod of a CronJob that has none.
+    if is_cron_job and (has_pods or "count/jobs.batch" not in str(NAMESPACES[metadata["namespace"]])):
+        job = m.manifest("batch/v1", "Job", f"{metadata['name']}-29000000", metadata["namespace"], spec=job_spec)
+        yield job | {"metadata": (spec["jobTemplate"].get("metadata") or {}) | job["metadata"]}
+    if has_pods and "template" in job_spec:
         yield _pod(manifest)
 
 

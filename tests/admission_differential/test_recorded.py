@@ -2,11 +2,15 @@
 
 import pytest
 
-from .comparison import RECORDING, our_rejection, read_cases
+from .comparison import RECORDING, our_answer, read_cases
 from .generator import generate
 
 CASES = read_cases(RECORDING)
-KNOWN_MISSES = {100110: "the exit codes in a live Job's podFailurePolicy are not read"}
+KNOWN_MISSES = {
+    300217: "snapshots drop the AppArmor annotations of a pod",
+    300227: "the schedule of a live CronJob is not read, and may already have had a time zone",
+    300235: "an omitted field is no change",
+}
 """Seeds that the server rejects and kschedctl accepts, each with the reason."""
 
 
@@ -18,7 +22,6 @@ def test_recording_matches_the_generator():
 @pytest.mark.parametrize("part", range(4))
 def test_rejects_what_the_api_server_rejects(tmp_path, part):
     cases = CASES[part::4]
-    wrong = {
-        case["seed"] for case in cases if bool(our_rejection(case, tmp_path)) != bool(case["apply"] or case["create"])
-    }
+    answers = ((case, our_answer(case, tmp_path, as_snapshot=part == 0)[0]) for case in cases)
+    wrong = {case["seed"] for case, answer in answers if (answer != "accept") != bool(case["apply"] or case["create"])}
     assert wrong == KNOWN_MISSES.keys() & {case["seed"] for case in cases}

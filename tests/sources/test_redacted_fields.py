@@ -156,6 +156,8 @@ OPAQUE = {
         "NodeSpec": ("provider_id",),
         "NodeClaimStatus": ("provider_id",),
         "ContainerPort": ("name",),
+        "Ec2AmiSelectorTerm": ("id",),
+        "Ec2Ami": ("id", "name"),
         "NamedRule": ("resource_names",),
         "ParamRef": ("name", "namespace"),
         "DataSource": ("api_group", "kind", "name"),

@@ -20,8 +20,12 @@ from kschedctl.admission.validation.field import (
     validate_nonnegative,
     validate_optional_enum,
 )
-from kschedctl.admission.validation.labels import validate_label_selector, validate_label_value
-from kschedctl.admission.validation.metadata import validate_object_name, validate_shared_metadata
+from kschedctl.admission.validation.labels import validate_label_selector, validate_label_value, validate_labels
+from kschedctl.admission.validation.metadata import (
+    validate_annotations,
+    validate_object_name,
+    validate_shared_metadata,
+)
 from kschedctl.admission.validation.pod_spec import validate_pod_template
 from kschedctl.admission.validation.syntax import validate_dns_label
 from kschedctl.admission.validation.value_types import validate_value_types
@@ -57,11 +61,9 @@ def manifest_problems(
         live: The object that it updates, if any.
         gates: The API server's feature gates and version differences.
     """
-    if obj.kind not in (*_VALIDATORS, "Pod"):
-        return []
+    if (problems := list(validate_value_types(document))) or obj.kind not in _VALIDATORS:
+        return problems  # admission validates the rest of a pod
     metadata, spec = Field("metadata", document.get("metadata")), Field("spec", document.get("spec"))
-    if (problems := list(validate_value_types(spec))) or obj.kind == "Pod":  # admission validates the rest of a pod
-        return problems
     problems += (*validate_object_name(metadata), *validate_shared_metadata(metadata, gates))
     if obj.kind == "PodDisruptionBudget":  # it gets only the metadata rules that all kinds share
         exempt_paths = ("metadata.name", "metadata.generateName", "metadata.finalizers[")
@@ -216,6 +218,9 @@ def _validate_cron_job(manifest: _Manifest) -> Problems:
     yield from validate_time_zone(spec["timeZone"])
     yield from validate_optional_enum(spec["concurrencyPolicy"], ("Allow", "Forbid", "Replace"))
     yield from validate_job_spec(job_spec, manifest.gates)
+    # The API server checks these two only when the controller creates a Job.
+    yield from validate_labels(spec.at("jobTemplate.metadata.labels"), manifest.gates)
+    yield from validate_annotations(spec.at("jobTemplate.metadata.annotations"), manifest.gates)
     yield from _validate_template(manifest, job_spec)
     yield from _validate_generated_labels(job_spec, None)
     if job_spec["selector"].is_set:

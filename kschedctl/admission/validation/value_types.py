@@ -1,57 +1,84 @@
-"""The JSON types of fields that the typed objects omit, such as an unquoted number in `env`.
+"""The JSON types of all fields of the built-in kinds, such as `env`, which the typed objects omit.
 
-A field name has the same type wherever it occurs in a workload, so the names suffice.
+The table has the fields of each type in Go's notation. `tests/admission_differential/field_types.py` derives it from
+the API's schema. A field or kind that it lacks may be that of a newer version, and accepts any value.
 """
 
 from __future__ import annotations
 
-import re
+from collections.abc import Mapping
 from functools import cache
-from typing import Final
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
 
 from kschedctl.admission.rejection import FieldProblem
-from kschedctl.admission.validation.field import Field, Problems
+from kschedctl.admission.validation.field import Problems
+from kschedctl.objects.quantity import QuantityError, parse_quantity
 
-_NAMES_BY_TYPE: Final = {
-    "string": "add|args|command|drop|value|name|key|(sub|mount)?[pP]ath|.*Name|workingDir|host|"
-    "schedule|timeZone|succeededIndexes",
-    "integer": ".*Seconds|.*Threshold|.*HistoryLimit|ttl.*|runAs(User|Group)|fsGroup|defaultMode",
-    "bool": "optional|privileged|readOnly.*|runAsNonRoot|allowPrivilegeEscalation|automount.*|enableServiceLinks|"
-    "host(PID|IPC)|shareProcessNamespace|stdin|tty",
-}
-_STRING_LISTS: Final = ("add", "args", "command", "drop")
-_FREE_FORM: Final = frozenset({
-    "annotations", "labels", "limits", "matchLabels", "nodeSelector", "options", "overhead", "requests", "selector",
-    "status", "userAnnotations", "volumeAttributes",
-})  # fmt: skip
-"""Maps whose keys are not field names, and the status, which is ignored."""
-_JSON_TYPES: Final = {str: "string", bool: "bool", int: "integer", float: "number", dict: "object", list: "array"}
-
-
-def validate_value_types(field: Field, name: str = "") -> Problems:
-    """Report each value at or below a field that the API server cannot decode."""
-    value, expected_type = field.value, _expected_type(name)
-    if isinstance(value, list) and (not expected_type or name in _STRING_LISTS):
-        for item in field.items:
-            yield from validate_value_types(item, "value" if expected_type else "")
-    elif isinstance(value, dict) and not expected_type:
-        for key, member in value.items():
-            is_valid_text = type(member) is str and _expected_type(str(key)) == "string" and key not in _STRING_LISTS
-            if not is_valid_text and key not in _FREE_FORM:
-                yield from validate_value_types(field[key], str(key))
-    elif name == "port" and isinstance(value, bool):
-        yield FieldProblem(field.path, "cannot unmarshal bool into a field of type integer")
-    elif expected_type and value is not None:
-        actual_type = "integer" if isinstance(value, float) and value.is_integer() else _JSON_TYPES.get(type(value))
-        expected_type = "[]string" if name in _STRING_LISTS else expected_type
-        if actual_type not in (expected_type, None):
-            json_type = "number" if actual_type == "integer" else actual_type
-            hint = "Put the value in quotes" if expected_type == "string" else None
-            yield FieldProblem(field.path, f"cannot unmarshal {json_type} into a field of type {expected_type}", hint)
+TABLE_PATH: Final = Path(__file__).with_name("field_types.json")
+_LIST: Final = "[]"
+_MAP: Final = "map[string]"
+_JSON_TYPES: Final = {str: "string", bool: "bool", int: "number", float: "number", dict: "object", list: "array"}
 
 
 @cache
-def _expected_type(name: str) -> str:
-    if name == "hostPath":
-        return ""
-    return next((type_name for type_name, names in _NAMES_BY_TYPE.items() if re.fullmatch(names, name)), "")
+def _table() -> dict[str, dict[str, str]]:
+    return msgspec.json.decode(TABLE_PATH.read_bytes(), type=dict[str, dict[str, str]])
+
+
+def validate_value_types(document: Mapping[str, Any]) -> Problems:
+    """Report each value of a manifest that the API server cannot decode."""
+    kind = _kind(document)
+    return _type_problems(dict(document), kind if kind in _table() else "any", "")
+
+
+def without_unknown_fields(document: Mapping[str, Any]) -> Any:
+    """Return a manifest without the fields that the API server drops, because they are misspelled or misplaced."""
+    return _pruned(dict(document), _kind(document))
+
+
+def _kind(document: Mapping[str, Any]) -> str:
+    return f"{document.get('apiVersion')}/{document.get('kind')}"
+
+
+def _type_problems(value: Any, type_name: str, path: str) -> Problems:
+    if isinstance(value, dict) and (fields := _table().get(type_name)):
+        for name, member in value.items():
+            if (member_type := fields.get(name, "any")) != "string" or type(member) is not str:
+                yield from _type_problems(member, member_type, f"{path}.{name}" if path else name)
+    elif isinstance(value, dict) and type_name.startswith(_MAP):
+        for key, member in value.items():
+            yield from _type_problems(member, type_name.removeprefix(_MAP), f"{path}[{key}]")
+    elif isinstance(value, list) and type_name.startswith(_LIST):
+        for index, item in enumerate(value):
+            yield from _type_problems(item, type_name.removeprefix(_LIST), f"{path}[{index}]")
+    elif type_name != "any" and (json_type := _JSON_TYPES.get(type(value))) and not _is_scalar_of(value, type_name):
+        hint = "Put the value in quotes" if type_name == "string" and json_type in ("bool", "number") else None
+        if json_type == "object" and type_name.startswith(_LIST):
+            hint = 'Write a list, and start each item with "- "'
+        yield FieldProblem(path, f"cannot unmarshal {json_type} into a field of type {type_name}", hint)
+
+
+def _is_scalar_of(value: Any, type_name: str) -> bool:
+    if isinstance(value, bool | dict | list):
+        return isinstance(value, bool) and type_name == "bool"
+    if type_name == "Quantity":
+        try:
+            parse_quantity(value)
+        except QuantityError:
+            return False
+        return True
+    if isinstance(value, str):
+        return type_name in ("string", "IntOrString")
+    limit = {"int32": 2**31, "IntOrString": 2**31, "int64": 2**63}.get(type_name, 0)
+    return bool(-limit <= value < limit and value == int(value))
+
+
+def _pruned(value: Any, type_name: str) -> Any:
+    if isinstance(value, list):
+        return [_pruned(item, type_name.removeprefix(_LIST)) for item in value]
+    if isinstance(value, dict) and (fields := _table().get(type_name)):
+        return {name: _pruned(member, fields[name]) for name, member in value.items() if name in fields}
+    return value

@@ -27,12 +27,13 @@ _MAX_POD_COST: Final = 10.0
 
 def disruption_cost(pods: Iterable[Pod]) -> float:
     """Return the cost of moving a node's pods (upstream `RescheduleDisruptionCost`)."""
-    return EMPTY_NODE_COST + sum(
-        _eviction_cost(pod)
-        for pod in pods
-        if not is_owned_by_kind(pod, "DaemonSet", "Node")
-        and (not pod.is_terminating or is_owned_by_kind(pod, "StatefulSet"))
-    )
+    return EMPTY_NODE_COST + sum(map(_eviction_cost, filter(is_moved, pods)))
+
+
+def is_moved(pod: Pod) -> bool:
+    """Return whether a pod needs another node when its own is removed."""
+    is_recreated = not pod.is_terminating or is_owned_by_kind(pod, "StatefulSet")
+    return is_recreated and not is_owned_by_kind(pod, "DaemonSet", "Node")
 
 
 def _eviction_cost(pod: Pod) -> float:

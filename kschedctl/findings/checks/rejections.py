@@ -19,16 +19,17 @@ from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL, VERSION_LABEL, security_violations
 from kschedctl.admission.refused_fields import field_tokens, recorded_settings
 from kschedctl.admission.rejection import AdmissionRejection, FieldProblem
-from kschedctl.admission.update_validation import expansion_problem, update_problems
+from kschedctl.admission.update_validation import expansion_problem
 from kschedctl.admission.validation.field import Field
 from kschedctl.admission.validation.manifests import manifest_problems
+from kschedctl.admission.validation.value_types import validate_value_types
 from kschedctl.causes.base import named
 from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.live_updates import LiveUpdates
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, CreatedPods
 from kschedctl.objects.apps import Job, StatefulSet
 from kschedctl.objects.core import LimitRange, Namespace, ResourceQuota
-from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.manifest_spec import ManifestPodSpec
@@ -37,14 +38,12 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.products.deploy_tools import HOOK_ANNOTATIONS
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.completeness import PARTIAL_INPUT
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.queued_jobs import with_kueue_fields
 from kschedctl.workloads.release import Release, ignored_hooks
-from kschedctl.workloads.replica_sets import is_same_template
 from kschedctl.workloads.workload import pod_template, user_facing_key
 
 APPLY_REJECTED = register(
@@ -101,6 +100,7 @@ _DELETION_RISKS: Final = (
     (PersistentVolumeClaim | PersistentVolume, "which can delete its data"),
     (StatefulSet, "which stops its pods (unless --cascade=orphan) and can delete PVCs under a retention policy"),
     (WORKLOAD_TYPES, "which stops its pods"),
+    (Pod, "which stops it"),
 )
 _BUILT_IN_NAMESPACES: Final = frozenset(("default", "kube-system", "kube-public", "kube-node-lease"))
 
@@ -138,6 +138,24 @@ def _recreation_step(objects: Sequence[TopLevel]) -> str:
     flags = " ".join(f"--delete {quote(reference)}" for reference in references)
     risk = next((f", {text}" for kind, text in _DELETION_RISKS if any(isinstance(obj, kind) for obj in objects)), "")
     return f"If the change is intended, delete the live object first{risk}. To simulate that, add {flags}"
+
+
+@runs_on(AppliedObjects)
+def undecodable_objects(manifests: AppliedObjects) -> Iterator[Finding]:
+    """Report the values of the wrong type in the kinds that are not simulated, such as a number in a ConfigMap."""
+    release = manifests.release
+    for document in release.raw_input.documents if release.raw_input and release.dry_run is None else ():
+        metadata = Field("", document.data.get("metadata"))
+        if document.object_indexes or HOOK_ANNOTATIONS & metadata["annotations"].mapping.keys():
+            continue  # it is validated as an object, or may be a hook that never runs
+        if problem := next(validate_value_types(document.data), None):
+            key = WorkloadKey(document.data["kind"], metadata["namespace"].text, metadata["name"].text)
+            yield APPLY_REJECTED.finding(
+                f"the API server would reject {key.kind} {key.name}: {problem}",
+                [key],
+                place=document.position.place_of_object((*document.path, *field_tokens(problem.path))),
+                next_step=problem.hint or "",
+            )
 
 
 @runs_on(AppliedObjects)
@@ -270,7 +288,6 @@ class _ManifestValidator:
         self._gates = applied_objects.cluster.session.admission.context.gates
         self.dry_run = applied_objects.release.dry_run or DryRunResults()
         self._documents = applied_objects.release.documents_by_id()
-        self._is_old_snapshot = CoreEvent in applied_objects.cluster.unstored  # before 0.4.0
         self._release = Release(manifests, objects)
         self._ignored_hook_ids = ignored_hook_ids = ignored_hooks(manifests, objects)
         self._is_input_partial = Namespace in applied_objects.cluster.gaps or any(
@@ -281,9 +298,8 @@ class _ManifestValidator:
         self._cluster_objects = objects
         dependents = [obj for obj in generated_objects if isinstance(obj, PersistentVolumeClaim | Job)]
         self._manifest_namespaces = {api_object.namespace for api_object in (*manifests, *dependents)}
-        deleted = {(type(obj), object_key(obj)) for obj in applied_objects.recreated}
-        kept = (obj for obj in objects if (type(obj), object_key(obj)) not in deleted) if deleted else objects
-        self._live_store = ObjectStore(api_object for api_object in kept if type(api_object) is not Pod)
+        self._updates = LiveUpdates(applied_objects)
+        self._live_store = self._updates.store
         self._applied_store = self._live_store.updated(
             [api_object for api_object in self._manifests if type(api_object) is not Pod], []
         )
@@ -302,12 +318,12 @@ class _ManifestValidator:
             if embedded_template_path(api_object) is not None or outcome is DryRunOutcome.REJECTED:
                 continue
             document = self._documents.get(id(api_object), {})
-            if isinstance(api_object, Pod):
+            live = self._updated_object(api_object)
+            if isinstance(api_object, Pod) and live is None:
                 if id(document.get("spec")) in checked_pod_specs:  # the input reader shares equal specs
                     continue
                 checked_pod_specs.add(id(document.get("spec")))
             is_recreated = isinstance(api_object, Pod) or self._release.may_recreate(api_object)
-            live = None if is_recreated else self._live_store.all(type(api_object)).get(object_key(api_object))
             problems: list[FieldProblem] = []
             if not outcome.is_decisive:  # a dry run cannot add up the release's quota usage, but checks the rest
                 problems += manifest_problems(api_object, document, live, self._gates) if document else ()
@@ -319,8 +335,12 @@ class _ManifestValidator:
 
     def is_immutable(self, objects: Iterable[TopLevel]) -> bool:
         """Return whether each manifest changes a field that its live object does not let change."""
-        pairs = ((self._live_store.all(type(obj)).get(object_key(obj)), obj) for obj in objects)
+        pairs = ((self._updated_object(obj), obj) for obj in objects)
         return all(live is not None and any(self._update_problems(live, obj)) for live, obj in pairs)
+
+    def _updated_object(self, applied: TopLevel) -> TopLevel | None:
+        live = self._updates.find(applied)
+        return None if live is None or self._release.may_recreate(applied) else live
 
     def keeps_rolling_update(self, applied: StatefulSet) -> bool:
         live = self._live_store.find(StatefulSet, applied.name, applied.namespace)
@@ -346,13 +366,14 @@ class _ManifestValidator:
         )
 
     def _update_problems(self, live: TopLevel, applied: TopLevel) -> Iterator[FieldProblem]:
-        is_complete = bool(live.metadata.uid) and not self._is_old_snapshot  # and so not written by hand
-        yield from update_problems(live, applied, self._gates, is_complete=is_complete)
-        if isinstance(live, Job) and isinstance(applied, Job) and _changes_job_template(live, applied):
-            yield FieldProblem("spec.template", "Invalid value: field is immutable", "Give the Job a new name")
+        yield from self._updates.problems(live, applied, self._documents.get(id(applied), {}))
         if isinstance(live, PersistentVolumeClaim) and isinstance(applied, PersistentVolumeClaim):
             storage_class = self._applied_store.find(StorageClass, live.spec.storage_class_name or "")
-            if storage_class is not None and storage_class.allow_volume_expansion is None and self._is_old_snapshot:
+            if (
+                storage_class is not None
+                and storage_class.allow_volume_expansion is None
+                and self._updates.is_old_snapshot
+            ):
                 storage_class = None  # earlier releases did not store the field
             if problem := expansion_problem(live, applied, storage_class):
                 yield problem
@@ -409,13 +430,3 @@ class _ManifestValidator:
             if (namespace := store.find(Namespace, namespace_name)) and key in namespace.metadata.labels:
                 return namespace.metadata.labels[key]
         return ""
-
-
-def _changes_job_template(live_job: Job, applied_job: Job) -> bool:
-    """Return whether a Job's template changes in a way that is forbidden. A suspended Job allows some changes."""
-    live, applied = live_job.spec.template, with_kueue_fields(applied_job, live_job).spec.template
-    if live_job.spec.suspend:
-        images = ([container.image for container in template.spec.containers] for template in (live, applied))
-        return next(images) != next(images)
-    labels = {**live.metadata.labels, **applied.metadata.labels}
-    return not is_same_template(replace(applied, metadata=replace(live.metadata, labels=labels)), live)

@@ -8,6 +8,8 @@ from typing import Final
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput
+from kschedctl.objects.apps import Deployment
+from kschedctl.products.add_on_versions import ADD_ONS
 from kschedctl.scheduler.framework.versions import DEFAULT, is_version, parse_version
 from kschedctl.simulation.stages import Stage
 
@@ -16,7 +18,7 @@ OTHER_VERSION = register(
     "other-version",
     Stage.SCHEDULE,
     Weight.UNKNOWN,
-    "The cluster runs another Kubernetes version than the simulated one.",
+    "The cluster runs another Kubernetes version than the simulated one. A note for a newer add-on.",
     _DIFFERS,
 )
 UNKNOWN_VERSION = register(
@@ -55,3 +57,12 @@ def simulated_version(cluster: ClusterInput) -> Iterator[Finding]:
             "newest kubelet (see --kubernetes-version)",
             weight=Weight.NOTE,
         )
+
+
+@runs_on(ClusterInput)
+def add_on_versions(cluster: ClusterInput) -> Iterator[Finding]:
+    """Note the add-ons that are newer than their ports. The checks of each know which changed defaults matter."""
+    for add_on in ADD_ONS:
+        if (version := add_on.version(cluster.session.cluster.objects.all(Deployment).values()))[:2] > add_on.ported:
+            running, ported = (".".join(map(str, each)) for each in (version, add_on.ported))
+            yield OTHER_VERSION.finding(f"{add_on.name} {running} is simulated as {ported}", weight=Weight.NOTE)

@@ -356,7 +356,7 @@ FIELD_RULES: Final[Mapping[type, Mapping[str, FieldRule]]] = MappingProxyType(
 
 REPLACED_FIELDS: Final = MappingProxyType(
     {
-        m.ObjectMeta: ("name", "namespace", "uid", "labels", "annotations"),
+        m.ObjectMeta: ("name", "namespace", "uid", "labels", "annotations", "kschedctl_digests"),
         m.OwnerReference: ("name", "uid"),
         m.LabelSelectorRequirement: ("values",),
         m.NodeSelectorRequirement: ("values",),

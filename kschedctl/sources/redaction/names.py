@@ -13,6 +13,7 @@ from msgspec import Struct, field
 from kschedctl.objects.karpenter import CONTROLLER_IMAGE
 from kschedctl.objects.name_validation import label_value_problems
 from kschedctl.objects.well_known import TOPOLOGY_LABELS, ZONE_SEPARATOR
+from kschedctl.products.add_on_versions import ADD_ONS
 from kschedctl.products.platforms import PLATFORM_BY_SCHEDULER
 from kschedctl.products.sidecar_injectors import INJECTED_CONTAINERS
 from kschedctl.sources.redaction.cel_literals import compared_literals, only_compares_strings, replace_literals
@@ -214,6 +215,9 @@ class NameReplacer:
         repository, tag = split_image(name)
         separator = name[len(repository) : len(name) - len(tag)]
         redacted_repository = self._repositories[repository] if repository else ""
+        if add_on := next((each for each in ADD_ONS if each.version_in(name)), None):  # its version has a say
+            version = ".".join(map(str, add_on.version_in(name)))
+            return f"{redacted_repository}/{add_on.repository}:{version}-{self._tag_replacements.get(tag, tag)}"
         if CONTROLLER_IMAGE in repository:  # identifies Karpenter's Deployment
             redacted_repository += f"/{CONTROLLER_IMAGE}"
         return (

@@ -16,6 +16,7 @@ from kschedctl.autoscaling.instance_types.instance_type_file import InstanceType
 from kschedctl.autoscaling.instance_types.model import InstanceType, InstanceTypes
 from kschedctl.whatif.disruption.scale_down.check_nodes import check_scale_down
 from kschedctl.whatif.simulate import SimulationSpec
+from tests.consistency import manifests as m
 
 CODES_BY_EVENT = {
     "keep: budget": "node-pool-budget",
@@ -30,6 +31,7 @@ CODES_BY_EVENT = {
     "SpotToSpot": "spot-to-spot",
 }
 RECORDS = Path(__file__).with_name("recorded_consolidation.jsonl.gz")
+RECORDER = m.deployment("karpenter", 1, m.pod_spec(0, image="karpenter/controller:1.15.0"))
 
 
 class RecordedTypes(InstanceTypeFile, frozen=True):
@@ -43,7 +45,7 @@ class RecordedTypes(InstanceTypeFile, frozen=True):
 
 def results(scenario, nodes, folder):
     path = folder / "cluster.json"
-    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": scenario["objects"]}))
+    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [*scenario["objects"], RECORDER]}))
     types = RecordedTypes("", types=msgspec.convert(scenario["instanceTypes"], tuple[InstanceType, ...]))
     cluster = Cluster.load(str(path)).with_autoscaling(False, instance_types=types)
     return check_scale_down(cluster.session, cluster.options, SimulationSpec(), nodes)

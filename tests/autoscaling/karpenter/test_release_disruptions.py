@@ -10,6 +10,7 @@ from kschedctl.objects.well_known import ZONE
 from kschedctl.sources.cluster_autoscaler import with_autoscaler_command
 from tests.autoscaling.karpenter.clusters import managed, pool, requirement
 from tests.consistency import cli
+from tests.consistency import manifests as m
 from tests.whatif.builders import replica
 
 RUNNING = [*managed("a", "a"), *managed("b", "b"), replica("web0", "a", cpu="1"), replica("web1", "b", cpu="1")]
@@ -56,3 +57,34 @@ def test_memory_overhead_is_read_from_the_controller(value, expected):
     container = {"image": "karpenter/controller:1", "env": [{"name": "VM_MEMORY_OVERHEAD_PERCENT", "value": value}]}
     raw = {"spec": {"template": {"spec": {"containers": [container]}}}}
     assert with_autoscaler_command(convert(raw, Deployment), raw).kschedctl_vm_memory_overhead == expected
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize(
+    ("fields", "disrupts"),
+    [
+        ({"tags": {"team": "shop"}}, True),
+        ({"metadataOptions": {"httpPutResponseHopLimit": 2}}, True),
+        ({"metadataOptions": {"httpTokens": "required"}, "ipPrefixCount": 1, "amiFamily": "AL2023"}, False),
+        ({"amiSelectorTerms": [{"alias": "al2023@v20260401"}]}, False),
+        ({"amiSelectorTerms": [{"alias": "al2023@v20260501"}]}, True),
+    ],
+)
+def test_node_class_drifts_by_the_fields_that_karpenter_hashes(ask, fields, disrupts):
+    spec = {"role": "a", "subnetSelectorTerms": [{"id": "a"}], "amiSelectorTerms": [{"alias": "al2023@latest"}]}
+    live = {"apiVersion": "karpenter.k8s.aws/v1", "kind": "EC2NodeClass", "metadata": {"name": "ec2"}, "spec": spec}
+    status = {"amis": [{"id": "ami-1", "name": "amazon-eks-node-al2023-x86_64-standard-1.34-v20260401"}]}
+    reference = {"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "ec2"}
+    cluster = [*RUNNING, node_pool(WHEN_EMPTY, nodeClassRef=reference), live | {"status": status}]
+    report = ask("simulate -f r.json -c c.json", c=cluster, r=[live | {"spec": spec | fields}])[1]
+    assert ("autoscaler-disrupts-nodes" in [caveat["code"] for caveat in report["cluster"]["caveats"]]) == disrupts
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize(("tag", "is_kept"), [("1.13.0", True), ("1.15.0", False), ("1.15.2", True), ("dev", True)])
+def test_cheap_pod_keeps_a_node_in_most_versions(ask, tag, is_kept):
+    pod = replica("web0", "a", cpu="1")
+    pod["metadata"]["annotations"] = {"controller.kubernetes.io/pod-deletion-cost": "-2000000000"}
+    controller = m.deployment("karpenter", 1, m.pod_spec(0, image=f"karpenter/controller:{tag}"))
+    cluster = [*managed("a", "a"), *managed("b", "b"), pod, controller, node_pool(WHEN_EMPTY)]
+    assert bool(ask("drain a -c c.json", c=cluster)[1]["scaleDown"][0]["blockers"]) == is_kept

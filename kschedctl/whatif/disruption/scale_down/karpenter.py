@@ -8,9 +8,10 @@ from datetime import UTC, datetime
 from functools import cached_property
 from typing import Final
 
-from kschedctl.autoscaling.karpenter.consolidation import EMPTY_NODE_COST, disruption_cost
+from kschedctl.autoscaling.karpenter.consolidation import EMPTY_NODE_COST, disruption_cost, is_moved
 from kschedctl.autoscaling.karpenter.pod_batch import has_do_not_disrupt
 from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.objects.apps import Deployment
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.karpenter import DISRUPTED_TAINT, DO_NOT_DISRUPT, NodePool, NodePoolBudget
 from kschedctl.objects.karpenter_labels import INITIALIZED, NODE_POOL
@@ -19,6 +20,7 @@ from kschedctl.objects.phrases import plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.tolerations import tolerates
 from kschedctl.objects.well_known import NOT_READY_TAINT, UNREACHABLE_TAINT
+from kschedctl.products.add_on_versions import CHEAP_NODE_IS_EMPTY, KARPENTER
 from kschedctl.scheduler.framework.configuration.duration import parse_duration
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
@@ -82,7 +84,12 @@ class KarpenterRules:
         yield from self.budget_blockers(node_pool, "Empty" if is_empty else "Underutilized")
 
     def _is_empty(self, node: Node) -> bool:
-        return disruption_cost(self._api_state.pods_on([node.name])) <= EMPTY_NODE_COST
+        pods = self._api_state.pods_on([node.name])
+        return disruption_cost(pods) <= EMPTY_NODE_COST if self._ignores_cheap_pods else not any(map(is_moved, pods))
+
+    @cached_property
+    def _ignores_cheap_pods(self) -> bool:
+        return CHEAP_NODE_IS_EMPTY.holds_in(KARPENTER.version(self._api_state.all(Deployment)))
 
     @cached_property
     def _removals(self) -> KarpenterRemovals:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from msgspec import Struct
@@ -10,6 +11,7 @@ from kschedctl.autoscaling.karpenter.requirements import build_terms
 from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.objects.karpenter import DO_NOT_DISRUPT, Ec2NodeClass, NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL, is_well_known
+from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.framework.configuration.duration import parse_duration
@@ -24,6 +26,9 @@ from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 _Effect = tuple[AutoscalerName, str, str]
 _KARPENTER = AutoscalerName.KARPENTER
+_SELECTORS = re.compile(r"spec\.\w+Selector(Terms)?")
+_HASHED = re.compile(rf"(?!{_SELECTORS.pattern}$|spec\.ipPrefixCount$).+")
+"""The fields of an EC2NodeClass whose every change drifts its nodes (upstream `EC2NodeClass.Hash`)."""
 _SETTINGS = (BlockerCode.DISABLED, BlockerCode.NODE_POOL_BUDGET)
 
 
@@ -94,12 +99,15 @@ def _drifted_nodes(before: ApiState, after: ApiState) -> Iterator[tuple[str, _Ef
         if node.metadata.annotations.get(DO_NOT_DISRUPT) == "true":
             continue
         budgets = list(new_rules.budget_blockers(new, "Drifted"))
-        changed = _changed_field(before, after, old, new)
+        classes = _node_class(before, old), _node_class(after, new)
+        changed = _changed_field(old, new) or _changed_class_field(*classes, _HASHED)
         if not changed and (key := _unmet_requirement(node, new)) and not _unmet_requirement(node, old):
             changed = f"the requirement on {key} of NodePool {new.name}"
-        if changed and all(budget.condition for budget in budgets):
+        selector = _changed_class_field(*classes, _SELECTORS)
+        if (changed or selector) and all(budget.condition for budget in budgets):
             when = f", once {budgets[0].field} allows it" if budgets else f"; {new_rules.budget_text(new, 'Drifted')}"
-            yield node.name, (_KARPENTER, "will replace", f"they drift because {changed} changes{when}")
+            cause = f"because {changed} changes" if changed else f"if the new {selector} selects something else"
+            yield node.name, (_KARPENTER, "will replace" if changed else "may replace", f"they drift {cause}{when}")
         elif (
             not budgets
             and (node.name in already_drifted or _unmet_requirement(node, new))
@@ -109,32 +117,67 @@ def _drifted_nodes(before: ApiState, after: ApiState) -> Iterator[tuple[str, _Ef
             yield node.name, (_KARPENTER, "will replace", cause)
 
 
-def _changed_field(before: ApiState, after: ApiState, old: NodePool, new: NodePool) -> str:
-    """Name a changed field that drifts every node of a NodePool (upstream `NodePool.Hash`, `EC2NodeClass.Hash`)."""
-    old_fields, new_fields = _drift_fields(before, old), _drift_fields(after, new)
-    return next((name for name, value in new_fields.items() if old_fields.get(name, value) != value), "")
+def _changed_field(old: NodePool, new: NodePool) -> str:
+    """Name a changed field that drifts every node of a NodePool (upstream `NodePool.Hash`)."""
+    path = next(_changed_paths(old, new, _pool_fields(old), _pool_fields(new)), "")
+    return path and f"{path} of NodePool {new.name}"
 
 
-def _drift_fields(state: ApiState, pool: NodePool) -> dict[str, object]:
+def _changed_class_field(old: Ec2NodeClass | None, new: Ec2NodeClass | None, paths: re.Pattern[str]) -> str:
+    if old is None or new is None:
+        return ""
+    for path in _changed_paths(old, new, _class_fields(old), _class_fields(new)):
+        if paths.fullmatch(path) and not (path == "spec.amiSelectorTerms" and _pins_current_amis(old, new)):
+            return f"{path} of EC2NodeClass {new.name}"
+    return ""
+
+
+def _changed_paths(
+    old: TopLevel, new: TopLevel, old_fields: dict[str, object], new_fields: dict[str, object]
+) -> Iterator[str]:
+    """Compare the given fields, and then the digests of the others. Older and redacted snapshots have none."""
+    yield from (path for path, value in new_fields.items() if old_fields[path] != value)
+    old_digests, new_digests = old.metadata.kschedctl_digests, new.metadata.kschedctl_digests
+    if old_digests is not None and new_digests is not None:
+        paths = sorted({*old_digests, *new_digests} - {"spec.amiFamily"})  # an alias implies the family
+        yield from (path for path in paths if old_digests.get(path) != new_digests.get(path))
+
+
+def _pool_fields(pool: NodePool) -> dict[str, object]:
     spec = pool.spec.template.spec
-    template_fields = {
-        "metadata.labels": dict(pool.spec.template.metadata.labels),
-        "spec.taints": set(map(str, spec.taints)),
-        "spec.startupTaints": set(map(str, spec.startup_taints)),
-        "spec.nodeClassRef": spec.node_class_ref,
-        "spec.expireAfter": _duration(spec.expire_after),
-        "spec.terminationGracePeriod": _duration(spec.termination_grace_period),
+    return {
+        "spec.template.metadata.labels": dict(pool.spec.template.metadata.labels),
+        "spec.template.spec.taints": set(map(str, spec.taints)),
+        "spec.template.spec.startupTaints": set(map(str, spec.startup_taints)),
+        "spec.template.spec.nodeClassRef": spec.node_class_ref,
+        "spec.template.spec.expireAfter": _duration(spec.expire_after),
+        "spec.template.spec.terminationGracePeriod": _duration(spec.termination_grace_period),
     }
-    fields = {f"spec.template.{path} of NodePool {pool.name}": value for path, value in template_fields.items()}
-    if spec.node_class_ref.is_ec2 and (node_class := state.find(Ec2NodeClass, spec.node_class_ref.name)):
-        class_fields = {
-            "kubelet": node_class.spec.kubelet,
-            "blockDeviceMappings": node_class.spec.block_device_mappings,
-            "instanceStorePolicy": node_class.spec.instance_store_policy,
-            "amiSelectorTerms": node_class.spec.ami_selector_terms,
-        }
-        fields |= {f"spec.{path} of EC2NodeClass {node_class.name}": value for path, value in class_fields.items()}
-    return fields
+
+
+def _node_class(state: ApiState, pool: NodePool) -> Ec2NodeClass | None:
+    reference = pool.spec.template.spec.node_class_ref
+    return state.find(Ec2NodeClass, reference.name) if reference.is_ec2 else None
+
+
+def _class_fields(node_class: Ec2NodeClass) -> dict[str, object]:
+    spec = node_class.spec
+    alias = max((term.alias for term in spec.ami_selector_terms), default="")
+    return {
+        "spec.kubelet": spec.kubelet,
+        "spec.blockDeviceMappings": set(spec.block_device_mappings),
+        "spec.instanceStorePolicy": spec.instance_store_policy,
+        "spec.amiFamily": spec.ami_family.lower() or alias.partition("@")[0],
+        "spec.amiSelectorTerms": alias,
+    }
+
+
+def _pins_current_amis(old: Ec2NodeClass, new: Ec2NodeClass) -> bool:
+    """Return whether the new terms name the AMIs that are selected now, by their IDs or by their version."""
+    terms, amis = new.spec.ami_selector_terms, old.status.amis
+    versions = tuple(f"-{term.alias.partition('@')[2]}" for term in terms if term.alias)
+    has_same_ids = {term.id for term in terms} == {ami.id for ami in amis}
+    return bool(amis) and (has_same_ids or all(ami.name.endswith(versions) for ami in amis))
 
 
 def _duration(text: str) -> int | str:

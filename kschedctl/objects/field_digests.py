@@ -1,0 +1,117 @@
+"""Digests of the unread fields that may not change, or whose change replaces nodes, by field path.
+
+A digest is the same for a manifest and for the object that the API server stores for it. It has only 16 bits, so that
+it fits many values of a field that holds a secret. Redaction drops it.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any, Final, TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from kschedctl.objects.apps import Job, StatefulSet
+from kschedctl.objects.karpenter import Ec2NodeClass, NodePool
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.template_digest import CONTAINER_LISTS, TYPED_CONTAINER_FIELDS, TYPED_POD_FIELDS, normalized
+
+_T = TypeVar("_T", bound=TopLevel)
+
+_DIGESTED_TYPES: Final = frozenset({Pod, Job, StatefulSet, NodePool, Ec2NodeClass})
+_TOKEN_VOLUME: Final = "kube-api-access-"
+_DEFAULT_METADATA_OPTIONS: Final = {
+    "httpEndpoint": "enabled",
+    "httpProtocolIPv6": "disabled",
+    "httpPutResponseHopLimit": 1,
+    "httpTokens": "required",
+}
+
+
+class _Source(msgspec.Struct):
+    spec: Any
+
+
+def with_field_digests(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:
+    """Return an object with the digests of its source. No release updates an object that a controller owns."""
+    if type(obj) not in _DIGESTED_TYPES or (isinstance(obj, Pod | Job) and obj.metadata.owner_references):
+        return obj
+    digests = field_digests(obj, source)
+    return obj if digests is None else replace(obj, metadata=replace(obj.metadata, kschedctl_digests=digests))
+
+
+def field_digests(obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> dict[str, str] | None:
+    """Return the digests of an object's source, or None if it was reduced to the fields that we read."""
+    if obj.metadata.kschedctl_digests is not None:
+        return obj.metadata.kschedctl_digests
+    try:
+        spec = source["spec"] if isinstance(source, Mapping) else msgspec.json.decode(source, type=_Source).spec
+        fields = _unread_fields(obj, spec)
+        values = ((path, normalized(value, path.rpartition(".")[2])) for path, value in (fields or {}).items())
+        return None if fields is None else {path: _digest(value) for path, value in values if value is not None}
+    except (AttributeError, KeyError, TypeError, ValueError, RecursionError):
+        return None  # validation reports the fields of the wrong type
+
+
+def value_count(digest: str) -> int:
+    """Return the number of values behind a digest. What admission adds to a field makes it larger."""
+    count = digest.partition(":")[0]
+    return int(count) if count.isdecimal() and len(count) < 10 else 0
+
+
+def _digest(value: object) -> str:
+    from hashlib import sha256  # loads OpenSSL
+
+    return f"{_count(value)}:{sha256(json.dumps(value, sort_keys=True, default=str).encode()).hexdigest()[:4]}"
+
+
+def _count(value: object) -> int:
+    """Count the scalars. A list of them is one value, because a patch replaces it as a whole."""
+    if isinstance(value, dict):
+        return sum(map(_count, value.values()))
+    return sum(map(_count, value)) if isinstance(value, list) and isinstance(value[0], dict) else 1
+
+
+def _unread_fields(obj: TopLevel, spec: Mapping[str, Any]) -> dict[str, object] | None:
+    match obj:
+        case Pod():
+            fields = _pod_fields(spec)
+            # A reduced pod keeps parts of its volumes, mounts and ports.
+            return fields if any(not path.endswith(("volumes", "volumeMounts", "ports")) for path in fields) else None
+        case Job() | StatefulSet() if spec["template"].get("kschedctlDigest"):
+            return None
+        case StatefulSet() if claims := spec.get("volumeClaimTemplates"):
+            return {
+                "spec.volumeClaimTemplates": [{key: each.get(key) for key in ("metadata", "spec")} for each in claims]
+            }
+        case Job():
+            rules = (spec.get("podFailurePolicy") or {}).get("rules") or ()
+            fields = {"spec.podFailurePolicy": [rule.get("onExitCodes") for rule in rules]}
+            return fields | {f"spec.{name}": spec.get(name) for name in ("selector", "successPolicy")}
+        case NodePool() if obj.metadata.generation or not obj.metadata.uid:  # reduction drops the generation
+            return {"spec.template.metadata.annotations": obj.spec.template.metadata.annotations}
+        case Ec2NodeClass() if "subnetSelectorTerms" in spec:  # the CRD requires it
+            spec = {**spec, "metadataOptions": _DEFAULT_METADATA_OPTIONS | (spec.get("metadataOptions") or {})}
+            return {f"spec.{name}": _unordered(value) for name, value in spec.items()}
+    return None
+
+
+def _pod_fields(spec: Mapping[str, Any]) -> dict[str, object]:
+    fields = {f"spec.{name}": value for name, value in spec.items() if name not in TYPED_POD_FIELDS}
+    for list_name in CONTAINER_LISTS:
+        for container in spec.get(list_name) or ():
+            prefix = f"spec.{list_name}[{container['name']}]"
+            fields |= {
+                f"{prefix}.{key}": value for key, value in container.items() if key not in TYPED_CONTAINER_FIELDS
+            }
+    for key, entries in fields.items():
+        if key.endswith(("volumes", "volumeMounts")):
+            fields[key] = [each for each in entries or () if not each.get("name", "").startswith(_TOKEN_VOLUME)]
+    return fields
+
+
+def _unordered(value: object) -> object:
+    return sorted(value, key=lambda each: _digest(normalized(each))) if isinstance(value, list) else value

@@ -1,0 +1,86 @@
+"""The add-ons that are ported, and the defaults that their later versions have changed."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from functools import partial
+from typing import Final
+
+from kschedctl.objects.apps import Deployment
+from kschedctl.products.fact import ProductFact
+
+Version = tuple[int, ...]
+
+
+class AddOn(ProductFact, frozen=True):
+    """An add-on whose controller's image has a repository that ends in `repository`. `ported` is a minor version."""
+
+    name: str
+    repository: str
+    ported: Version
+
+    def version_in(self, image: str) -> Version:
+        """Return the version in the tag of the controller's image. It is empty for any other image."""
+        match = re.search(rf"(?:^|/){self.repository}:v?([0-9]{{1,3}}(?:\.[0-9]{{1,3}}){{1,2}})\b", image)
+        return tuple(map(int, match[1].split("."))) if match else ()
+
+    def version(self, deployments: Iterable[Deployment]) -> Version:
+        """Return the newest version that the Deployments run, which is empty if none does."""
+        specs = (each.spec.template.spec for each in deployments if each.spec.replicas != 0)
+        return max((self.version_in(each.image) for spec in specs for each in spec.containers), default=())
+
+
+KUEUE: Final = AddOn("Kueue", "kueue", (0, 17), source="kubernetes-sigs/kueue v0.19.2: charts/kueue/values.yaml")
+KARPENTER: Final = AddOn(
+    "Karpenter", "karpenter/controller", (1, 15), source="aws/karpenter-provider-aws v1.15.3: charts/karpenter/"
+)
+CLUSTER_AUTOSCALER: Final = AddOn(
+    "Cluster Autoscaler", "cluster-autoscaler", (1, 37), source="kubernetes/autoscaler 55c37cd5eb: cluster-autoscaler/"
+)
+ADD_ONS: Final = (KUEUE, KARPENTER, CLUSTER_AUTOSCALER)
+
+
+class ChangedDefault(ProductFact, frozen=True):
+    """What an add-on does from version `since` on, and before `until`, to the workloads with one of some `traits`.
+
+    A trait is a kind, an annotation key, or a word that `UnmodeledFeatures` defines.
+    """
+
+    since: Version
+    traits: tuple[str, ...]
+    effect: str
+    until: Version = (1000,)
+
+    def holds_in(self, version: Version) -> bool:
+        """Return whether a version has this default."""
+        return self.since <= version < self.until
+
+
+_kueue_gate = partial(ChangedDefault, source="kubernetes-sigs/kueue v0.19.2: pkg/features/kube_features.go")
+KUEUE_DEFAULTS: Final = (
+    _kueue_gate((0, 18), ("claims",), "admits only ResourceClaimTemplates whose DeviceClass its configuration maps"),
+    _kueue_gate((0, 18), ("kueue.x-k8s.io/elastic-job",), "admits an elastic job in slices"),
+    _kueue_gate((0, 18), ("kueue.x-k8s.io/pod-group-name",), "also groups pods by an annotation"),
+    _kueue_gate((0, 19), ("kueue.x-k8s.io/admission-gated-by",), "holds a job that has an admission gate"),
+    _kueue_gate((0, 19), ("devices",), "charges an extended resource to the quota of its DeviceClass"),
+    ChangedDefault(
+        (0, 19),
+        ("JAXJob", "PaddleJob", "PyTorchJob", "TFJob", "XGBoostJob"),
+        "manages this kind only if its configuration lists it",
+        source="kubernetes-sigs/kueue v0.19.0: config/components/manager/controller_manager_config.yaml",
+    ),
+    ChangedDefault(
+        (0, 19),
+        ("waits for unready pods",),
+        "evicts the Workloads whose pods are not ready after 30 minutes",
+        source="kubernetes-sigs/kueue v0.19.2: apis/config/v1beta2/defaults.go",
+    ),
+)
+CHEAP_NODE_IS_EMPTY: Final = ChangedDefault(
+    (1, 14),
+    (),
+    "counts a node as empty if its pods cost nothing to evict",
+    (1, 15, 2),
+    source="kubernetes-sigs/karpenter v1.14.0: pkg/controllers/disruption/types.go, IsEmpty; the same file in v1.15.2",
+)

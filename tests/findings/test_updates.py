@@ -1,0 +1,133 @@
+"""Updates that the API server or Kueue refuses, and versions of add-ons, each with a healthy twin."""
+
+import json
+from copy import deepcopy
+from pathlib import Path
+
+import pytest
+
+from kschedctl.errors import UnsupportedError
+from kschedctl.kueue.quota_tree import build_queues
+from kschedctl.objects.kueue import Cohort, CohortSpec
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.products.add_on_versions import KUEUE
+from tests.consistency import cli
+from tests.consistency import manifests as m
+from tests.findings.asking import BASE, SPEC, YES, live_deployment, outcome
+
+REJECTED = 1, {"apply-rejected"}
+CLAIMS = {"resourceClaims": [{"name": "gpu", "resourceClaimName": "gpu"}]}
+
+
+def container(**fields):
+    return {"containers": [SPEC["containers"][0] | fields]}
+
+
+def variables(**values):
+    return [{"name": name, "value": value} for name, value in values.items()]
+
+
+def stored_pod():
+    """Return a bare pod with the API server's defaults, an injected variable and an injected sidecar."""
+    spec = container(args=["serve"], env=variables(MODE="a", ROLE="injected"), imagePullPolicy="IfNotPresent")
+    spec["containers"].insert(0, {"name": "proxy", "image": "proxy:1"})
+    pod = m.pod("tool", spec | {"nodeName": "a1", "dnsPolicy": "ClusterFirst"})
+    pod["metadata"]["uid"] = "1"
+    return pod
+
+
+@pytest.mark.slow("unchanged", "args")
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        pytest.param({"env": variables(MODE="a"), "stdinOnce": False, "image": "app:2"}, YES, id="unchanged"),
+        pytest.param({"args": ["debug"]}, REJECTED, id="args"),
+        pytest.param({"resources": {"requests": {"cpu": "0.5"}}}, YES, id="spelling"),
+        pytest.param({"resources": {"requests": {"cpu": "1"}}}, REJECTED, id="requests"),
+        pytest.param({"env": {"MODE": "a"}}, REJECTED, id="map"),
+    ],
+)
+def test_bare_pod_may_change_only_its_image(run, fields, expected):
+    release = m.pod("tool", container(**{"args": ["serve"], **fields}))
+    assert outcome(run, "simulate", [*BASE, stored_pod()], [release]) == expected
+
+
+def test_redaction_drops_the_digests_and_keeps_the_version(in_tmp_path):
+    Path("c.json").write_text(json.dumps(m.as_list([*BASE, stored_pod(), *kueue("0.19.2")])))
+    plain, redacted = (cli.run("snapshot", "convert", "c.json", "-o", "-", *flags).stdout for flags in ((), REDACT))
+    assert "kschedctlDigests" in plain
+    assert "kschedctlDigests" not in redacted
+    assert KUEUE.version_in(next(word for word in redacted.split('"') if "/kueue:" in word)) == (0, 19, 2)
+
+
+REDACT = "--redact", "names"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("value", "expected"), [(80, REJECTED), ("80", YES)])
+def test_types_are_checked_in_kinds_that_are_not_simulated(run, value, expected):
+    settings = m.manifest("v1", "ConfigMap", "a", m.NAMESPACE, data={"port": value}, newerField=[1])
+    assert outcome(run, "simulate", BASE, [settings, m.deployment("api", 1, SPEC)]) == expected
+
+
+def kueue(version):
+    flavor = {"name": "any", "resources": [{"name": name, "nominalQuota": "1Ti"} for name in ("cpu", "memory")]}
+    spec = {"namespaceSelector": {}, "resourceGroups": [{"coveredResources": ["cpu", "memory"], "flavors": [flavor]}]}
+    group = "kueue.x-k8s.io/v1beta2"
+    return [
+        m.manifest(group, "ResourceFlavor", "any"),
+        m.manifest(group, "ClusterQueue", "all", spec=spec),
+        *(m.manifest(group, "LocalQueue", name, m.NAMESPACE, spec={"clusterQueue": "all"}) for name in "ab"),
+        *live_deployment("kueue", m.pod_spec(1, image=f"registry.k8s.io/kueue/kueue:v{version}")),
+    ]
+
+
+def queued(obj, queue="a", **annotations):
+    obj = deepcopy(obj)
+    obj["metadata"] |= {"labels": {"kueue.x-k8s.io/queue-name": queue}, "annotations": annotations}
+    return obj
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize(
+    ("release", "is_refused"),
+    [
+        (queued(m.stateful_set("db", 3, SPEC)), True),
+        (queued(m.stateful_set("db", 0, SPEC)), False),
+        (queued(m.stateful_set("db", 2, m.pod_spec(600))), True),
+        (queued(m.stateful_set("db", 2, m.pod_spec(500, image="db:2")), "b"), False),
+        (queued(m.deployment("web", 1, SPEC), "b"), True),
+        (queued(m.deployment("web", 2, SPEC)), False),
+    ],
+)
+def test_kueue_refuses_updates(run, release, is_refused):
+    web, *rest = live_deployment()
+    cluster = [*BASE, *kueue("0.17.8"), queued(m.stateful_set("db", 2, SPEC)), queued(web), *rest]
+    assert ("apply-rejected" in outcome(run, "simulate", cluster, [release], "--orders", "1")[1]) == is_refused
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize(
+    ("version", "fields", "annotations", "is_unknown"),
+    [
+        ("0.19.2", {}, {}, False),
+        ("0.17.8", CLAIMS, {}, False),
+        ("0.18.0", CLAIMS, {}, True),
+        ("0.18.0", {}, {"kueue.x-k8s.io/admission-gated-by": "example.com/a"}, False),
+        ("0.19.0", {}, {"kueue.x-k8s.io/admission-gated-by": "example.com/a"}, True),
+    ],
+)
+def test_changed_default_of_kueue_is_unknown_if_it_concerns_the_job(run, version, fields, annotations, is_unknown):
+    template = {"spec": SPEC | fields | {"restartPolicy": "Never"}}
+    job = queued(m.manifest("batch/v1", "Job", "train", m.NAMESPACE, spec={"template": template}), **annotations)
+    codes = outcome(run, "simulate", [*BASE, *kueue(version)], [job], "--orders", "1")[1]
+    assert ("queue-feature-ignored" in codes) == is_unknown
+
+
+def test_long_chain_of_cohorts_is_unsupported():
+    cohorts = [
+        Cohort(metadata=ObjectMeta(name=f"c{i}"), spec=CohortSpec(parent_name=f"c{i + 1}")) for i in range(2000)
+    ]
+    assert build_queues((), cohorts[:100], {}) == {}
+    with pytest.raises(UnsupportedError):
+        build_queues((), cohorts, {})
