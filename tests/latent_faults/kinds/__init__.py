@@ -13,7 +13,7 @@ from tests.faults import healthy
 from tests.faults.case import Case
 from tests.faults.names import object_path
 
-MODULES = ["basic"]
+MODULES = ["basic", "further"]
 """The choices of `--kinds`, besides `tight`."""
 
 _GENERAL_NODES = 6
