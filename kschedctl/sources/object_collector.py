@@ -47,6 +47,8 @@ UNUSED_EVIDENCE = "routine, superseded or malformed Events, Leases and CRDs"
 _LIST = "List"
 _CONFIG_MAP = ("v1", "ConfigMap")
 _MAX_LIST_DEPTH = 8
+_MAX_DIGESTED_PODS = 200
+"""Digesting a bare pod takes several times as long as decoding it. Releases have few of them."""
 _KIND_NAME = re.compile(r"[-A-Za-z0-9]+")
 
 _ITEMS_PER_RELEASE = 4096
@@ -58,6 +60,7 @@ class ObjectCollector(CollectedObjects):
 
     _shared_parts: SharedParts = field(default_factory=SharedParts)
     _in_snapshot: bool = False
+    _bare_pod_count: int = 0
     _shared_specs: SharedSpecs = field(default_factory=SharedSpecs)
 
     def add_json(self, json_part: JsonPart) -> None:
@@ -96,7 +99,7 @@ class ObjectCollector(CollectedObjects):
         if obj.__class__ is not Pod:
             return self._with_digest(obj, source)
         self._shared_parts.share(obj)
-        return obj if obj.metadata.owner_references or self._in_snapshot else with_field_digests(obj, source)
+        return obj if obj.metadata.owner_references else self._with_digest(obj, source)
 
     def _add_snapshot(self, json_text: bytes | memoryview | msgspec.Raw, object_path: FieldPath) -> int:
         """Add a snapshot's objects. Return how many pods come first, whose templates are already validated."""
@@ -332,6 +335,9 @@ class ObjectCollector(CollectedObjects):
             # Validation digests the other kinds itself, and only if they exist.
             is_karpenter = isinstance(obj, NodePool | Ec2NodeClass)
             return with_field_digests(obj, source) if is_karpenter else with_autoscaler_command(obj, source)
+        if obj.__class__ is Pod:
+            self._bare_pod_count += not obj.metadata.owner_references
+            return with_field_digests(obj, source) if self._bare_pod_count <= _MAX_DIGESTED_PODS else obj
         obj = with_field_digests(obj, source)
         return with_change_time(with_autoscaler_command(with_digest(obj, source), source), source)
 

@@ -22,6 +22,6 @@ def test_recording_matches_the_generator():
 @pytest.mark.parametrize("part", range(4))
 def test_rejects_what_the_api_server_rejects(tmp_path, part):
     cases = CASES[part::4]
-    answers = ((case, our_answer(case, tmp_path, as_snapshot=part == 0)[0]) for case in cases)
+    answers = ((case, our_answer(case, tmp_path, as_snapshot=part == 3)[0]) for case in cases)
     wrong = {case["seed"] for case, answer in answers if (answer != "accept") != bool(case["apply"] or case["create"])}
     assert wrong == KNOWN_MISSES.keys() & {case["seed"] for case in cases}
