@@ -32,7 +32,8 @@ from tests.findings.asking import (
 )
 from tests.simulation.owned import running
 
-SOURCE = re.compile(r"https://[\w.]+/\S+|[\w.-]+/[\w.-]+ ((\w+/)?v?\d+\.\d+\.\d\S*|[0-9a-f]{8,40}): [\w-]+[./]\S*")
+VERSION = r"((\w+/)?v?\d+\.\d+\.\d[\w.-]*|[0-9a-f]{8,40})"
+SOURCE = re.compile(rf"https://[\w.]+/\S+|[\w.-]+/[\w.-]+ {VERSION}( and {VERSION})?: [\w-]+[./]")
 """A page, or a repository with a tag or commit and a path."""
 
 
