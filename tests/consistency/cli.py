@@ -20,13 +20,14 @@ class Result:
     command: str
     passed: bool
     stdout: str
+    exit_code: int
 
     @functools.cached_property
     def report(self) -> dict:
         return json.loads(self.stdout)
 
 
-def run(*arguments: str) -> Result:
+def run(*arguments: str, exit_codes=(0, 1)) -> Result:
     command = shlex.join(["kschedctl", *arguments])
     out, err = (io.TextIOWrapper(io.BytesIO(), encoding="utf-8", write_through=True) for _ in range(2))
     with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
@@ -37,6 +38,6 @@ def run(*arguments: str) -> Result:
     stdout, stderr = (stream.buffer.getvalue().decode() for stream in (out, err))
     if code == 130:
         raise KeyboardInterrupt
-    if code not in (0, 1):
+    if code not in exit_codes:
         raise NoAnswerError(f"{command}\nexit code {code}: {stderr.strip() or stdout[:20_000]}")
-    return Result(command, code == 0, stdout)
+    return Result(command, code == 0, stdout, code)

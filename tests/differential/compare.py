@@ -48,14 +48,19 @@ def _run_outcome(record):
     return Outcome(record["kubectl"] == "ok" and not short, frozenset(short))
 
 
-def write_inputs(record, directory: Path) -> list[str]:
-    """Write the snapshot and manifests, and return the arguments of the command that predicts the change."""
-    dump, snapshot, release = (directory / f"{name}.json" for name in ("dump", "snapshot", "release"))
+def write_snapshot(record, directory: Path) -> Path:
+    dump, snapshot = directory / "dump.json", directory / "snapshot.json"
     dump.write_text(json.dumps(m.as_list(record["cluster"])))
     origin = RecordedOrigin(server="https://127.0.0.1")
     header = Header(taken_at=record["takenAt"], origin=origin, kubernetes_version="v1.34.3")
     converted = to_snapshot(load([str(dump)]), [])
     save_snapshot(replace(converted, header=replace(header, taken_by=converted.header.taken_by)), str(snapshot))
+    return snapshot
+
+
+def write_inputs(record, directory: Path) -> list[str]:
+    """Write the snapshot and manifests, and return the arguments of the command that predicts the change."""
+    snapshot, release = write_snapshot(record, directory), directory / "release.json"
     if "drain" in record:
         return ["drain", *record["drain"], "-c", str(snapshot)]
     release.write_text(json.dumps(m.as_list(record["release"])))
