@@ -63,7 +63,9 @@ class ReleaseOrder(BlockCause, frozen=True, kw_only=True):
         """See `BlockCause.text`."""
         tool = self.step.tool
         when = f"only after this {tool.name} hook has finished"
-        if tool.has_waves:
+        if not tool.hooks:
+            when = f"in a {tool.name} Kustomization that waits for this pod"
+        elif tool.has_waves:
             when = f"in {tool.name} sync wave {self.step.wave} of a later step, which waits for this pod"
         return f"the pod needs {self.name}, but the release creates it {when}"
 
@@ -74,6 +76,8 @@ class ReleaseOrder(BlockCause, frozen=True, kw_only=True):
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         tool = self.step.tool
+        if not tool.hooks:
+            return f"Move {self.name} to this pod's Kustomization, or to one that it depends on"
         if tool.has_waves:
             return f"Give {self.name} this pod's hook phase and a {tool.weights[0]} no later than its own"
         hint = f"Make {self.name} an earlier hook (the same {next(iter(tool.hooks))}, with a lower {tool.weights[0]})"

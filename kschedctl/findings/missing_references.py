@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from functools import cached_property
-from math import inf
 from typing import Final
 
 from kschedctl.findings.finding import Weight, blocker_if
@@ -15,6 +14,7 @@ from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE, ObjectNames, stored_form
+from kschedctl.products.deploy_tools import Option, Phase
 from kschedctl.simulation.records import is_status_outdated
 from kschedctl.sources.completeness import PARTIAL_INPUT
 from kschedctl.sources.stored_kinds import unstored_kinds
@@ -24,6 +24,8 @@ from kschedctl.workloads.release import Release, ignored_hooks
 from kschedctl.workloads.workload import pod_template
 
 PRUNED: Final = "the release deletes {}, which pods still need"
+_EXPIRED: Final = "Helm deletes {} before pods need it, as its delete policy is hook-succeeded"
+_AFTER_WAIT: Final = "a post hook creates {}, but helm --wait first waits for pods that need it"
 
 
 def template_references(pod: Pod, ownership: Ownership) -> tuple[str, ...]:
@@ -90,20 +92,46 @@ class Suppliers:
         records = names_of(manifests.skipped_objects)
         self._declared = set(map(_key, records))
         kept = self._declared | {("", name) for _, name in self._declared}
-        removed = [each for each in names_of(manifests.base_objects) if _key(each) not in kept]
-        steps = Release([*manifests.objects, *records], cluster.objects, removed).steps
-        last_first = list(enumerate(steps))[::-1]
-        self._step_of = {_key(obj): i for i, step in last_first for obj in step.objects if type(obj) is ObjectNames}
-        self._deadline_of = {id(obj): i for i, step in last_first for obj in step.awaited}
-        self._pruned = {_key(obj) for step in steps for obj in step.pruned if type(obj) is ObjectNames}
+        base_records = names_of(manifests.base_objects or ())
+        removed = [each for each in base_records if _key(each) not in kept]
+        release = Release([*manifests.objects, *records], cluster.objects, removed)
+        self._steps = release.steps
+        self._pruned = {_key(obj) for step in self._steps for obj in step.pruned if type(obj) is ObjectNames}
+        self._lasting = {
+            _key(each)
+            for each in (records if manifests.base_objects is None else base_records)
+            if not release.has_option(each, Option.DELETE_SUCCEEDED)
+        }
+        self._history: dict[tuple[str, str], list[tuple[int, bool]]] = defaultdict(list)
+        """The first step in which each object exists, and the first in which it is gone again."""
+        self._starts: dict[int, list[tuple[int, bool]]] = defaultdict(list)
+        """The steps of each manifest, and whether they wait for it."""
+        for index, step in enumerate(self._steps):
+            for objects, event in ((step.objects, (index, True)), (step.expiring, (index + 1, False))):
+                for record in (obj for obj in objects if type(obj) is ObjectNames):
+                    self._history[_key(record)].append(event)
+            awaited_ids = set(map(id, step.awaited))
+            for obj in step.objects:
+                self._starts[id(obj)].append((index, id(obj) in awaited_ids))
 
     def problem(self, namespace: str, reference: str, manifest: TopLevel | None) -> tuple[Weight, str] | None:
         """Return why a reference may be missing, with `{}` for its name. `manifest` is the workload that needs it."""
-        keys, (kind, _, name) = {(namespace, reference), ("", reference)}, reference.partition("/")
-        deadline = self._deadline_of.get(id(manifest), inf)
-        is_supplied = any(self._step_of[key] <= deadline for key in keys & self._step_of.keys())
-        if is_supplied or reference in AUTOMATIC_NAMES or id(manifest) in self._ignored_ids:
+        if reference in AUTOMATIC_NAMES or id(manifest) in self._ignored_ids:
             return None
+        history = [event for each in {namespace, ""} for event in self._history.get((each, reference), ())]
+        for step, is_awaited in self._starts.get(id(manifest)) or [(len(self._steps), False)]:
+            states = [exists for index, exists in sorted(history) if index <= step]
+            later = [index for index, exists in history if exists and index > step and not is_awaited]
+            if states[-1:] == [True] or any(self._steps[index].phase is Phase.MAIN for index in later):
+                continue
+            problem = (Weight.BLOCKER, _EXPIRED) if states else self._cluster_problem(namespace, reference, manifest)
+            if problem:
+                return (Weight.UNKNOWN, _AFTER_WAIT) if later else problem
+        return None
+
+    def _cluster_problem(self, namespace: str, reference: str, manifest: TopLevel | None) -> tuple[Weight, str] | None:
+        """Return why a reference may be missing if the release has not created it by then."""
+        keys, (kind, _, name) = {(namespace, reference), ("", reference)}, reference.partition("/")
         if keys & self._pruned:
             return blocker_if(not self._may_be_generated(kind, name)), PRUNED
         names = self._cluster.cached(ClusterNames)
@@ -114,7 +142,7 @@ class Suppliers:
         if IN_EVERY_NAMESPACE.get(kind) in listed and not (manifest and names.is_redacted):
             return blocker_if(not self._may_be_generated(kind, name)), text
         if is_declared:  # an earlier release has created it, if there was one
-            return (Weight.UNKNOWN, text) if self._is_install else None
+            return (Weight.UNKNOWN, text) if self._is_install or not keys & self._lasting else None
         if names.is_old or stored_form(reference) in names.in_use[namespace]:
             return None
         if kind == "ServiceAccount" or any(each.startswith(f"{kind}/") for each in listed):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from enum import Enum, IntEnum, auto
+from functools import partial
 from typing import Final
 
 from kschedctl.products.fact import ProductFact
@@ -24,14 +25,44 @@ class Option(Enum):
     """Do not prune it."""
     PRUNE_LAST = auto()
     """Prune it after the last wave of the main phase."""
+    CONFIRM_PRUNE = auto()
+    """Do not start the wave that prunes it until someone confirms."""
     SKIP = auto()
     """Do not apply it."""
     CREATE_ONLY = auto()
     """Do not apply it if it exists."""
-    RECREATE = auto()
-    """Delete and create it in every release."""
     FORCE = auto()
     """Delete and create it if an immutable field changed."""
+    REPLACE = auto()
+    """With `FORCE`, delete and create it in every release."""
+    SERVER_SIDE = auto()
+    """Use server-side apply, which `FORCE` does not work with. `REPLACE` takes precedence."""
+    DELETE_BEFORE = auto()
+    """Delete a hook's previous object first. This is the default if it has neither of the next two."""
+    DELETE_SUCCEEDED = auto()
+    DELETE_FAILED = auto()
+    AWAIT = auto()
+    """Hold back the bundles that depend on its own until it is healthy."""
+
+
+class OptionRule(ProductFact, frozen=True, kw_only=True):
+    """An annotation that sets an option.
+
+    Attributes:
+        option: The option.
+        key: The annotation.
+        value: One of its comma-separated values. It is in lower case if `ignores_case`.
+        reads_live: Whether it also counts if only the live object has it.
+        reads_labels: Whether it also counts as a label.
+        ignores_case: Whether the value is case-insensitive.
+    """
+
+    option: Option
+    key: str
+    value: str
+    reads_live: bool = True
+    reads_labels: bool = False
+    ignores_case: bool = False
 
 
 class DeployTool(ProductFact, frozen=True, kw_only=True):
@@ -42,90 +73,146 @@ class DeployTool(ProductFact, frozen=True, kw_only=True):
         markers: The labels and annotations that it puts on the objects that it manages.
         hooks: By annotation, the phase of each event that is part of a release, and whether it needs an `install` or
             an `upgrade`. The first annotation that an object has applies. Empty if the tool has no hooks.
+        other_events: The other valid events. If there are any, it skips a hook that has an invalid one.
         weights: The annotations that order objects within a phase, by precedence.
         has_waves: Whether weights order all objects into waves, which start together and must become healthy.
             Otherwise they order hooks, which run one by one, and only those hold back the rest.
-        options: For each option, the annotation and the comma-separated values that it must all have.
-        ignores_case: Whether events and values are case-insensitive.
+        options: The annotations that set options.
+        ignores_case: Whether events are case-insensitive.
     """
 
     name: str
     markers: tuple[str, ...]
     hooks: Mapping[str, Mapping[str, tuple[Phase, str]]] = {}
+    other_events: tuple[str, ...] = ()
     weights: tuple[str, ...] = ()
     has_waves: bool = False
-    options: tuple[tuple[Option, str, str], ...] = ()
+    options: tuple[OptionRule, ...] = ()
     ignores_case: bool = False
 
     @property
     def annotations(self) -> set[str]:
         """The annotations that it reads."""
-        return {*self.hooks, *self.weights, *(annotation for _, annotation, _ in self.options)}
+        return {*self.hooks, *self.weights, *(rule.key for rule in self.options)}
+
+
+class OrderedBundle(ProductFact, frozen=True, kw_only=True):
+    """A kind that applies other manifests once the bundles that it depends on are ready.
+
+    Attributes:
+        group: Its API group. Its objects have the labels `name` and `namespace` with this prefix.
+        kind: Its kind.
+        options: The option that all its objects get if a field of its spec has a value.
+    """
+
+    group: str
+    kind: str
+    options: Mapping[tuple[str, bool], Option]
 
 
 _HELM_HOOK: Final = "helm.sh/hook"
 _HELM_WEIGHT: Final = "helm.sh/hook-weight"
+_HELM_POLICY: Final = "helm.sh/hook-delete-policy"
 _HELM_EVENTS: Final = {
     "pre-install": (Phase.PRE, "install"),
     "pre-upgrade": (Phase.PRE, "upgrade"),
     "post-install": (Phase.POST, "install"),
     "post-upgrade": (Phase.POST, "upgrade"),
 }
-_SYNC_OPTIONS: Final = "argocd.argoproj.io/sync-options"
+_SYNC_EVENTS: Final = {"PreSync": Phase.PRE, "Sync": Phase.MAIN, "PostSync": Phase.POST}
+_DELETE_POLICIES: Final = (
+    (Option.DELETE_BEFORE, "before-hook-creation", "BeforeHookCreation"),
+    (Option.DELETE_SUCCEEDED, "hook-succeeded", "HookSucceeded"),
+    (Option.DELETE_FAILED, "hook-failed", "HookFailed"),
+)
+_HELM: Final = "helm/helm v3.19.0 and v4.2.0: pkg/"
+_ARGO_CD: Final = "argoproj/argo-cd v3.6.7: gitops-engine/pkg/"
+_FLUX: Final = "fluxcd/kustomize-controller v1.10.3: internal/controller/kustomization_controller.go"
+_FLUX_GROUP: Final = "kustomize.toolkit.fluxcd.io"
+
+_helm_policy = partial(OptionRule, source=f"{_HELM}action/hooks.go", reads_live=False, ignores_case=True)
+_argo_policy = partial(OptionRule, source=f"{_ARGO_CD}sync/hook/delete_policy.go", reads_live=False)
+_sync_option = partial(OptionRule, source=f"{_ARGO_CD}sync/sync_context.go", key="argocd.argoproj.io/sync-options")
+_flux_option = partial(
+    OptionRule,
+    source=f"{_FLUX}; fluxcd/pkg ssa/v0.86.0: ssa/manager_apply.go, ssa/manager_delete.go, ssa/utils/meta.go",
+    reads_labels=True,
+    ignores_case=True,
+)
 
 HELM: Final = DeployTool(
     name="Helm",
-    source="helm/helm: pkg/action/hooks.go, pkg/action/upgrade.go, pkg/kube/client.go",
+    source=f"{_HELM}action/hooks.go, pkg/action/upgrade.go, pkg/action/validate.go, manifest_sorter.go",
     markers=("meta.helm.sh/release-name",),
     hooks={_HELM_HOOK: _HELM_EVENTS},
+    other_events=("pre-delete", "post-delete", "pre-rollback", "post-rollback", "test", "test-success"),
     weights=(_HELM_WEIGHT,),
-    options=((Option.KEEP, "helm.sh/resource-policy", "keep"),),
+    options=(
+        OptionRule(source=f"{_HELM}kube/client.go", option=Option.KEEP, key="helm.sh/resource-policy", value="keep"),
+        *(_helm_policy(option=option, key=_HELM_POLICY, value=value) for option, value, _ in _DELETE_POLICIES),
+    ),
     ignores_case=True,
 )
-DEPLOY_TOOLS: Final = (
-    DeployTool(
-        name="Argo CD",
-        source="argoproj/gitops-engine: pkg/sync/sync_context.go, pkg/sync/hook, pkg/sync/syncwaves, pkg/health",
-        markers=("argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"),
-        hooks={
-            "argocd.argoproj.io/hook": {
-                "PreSync": (Phase.PRE, ""),
-                "Sync": (Phase.MAIN, ""),
-                "PostSync": (Phase.POST, ""),
-            },
-            _HELM_HOOK: {event: (phase, "") for event, (phase, _) in _HELM_EVENTS.items()},
-        },
-        weights=("argocd.argoproj.io/sync-wave", _HELM_WEIGHT),
-        has_waves=True,
-        options=(
-            (Option.KEEP, _SYNC_OPTIONS, "Prune=false"),
-            (Option.PRUNE_LAST, _SYNC_OPTIONS, "PruneLast=true"),
-            (Option.RECREATE, _SYNC_OPTIONS, "Force=true,Replace=true"),
-            (Option.FORCE, _SYNC_OPTIONS, "Force=true"),
+ARGO_CD: Final = DeployTool(
+    name="Argo CD",
+    source=f"{_ARGO_CD}sync/sync_context.go, sync/hook/hook.go, sync/syncwaves/waves.go, health/",
+    markers=("argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"),
+    hooks={
+        "argocd.argoproj.io/hook": {event: (phase, "") for event, phase in _SYNC_EVENTS.items()},
+        _HELM_HOOK: {event: (phase, "") for event, (phase, _) in _HELM_EVENTS.items()},
+    },
+    weights=("argocd.argoproj.io/sync-wave", _HELM_WEIGHT),
+    has_waves=True,
+    options=(
+        _sync_option(option=Option.KEEP, value="Prune=false"),
+        _sync_option(option=Option.CONFIRM_PRUNE, value="Prune=confirm"),
+        _sync_option(option=Option.PRUNE_LAST, value="PruneLast=true"),
+        _sync_option(option=Option.FORCE, value="Force=true"),
+        _sync_option(option=Option.REPLACE, value="Replace=true"),
+        _sync_option(
+            source=f"{_ARGO_CD}utils/kube/resource_ops.go ignores the force; the same file in v3.5.1 refuses it",
+            option=Option.SERVER_SIDE,
+            value="ServerSideApply=true",
+            reads_live=False,
+        ),
+        *(_argo_policy(option=option, key=_HELM_POLICY, value=value) for option, value, _ in _DELETE_POLICIES),
+        *(
+            _argo_policy(option=option, key="argocd.argoproj.io/hook-delete-policy", value=value)
+            for option, _, value in _DELETE_POLICIES
         ),
     ),
-    DeployTool(
-        name="Flux",
-        source="fluxcd/kustomize-controller: internal/controller/kustomization_controller.go",
-        markers=("kustomize.toolkit.fluxcd.io/name",),
-        options=(
-            (Option.KEEP, "kustomize.toolkit.fluxcd.io/prune", "disabled"),
-            (Option.KEEP, "kustomize.toolkit.fluxcd.io/reconcile", "disabled"),
-            (Option.SKIP, "kustomize.toolkit.fluxcd.io/reconcile", "disabled"),
-            (Option.KEEP, "kustomize.toolkit.fluxcd.io/ssa", "ignore"),
-            (Option.SKIP, "kustomize.toolkit.fluxcd.io/ssa", "ignore"),
-            (Option.CREATE_ONLY, "kustomize.toolkit.fluxcd.io/ssa", "ifnotpresent"),
-            (Option.FORCE, "kustomize.toolkit.fluxcd.io/force", "enabled"),
-        ),
-        ignores_case=True,
-    ),
-    HELM,
 )
+FLUX: Final = DeployTool(
+    name="Flux",
+    source=_FLUX,
+    markers=(f"{_FLUX_GROUP}/name",),
+    options=(
+        _flux_option(option=Option.KEEP, key=f"{_FLUX_GROUP}/prune", value="disabled"),
+        _flux_option(option=Option.KEEP, key=f"{_FLUX_GROUP}/reconcile", value="disabled"),
+        _flux_option(option=Option.SKIP, key=f"{_FLUX_GROUP}/reconcile", value="disabled"),
+        _flux_option(option=Option.KEEP, key=f"{_FLUX_GROUP}/ssa", value="ignore"),
+        _flux_option(option=Option.SKIP, key=f"{_FLUX_GROUP}/ssa", value="ignore"),
+        _flux_option(option=Option.CREATE_ONLY, key=f"{_FLUX_GROUP}/ssa", value="ifnotpresent", reads_live=False),
+        _flux_option(option=Option.FORCE, key=f"{_FLUX_GROUP}/force", value="enabled"),
+    ),
+)
+DEPLOY_TOOLS: Final = (ARGO_CD, FLUX, HELM)
 """By precedence. Helm is last, because the others deploy charts too, and it is the default."""
+KUSTOMIZATION: Final = OrderedBundle(
+    source=f"{_FLUX} (checkDependencies, checkHealth, apply, prune)",
+    group=_FLUX_GROUP,
+    kind="Kustomization",
+    options={("force", True): Option.FORCE, ("prune", False): Option.KEEP},
+)
+
+RELEASE_LABEL: Final = "app.kubernetes.io/instance"
+"""By convention, it has the name of a chart's release. Source: helm.sh/docs/chart_best_practices/labels."""
+BUNDLE_DEPTH: Final = "kschedctl.dev/bundle-depth"
+BUNDLE_OPTIONS: Final = "kschedctl.dev/bundle-options"
+"""On a loaded manifest: how many bundles its own waits for in a row, and the names of the options that it sets."""
 
 DEPLOY_ANNOTATIONS: Final = frozenset(annotation for tool in DEPLOY_TOOLS for annotation in tool.annotations)
 HOOK_ANNOTATIONS: Final = frozenset(annotation for tool in DEPLOY_TOOLS for annotation in tool.hooks)
-KEEP_ANNOTATIONS: Final = frozenset(
-    annotation for tool in DEPLOY_TOOLS for option, annotation, _ in tool.options if option is Option.KEEP
-)
+LIVE_ANNOTATIONS: Final = frozenset(rule.key for tool in DEPLOY_TOOLS for rule in tool.options if rule.reads_live)
 """The tools read these from the live object, where `kubectl annotate` may have put them."""
+DEPLOY_LABELS: Final = (*FLUX.markers, f"{_FLUX_GROUP}/namespace", *sorted(FLUX.annotations))

@@ -15,9 +15,9 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
-from kschedctl.simulation.api_state import ApiState, AppliedWorkload
+from kschedctl.simulation.api_state import ApiState, AppliedWorkload, ShutdownMode
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.nodes import put_node
+from kschedctl.simulation.nodes import put_node, shutdown_mode
 from kschedctl.simulation.pvc_binding import is_claim_unchanged, sync_volume
 from kschedctl.simulation.replicas import is_paused_before_first_rollout
 from kschedctl.simulation.stages import UnchangedNote
@@ -82,10 +82,10 @@ def apply_without_pods(api_state: ApiState, obj: TopLevel) -> None:
         apply_object(api_state, obj)
 
 
-def delete_workload(world: ApiState, workload: Workload) -> None:
-    """Delete a workload with what it controls."""
+def delete_workload(world: ApiState, workload: Workload, *, is_graceful: bool = False) -> None:
+    """Delete a workload with what it controls. If `is_graceful`, its pods keep their resources for a while."""
     for pod in world.pods_of(workload):
-        world.remove(pod)
+        world.remove(pod, shutdown_mode(world, pod) if is_graceful else ShutdownMode.IMMEDIATE)
     for obj in [obj for kind in WORKLOAD_TYPES for obj in world.all(kind)]:
         if (owner := obj.metadata.controller) and (owner.kind, obj.namespace, owner.name) == workload_key(workload):
             world.drop(obj)

@@ -12,11 +12,12 @@ from msgspec import Struct
 from kschedctl.objects.apps import RollingUpdateDeployment
 from kschedctl.objects.kueue import PRIORITY_CLASS_LABEL, QUEUE_LABEL
 from kschedctl.objects.meta import TopLevel
-from kschedctl.products.deploy_tools import DEPLOY_ANNOTATIONS
+from kschedctl.products.deploy_tools import DEPLOY_ANNOTATIONS, DEPLOY_LABELS
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.typed_decoding import describe
 from kschedctl.sources.untyped_data import mapping_at
 
+_COPIED_LABELS: Final = (QUEUE_LABEL, PRIORITY_CLASS_LABEL, *DEPLOY_LABELS)
 HELD_AT: Final = "kschedctl.dev/template-at"
 """The annotation on a synthetic ReplicaSet that records the template's path in the custom resource."""
 MADE_OF: Final = "kschedctl.dev/template-made-of"
@@ -126,7 +127,7 @@ class EmbeddedTemplate(Struct, frozen=True):
             STRATEGY: self.strategy and msgspec.json.encode(self.strategy).decode(),
             **{key: mapping_at(metadata, "annotations").get(key) for key in sorted(DEPLOY_ANNOTATIONS)},
         }
-        labels = {key: mapping_at(metadata, "labels").get(key) for key in (QUEUE_LABEL, PRIORITY_CLASS_LABEL)}
+        labels = {key: mapping_at(metadata, "labels").get(key) for key in _COPIED_LABELS}
         return {
             "apiVersion": "apps/v1",
             "kind": "ReplicaSet",

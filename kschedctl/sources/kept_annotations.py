@@ -11,7 +11,7 @@ from kschedctl.objects.kueue import MIN_PARALLELISM, POD_GROUP_SIZE, TOPOLOGY_AN
 from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS, NODE_GROUP_ANNOTATION
 from kschedctl.objects.well_known import ACCEPT_RISKS
 from kschedctl.objects.workload_autoscalers import KEDA_PAUSED_REPLICAS
-from kschedctl.products.deploy_tools import KEEP_ANNOTATIONS
+from kschedctl.products.deploy_tools import LIVE_ANNOTATIONS
 from kschedctl.products.platforms import AUTOPILOT_ANNOTATION
 from kschedctl.products.pod_controllers import GANG_ANNOTATION_KEYS
 from kschedctl.products.scaling_annotations import SCALING_SWITCHES
@@ -22,7 +22,7 @@ NODE_SELECTOR_ANNOTATIONS: Final = ("scheduler.alpha.kubernetes.io/node-selector
 KEPT_ANNOTATIONS = frozenset(
     {
         "argocd.argoproj.io/tracking-id",
-        *KEEP_ANNOTATIONS,
+        *LIVE_ANNOTATIONS,
         "batch.kubernetes.io/job-completion-index",
         *(DAEMON_SET_POD, SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT, SCALE_DOWN_DISABLED),
         *(NODE_GROUP_ANNOTATION, *MACHINE_ANNOTATIONS),

@@ -18,6 +18,7 @@ from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import ObjectNames
 from kschedctl.observer import SILENT, Observer
+from kschedctl.products.deploy_tools import KUSTOMIZATION
 from kschedctl.sources.document import raise_all
 from kschedctl.sources.embedded_template import TEMPLATE_FROM, embedded_template_path
 from kschedctl.sources.line_map import FieldPath
@@ -46,6 +47,7 @@ class ManifestSet(Struct, frozen=True):
         raw_input: The raw input, for locating fields. None if there are no manifests.
         dry_run: The API server's answers, if it was asked.
         base_objects: The ignored objects of the base revision, which a deploy tool prunes if this one lacks them.
+            None if there is no base revision.
         namespace: The namespace of the ignored objects that name none.
     """
 
@@ -56,7 +58,7 @@ class ManifestSet(Struct, frozen=True):
     skipped_objects: Sequence[SkippedObject] = ()
     raw_input: LoadedObjects | None = None
     dry_run: DryRunResults | None = None
-    base_objects: Sequence[SkippedObject] = ()
+    base_objects: Sequence[SkippedObject] | None = None
     namespace: str = "default"
 
     def locate_field(self, target_key: WorkloadKey, field_path: FieldPath = ()) -> Place | None:
@@ -112,9 +114,12 @@ def names_of(skipped_objects: Sequence[SkippedObject]) -> list[ObjectNames]:
     for each in skipped_objects:
         if each.api_version == "v1" and each.kind in ("ServiceAccount", "ConfigMap", "Secret"):
             fields = Field("", each.data.get("metadata"))
-            written = fields["annotations"].value if isinstance(fields["annotations"].value, dict) else {}
-            texts = {key: str(value) for key, value in written.items() if value is not None}
-            metadata = ObjectMeta(name=fields["name"].text, namespace=fields["namespace"].text, annotations=texts)
+            labels, annotations = (
+                {key: str(value) for key, value in fields[part].mapping.items() if value is not None}
+                for part in ("labels", "annotations")
+            )
+            name, namespace = fields["name"].text, fields["namespace"].text
+            metadata = ObjectMeta(name=name, namespace=namespace, labels=labels, annotations=annotations)
             records.append(ObjectNames(metadata=metadata, names=(f"{each.kind}/{metadata.name}",)))
     return records
 
@@ -146,12 +151,17 @@ def load_manifests(
     raise_all([*namespace_conflicts(loaded_input, namespace), *_missing_name_errors(loaded_input)])
     objects = tuple(with_generated_names([with_default_namespace(obj, namespace) for obj in loaded_input.objects]))
     source_locations = tuple(map(loaded_input.place_of, range(len(loaded_input.objects))))
+    skipped_objects = loaded_input.skipped_objects
+    if any(kind == KUSTOMIZATION.kind for _, kind in loaded_input.skipped):
+        from kschedctl.whatif.ordered_bundles import with_bundle_marks
+
+        objects, skipped_objects = with_bundle_marks(objects, source_locations, skipped_objects)
     return ManifestSet(
         objects,
         source_locations,
         loaded_input.skipped,
         loaded_input.unknown,
-        loaded_input.skipped_objects,
+        skipped_objects,
         loaded_input,
         namespace=namespace or "default",
     )

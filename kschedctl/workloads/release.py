@@ -16,12 +16,16 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.products.deploy_tools import (
-    DEPLOY_ANNOTATIONS,
+    BUNDLE_DEPTH,
+    BUNDLE_OPTIONS,
     DEPLOY_TOOLS,
+    FLUX,
     HELM,
     HOOK_ANNOTATIONS,
+    RELEASE_LABEL,
     DeployTool,
     Option,
+    OptionRule,
     Phase,
 )
 from kschedctl.workloads.workload import WORKLOAD_TYPES, WorkloadKey, user_facing_key
@@ -38,6 +42,7 @@ class ReleaseStep(Struct):
         pruned: The manifests of the objects to delete.
         awaited: The objects that must be healthy before the next step starts.
         finishing: The Jobs and Pods among those that must run to completion.
+        expiring: The hooks to delete once the step is done, by their delete policy.
     """
 
     tool: DeployTool
@@ -47,6 +52,7 @@ class ReleaseStep(Struct):
     pruned: list[TopLevel] = field(default_factory=list)
     awaited: list[TopLevel] = field(default_factory=list)
     finishing: list[TopLevel] = field(default_factory=list)
+    expiring: list[TopLevel] = field(default_factory=list)
 
 
 class Release:
@@ -57,11 +63,12 @@ class Release:
 
     Args:
         manifests: The objects to apply.
-        existing_objects: The cluster's objects. They are read only if the manifests have a tool's annotations.
+        existing_objects: The cluster's objects.
         pruned: The manifests of the previous revision that this one no longer has.
 
     Attributes:
         tool: The tool that orders the release.
+        managers: The tools that manage its live objects.
         steps: The steps, in order.
         resources: The applied objects that are not hooks.
         skipped_hooks: The hooks that do not run.
@@ -73,26 +80,33 @@ class Release:
     def __init__(
         self, manifests: Sequence[TopLevel], existing_objects: Iterable[TopLevel], pruned: Sequence[TopLevel] = ()
     ) -> None:
-        annotations = {key for obj in (*manifests, *pruned) for key in obj.metadata.annotations} & DEPLOY_ANNOTATIONS
-        self._live = _namesakes((*manifests, *pruned), existing_objects) if annotations or pruned else {}
+        existing_objects = list(existing_objects) if manifests or pruned else []
+        self._live = _namesakes((*manifests, *pruned), existing_objects)
         markers = {key for obj in self._live.values() for key in (*obj.metadata.labels, *obj.metadata.annotations)}
-        managers = [tool for tool in DEPLOY_TOOLS if markers.intersection(tool.markers)]
-        self._option_tools = managers or DEPLOY_TOOLS
+        self.managers = [tool for tool in DEPLOY_TOOLS if markers.intersection(tool.markers)]
+        annotations = {key for obj in (*manifests, *pruned) for key in obj.metadata.annotations}
         addressed_tools = [tool for tool in DEPLOY_TOOLS if annotations & (tool.annotations - HELM.annotations)]
-        self.tool = next((tool for tool in managers or addressed_tools if tool.hooks), HELM)
+        self.tool = next((tool for tool in self.managers or addressed_tools if tool.hooks), HELM)
+        self._rules: dict[Option, list[OptionRule]] = defaultdict(list)
+        for tool in (*self.managers, self.tool) if self.managers else DEPLOY_TOOLS:
+            for rule in tool.options:
+                self._rules[rule.option].append(rule)
         self.resources = [obj for obj in manifests if not (self.is_hook(obj) or self._is_excluded(obj))]
         self.skipped_hooks: list[TopLevel] = []
         self.kept: list[TopLevel] = []
         self.namespaces_in_use: list[str] = []
         self._steps: dict[tuple[Phase, int, int], ReleaseStep] = {}
         self._add_resources()
-        self._add_hooks(filter(self.is_hook, manifests))
+        self._add_hooks(list(filter(self.is_hook, manifests)), existing_objects)
         self._add_pruned(pruned)
         self.skipped = [*self.skipped_hooks, *filter(self._is_excluded, manifests)]
         self.steps = [self._steps[position] for position in sorted(self._steps)]
         # Nothing follows the last step, so it matters only that its hooks end.
         for last_step in self.steps[-1:]:
             last_step.finishing = list(filter(self.is_hook, last_step.finishing))
+        # Helm follows the delete policies when a phase ends, and Argo CD only when the whole sync does.
+        for phase, step in {step.phase: step for step in self.steps if not self.tool.has_waves}.items():
+            step.expiring = [obj for obj in self.hooks_in(phase) if self.has_option(obj, Option.DELETE_SUCCEEDED)]
 
     @property
     def pre_hooks(self) -> list[TopLevel]:
@@ -112,17 +126,48 @@ class Release:
         """Return whether the tool treats an object as a hook."""
         return any(obj.metadata.annotations.get(annotation) for annotation in self.tool.hooks)
 
+    def live_object(self, obj: TopLevel) -> TopLevel | None:
+        """Return the object of the cluster that a manifest stands for."""
+        return self._live.get(_identity(obj)) if self._live else None
+
+    def has_option(self, obj: TopLevel, option: Option) -> bool:
+        """Return whether a manifest, its bundle or its live object sets an option."""
+        live_object = self.live_object(obj)
+        return option.name in obj.metadata.annotations.get(BUNDLE_OPTIONS, "").split(",") or any(
+            _sets(obj, rule) or (rule.reads_live and live_object is not None and _sets(live_object, rule))
+            for rule in self._rules[option]
+        )
+
+    def deletes_first(self, obj: TopLevel) -> bool:
+        """Return whether an object is a hook whose previous object is deleted before it is created."""
+        return self.is_hook(obj) and (
+            self.has_option(obj, Option.DELETE_BEFORE)
+            or not (self.has_option(obj, Option.DELETE_SUCCEEDED) or self.has_option(obj, Option.DELETE_FAILED))
+        )
+
     def may_recreate(self, obj: TopLevel) -> bool:
         """Return whether the tool deletes and creates an object if it cannot update it. A PVC in use would stay."""
-        is_forced = self._has_option(obj, Option.FORCE) and _identity(obj) in self._live
-        return self.is_hook(obj) or (is_forced and not isinstance(obj, PersistentVolumeClaim))
+        is_forced = self._is_forced(obj) and _identity(obj) in self._live
+        return self._is_new_run(obj) or (is_forced and not isinstance(obj, PersistentVolumeClaim))
 
     def recreates(self, obj: TopLevel) -> bool:
         """Return whether the tool deletes the live object before it creates this one."""
-        if self.is_hook(obj) or self._has_option(obj, Option.RECREATE):
+        if self._is_new_run(obj) or (self._is_forced(obj) and self.has_option(obj, Option.REPLACE)):
             return True
-        live_object = self._live.get(_identity(obj)) if self._has_option(obj, Option.FORCE) else None
+        live_object = self.live_object(obj) if self._is_forced(obj) else None
         return type(live_object) is type(obj) and live_object is not None and bool(update_problem(live_object, obj))
+
+    def _is_new_run(self, obj: TopLevel) -> bool:
+        """Return whether an object is a hook whose previous run is gone by then. One in progress may yet succeed."""
+        live = self.live_object(obj)
+        is_running = isinstance(live, Job) and live.status.active > 0
+        is_gone = live is None or (is_running and self.has_option(obj, Option.DELETE_SUCCEEDED))
+        return self.is_hook(obj) and (is_gone or self.deletes_first(obj))
+
+    def _is_forced(self, obj: TopLevel) -> bool:
+        return self.has_option(obj, Option.FORCE) and (
+            self.has_option(obj, Option.REPLACE) or not self.has_option(obj, Option.SERVER_SIDE)
+        )
 
     def _step(self, phase: Phase, wave: int = 0, position: int = 0) -> ReleaseStep:
         if (phase, wave, position) not in self._steps:
@@ -133,30 +178,35 @@ class Release:
         for obj in self.resources:
             step = self._step(Phase.MAIN, self._wave(obj))
             step.objects.append(obj)
-            if self.tool.has_waves:
+            is_dependency = not self.tool.has_waves and self.has_option(obj, Option.AWAIT)
+            if is_dependency or (step.wave and not self.tool.has_waves):
+                step.tool = FLUX
+            if self.tool.has_waves or is_dependency:
                 step.awaited.append(obj)
                 is_finite_pod = isinstance(obj, Pod) and obj.spec.restart_policy in ("Never", "OnFailure")
                 if is_finite_pod or isinstance(obj, Job):
                     step.finishing.append(obj)
 
-    def _add_hooks(self, hooks: Iterable[TopLevel]) -> None:
+    def _add_hooks(self, hooks: Sequence[TopLevel], existing_objects: Iterable[TopLevel]) -> None:
         """Add the hooks that run.
 
-        Rendered manifests do not say whether they install or upgrade. Install hooks run unless every workload already
-        exists, and upgrade hooks run unless every workload is new.
+        Rendered manifests do not say whether they install or upgrade. It is an upgrade if the cluster has a workload
+        of the hook's Helm release. Otherwise, install hooks run unless every workload already exists, and upgrade
+        hooks run unless every workload is new.
         """
         workloads = (obj for obj in self.resources if isinstance(obj, WORKLOAD_TYPES))
-        actions = {"upgrade" if _identity(obj) in self._live else "install" for obj in workloads}
-        # Among equal weights, Jobs and Pods follow what they may depend on.
-        hooks = sorted(hooks, key=lambda hook: (self._weight(hook), runs_to_completion(hook), hook.name))
+        usual_actions = {"upgrade" if _identity(obj) in self._live else "install" for obj in workloads}
+        installed = {
+            (obj.namespace, obj.metadata.annotations.get(HELM.markers[0]))
+            for obj in (existing_objects if hooks else ())
+            if isinstance(obj, WORKLOAD_TYPES)
+        }
+        # Among equal weights and names, Helm goes by kind, which puts Jobs and Pods after what they may need.
+        hooks = sorted(hooks, key=lambda hook: (self._weight(hook), hook.name, runs_to_completion(hook)))
         for position, hook in enumerate(hooks):
-            annotation = next(key for key in self.tool.hooks if hook.metadata.annotations.get(key))
-            events = _values(hook, annotation, self.tool)
-            phases = {
-                phase
-                for event, (phase, action) in self.tool.hooks[annotation].items()
-                if event in events and (not action or not actions or action in actions)
-            }
+            name = hook.metadata.labels.get(RELEASE_LABEL, "")
+            is_upgrade = any(release == name and hook.metadata.namespace in ("", each) for each, release in installed)
+            phases = self._phases(hook, {"upgrade"} if is_upgrade else usual_actions)
             self.skipped_hooks += [] if phases else [hook]
             for phase in phases:
                 step = self._step(phase, self._weight(hook), 0 if self.tool.has_waves else position)
@@ -166,8 +216,19 @@ class Release:
                 if runs_to_completion(hook):
                     step.finishing.append(hook)
 
+    def _phases(self, hook: TopLevel, actions: set[str]) -> set[Phase]:
+        annotation = next(key for key in self.tool.hooks if hook.metadata.annotations.get(key))
+        events = _values(hook.metadata.annotations[annotation], ignores_case=self.tool.ignores_case)
+        if self.tool.other_events and events.difference(self.tool.hooks[annotation], self.tool.other_events):
+            return set()
+        return {
+            phase
+            for event, (phase, action) in self.tool.hooks[annotation].items()
+            if event in events and (not action or not actions or action in actions)
+        }
+
     def _add_pruned(self, pruned: Iterable[TopLevel]) -> None:
-        """Prune in the main phase, in the reverse order of the pruned objects' waves. Hooks are never pruned."""
+        """Prune in the main phase, with sync waves in their reverse order. Hooks are never pruned."""
         objects_by_wave: dict[int, list[TopLevel]] = defaultdict(list)
         namespaces = {object_key(obj)[0] for obj in self.resources}
         for obj in pruned:
@@ -175,18 +236,19 @@ class Release:
                 objects_by_wave[self._wave(obj)].append(obj)
         waves = sorted(objects_by_wave)
         last_wave = max([0, *waves, *(wave for phase, wave, _ in self._steps if phase is Phase.MAIN)]) + 1
-        for wave, prune_wave in zip(waves, reversed(waves), strict=True):
+        for wave, prune_wave in zip(waves, reversed(waves) if self.tool.has_waves else waves, strict=True):
             for obj in objects_by_wave[wave]:
-                if self._has_option(obj, Option.KEEP) or self._has_option(self._live.get(_identity(obj)), Option.KEEP):
+                if self.has_option(obj, Option.KEEP):
                     self.kept.append(obj)
                 elif isinstance(obj, Namespace) and obj.name in namespaces:
                     self.namespaces_in_use.append(obj.name)
                 else:
-                    is_last = self._has_option(obj, Option.PRUNE_LAST)
+                    is_last = self.has_option(obj, Option.PRUNE_LAST)
                     self._step(Phase.MAIN, last_wave if is_last else prune_wave).pruned.append(obj)
 
     def _wave(self, obj: TopLevel) -> int:
-        return self._weight(obj) if self.tool.has_waves else 0
+        depth = parse_int(obj.metadata.annotations.get(BUNDLE_DEPTH, "0"), 64) or 0
+        return self._weight(obj) if self.tool.has_waves else depth
 
     def _weight(self, obj: TopLevel) -> int:
         """Return the first weight that is a number, or 0."""
@@ -195,16 +257,8 @@ class Release:
         return next((weight for weight in weights if weight is not None), 0)
 
     def _is_excluded(self, obj: TopLevel) -> bool:
-        is_created = self._has_option(obj, Option.CREATE_ONLY) and _identity(obj) in self._live
-        return (is_created or self._has_option(obj, Option.SKIP)) and not self.is_hook(obj)
-
-    def _has_option(self, obj: TopLevel | None, wanted_option: Option) -> bool:
-        return obj is not None and any(
-            _values(obj, annotation, tool).issuperset(values.split(","))
-            for tool in self._option_tools
-            for option, annotation, values in tool.options
-            if option is wanted_option and annotation in obj.metadata.annotations
-        )
+        is_created = self.has_option(obj, Option.CREATE_ONLY) and _identity(obj) in self._live
+        return (is_created or self.has_option(obj, Option.SKIP)) and not self.is_hook(obj)
 
 
 def is_hook(obj: TopLevel) -> bool:
@@ -231,9 +285,13 @@ def ignored_hooks(
     return ignored_ids if has_pods else set()
 
 
-def _values(obj: TopLevel, annotation: str, tool: DeployTool) -> set[str]:
-    text = obj.metadata.annotations[annotation]
-    return {value.strip() for value in (text.lower() if tool.ignores_case else text).split(",")}
+def _values(text: str, *, ignores_case: bool) -> set[str]:
+    return {value.strip() for value in (text.lower() if ignores_case else text).split(",")}
+
+
+def _sets(obj: TopLevel, rule: OptionRule) -> bool:
+    texts = obj.metadata.annotations.get(rule.key), obj.metadata.labels.get(rule.key) if rule.reads_labels else None
+    return any(rule.value in _values(text, ignores_case=rule.ignores_case) for text in texts if text)
 
 
 def _identity(obj: TopLevel) -> WorkloadKey:
@@ -245,7 +303,16 @@ def _identity(obj: TopLevel) -> WorkloadKey:
 def _namesakes(manifests: Sequence[TopLevel], existing_objects: Iterable[TopLevel]) -> dict[WorkloadKey, TopLevel]:
     identities = set(map(_identity, manifests))
     kinds = set(map(type, manifests))
-    if any(obj.metadata.controller for obj in manifests):
+    names = {identity.name for identity in identities}
+    if has_owners := any(obj.metadata.controller for obj in manifests):
         kinds.update((Pod, *WORKLOAD_TYPES))
-    live_objects = (obj for obj in existing_objects if type(obj) in kinds)
+    # Comparing names first saves most of the time on a large cluster.
+    live_objects = (
+        obj
+        for obj in existing_objects
+        if type(obj) in kinds
+        and (
+            obj.metadata.name in names or (has_owners and any(o.name in names for o in obj.metadata.owner_references))
+        )
+    )
     return {identity: obj for obj in live_objects if (identity := _identity(obj)) in identities}

@@ -151,11 +151,15 @@ def test_order_of_the_release(ask, kind, late):
     del job["spec"]["selector"]
     release = [annotated(job, {HOOK: "pre-install,pre-upgrade"}), m.deployment("web", 1, SPEC)]
     assert ask(LISTS, [*release, named(kind)]) == late
-    assert ask(LISTS, [*release, named(kind, **{HOOK: "pre-install"})]) == PASSES
+    assert ask(LISTS, [*release, named(kind, **{HOOK: "pre-install"})]) == late  # migrate sorts before orders
+    assert ask(LISTS, [*release, named(kind, **{HOOK: "pre-install", f"{HOOK}-weight": "-1"})]) == PASSES
+    assert ask(LISTS, [api(kind), named(kind, **{HOOK: "pre-install"})]) == PASSES
+    expiring = named(kind, **{HOOK: "pre-install", f"{HOOK}-delete-policy": "hook-succeeded"})
+    assert ask([*LISTS, named(kind)], [api(kind), expiring]) == BLOCKED
     assert ask(web(), [*release, named(kind)]) == PASSES  # an upgrade
     assert ask(LISTS, [api(kind), named(kind, **{WAVE: "1"})]) == late
     assert ask(LISTS, [api(kind), named(kind, **{WAVE: "-1"})]) == PASSES
-    assert ask(LISTS, [api(kind), named(kind, **{HOOK: "post-install"})]) == PASSES  # Helm does not wait
+    assert ask(LISTS, [api(kind), named(kind, **{HOOK: "post-install"})]) == UNKNOWN  # it fails only with --wait
     assert ask(LISTS, [annotated(job, {HOOK: "test"}), PROBE]) == PASSES
 
 

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from kschedctl.findings.checks.rejections import APPLY_REJECTED
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.products.deploy_tools import FLUX, Option
+from kschedctl.simulation.controllers.release import ReleaseController
 from kschedctl.simulation.stages import Stage
+from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.release import Release
 from kschedctl.workloads.workload import user_facing_key
@@ -25,9 +29,17 @@ WAVE_DEADLOCK = register(
     "wave-deadlock",
     Stage.APPLY,
     Weight.BLOCKER,
-    "A sync wave waits for a PVC that binds only once a pod uses it, and no pod does by then.",
-    "a sync wave waits forever for {}",
-    "Move the PVC to the sync wave of the first pod that uses it",
+    "The deploy tool waits for a PVC that no pod uses by then, a suspended or failed Job, or a paused Deployment.",
+    "the release waits forever for {}",
+    "Move the PVC to the sync wave or Kustomization of the first pod that uses it",
+)
+PRUNE_UNCONFIRMED = register(
+    "prune-unconfirmed",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "An object that only the base revision has is marked `Prune=confirm`, so its sync wave waits for a person.",
+    "the sync waits for a confirmation to prune {}",
+    "Accept this finding, and confirm the pruning in Argo CD after the merge",
 )
 NAMESPACE_PRUNED = register(
     "namespace-pruned",
@@ -39,13 +51,20 @@ NAMESPACE_PRUNED = register(
 )
 
 
+def _release(settled: SettledCluster) -> Release:
+    return Release(settled.result.spec.manifests, settled.cluster.objects, settled.result.spec.pruned)
+
+
+def _manifests(settled: SettledCluster) -> ManifestSet:
+    return settled.release or ManifestSet()
+
+
 @runs_on(SettledCluster)
-def unphased_hooks(settled_cluster: SettledCluster) -> Iterator[Finding]:
+def unphased_hooks(settled: SettledCluster) -> Iterator[Finding]:
     """Name the hooks and waves whose pods a queue replay started out of order."""
-    spec = settled_cluster.result.spec
-    if spec.replay is None:
+    if settled.result.spec.replay is None:
         return
-    release = Release(spec.manifests, settled_cluster.cluster.objects)
+    release = settled.cached(_release)
     keys = {
         user_facing_key(obj)
         for step in release.steps
@@ -53,36 +72,50 @@ def unphased_hooks(settled_cluster: SettledCluster) -> Iterator[Finding]:
         if isinstance(obj, (Pod, *WORKLOAD_TYPES)) and (release.is_hook(obj) or (step.wave and len(release.steps) > 1))
     }
     if sorted_keys := sorted(keys, key=str):
+        parts = f"{release.tool.name} hooks{' and sync waves' if release.tool.has_waves else ''}"
         yield HOOKS_NOT_PHASED.finding(
-            f"a queue replay starts {release.tool.name} hooks{' and sync waves' if release.tool.has_waves else ''} "
+            f"a queue replay starts {'Flux dependents' if release.steps[-1].tool is FLUX else parts} "
             f"together with the release, not before or after it: {format_names(list(map(str, sorted_keys)))}",
             sorted_keys,
         )
 
 
 @runs_on(SettledCluster)
-def deadlocked_waves(settled_cluster: SettledCluster) -> Iterator[Finding]:
-    """Report the PVC that keeps a wave from becoming healthy. No pending pod shows that failure."""
-    from kschedctl.simulation.controllers.release import ReleaseController
-
-    for controller in settled_cluster.result.simulator.controllers:
-        reason = controller.blocker if isinstance(controller, ReleaseController) else None
-        if reason is not None and reason.blocker is not None and reason.blocker.kind == "PersistentVolumeClaim":
+def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
+    """Report what keeps a step from ever ending, if no pending pod shows that failure."""
+    for controller in settled.result.simulator.controllers:
+        if isinstance(controller, ReleaseController) and controller.stall and (reason := controller.blocker):
+            assert reason.blocker is not None
+            step = "Delete it" if "failed" in controller.stall else "Resume it"
             yield WAVE_DEADLOCK.finding(
-                f"{reason.text} stays Pending until a pod uses it (WaitForFirstConsumer), so later waves never start",
+                f"{reason.text} {controller.stall}, so the release does not get past it",
                 [reason.blocker],
-                place=settled_cluster.release.locate_field(reason.blocker) if settled_cluster.release else None,
+                place=_manifests(settled).locate_field(reason.blocker),
+                next_step=f"{step}, or deploy it last" * (reason.blocker.kind != "PersistentVolumeClaim"),
             )
 
 
 @runs_on(SettledCluster)
-def pruned_namespaces(settled_cluster: SettledCluster) -> Iterator[Finding]:
-    """Report the Namespaces whose deletion would take objects of the release with it."""
-    spec = settled_cluster.result.spec
-    if not spec.pruned:
-        return
-    for name in Release(spec.manifests, settled_cluster.cluster.objects, spec.pruned).namespaces_in_use:
+def pruning(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the deletions that wait for a person, or that would take objects of the release with them."""
+    release = settled.cached(_release)
+    for name in release.namespaces_in_use:
         yield NAMESPACE_PRUNED.finding(
             f"Namespace {name} left the manifests, but they still have objects in it; pruning it deletes them all",
             [WorkloadKey("Namespace", "", name)],
         )
+    for obj in (obj for step in release.steps for obj in step.pruned):
+        if release.has_option(obj, Option.CONFIRM_PRUNE) and release.live_object(obj):
+            key = user_facing_key(obj)
+            yield PRUNE_UNCONFIRMED.finding(f"{key} has Prune=confirm; assuming that someone confirms", [key])
+
+
+@runs_on(SettledCluster)
+def forced_server_side_applies(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the sync options that some versions of Argo CD refuse together. The others ignore the force."""
+    release = settled.cached(_release)
+    for obj in (obj for obj in release.resources if release.has_option(obj, Option.FORCE)):
+        if release.has_option(obj, Option.SERVER_SIDE) and not release.has_option(obj, Option.REPLACE):
+            text = f"Argo CD 3.5 refuses {user_facing_key(obj)}: --force cannot be used with --server-side"
+            step = "Remove Force=true or ServerSideApply=true from its sync-options"
+            yield APPLY_REJECTED.finding(text, [user_facing_key(obj)], weight=Weight.UNKNOWN, next_step=step)

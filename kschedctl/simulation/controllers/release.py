@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from kschedctl.objects.apps import CronJob, Job, ReplicaSet
+from kschedctl.objects.apps import CronJob, Deployment, Job, ReplicaSet
 from kschedctl.objects.core import LimitRange, Namespace, PriorityClass, ResourceQuota
 from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.kinds import object_key
@@ -14,19 +14,20 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
-from kschedctl.products.deploy_tools import Phase
+from kschedctl.products.deploy_tools import FLUX, Phase
 from kschedctl.simulation.api_state import ApiState, AppliedWorkload
 from kschedctl.simulation.apply import apply_object, delete_old_pods, delete_workload
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.staged_rollout import apply_staged_workload
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.simulation.nodes import remove_nodes
+from kschedctl.simulation.nodes import remove_nodes, shutdown_mode
 from kschedctl.simulation.pvc_binding import resolve_storage_class
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.sources.embedded_template import staged_strategy
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, expand, workload_key
-from kschedctl.workloads.release import Release, ReleaseStep, is_hook
+from kschedctl.workloads.job import idle_reason
+from kschedctl.workloads.release import Release, ReleaseStep, is_hook, runs_to_completion
 from kschedctl.workloads.workload import user_facing_key
 
 _APPLIED_IN_THEIR_STEP: Final = (
@@ -55,8 +56,6 @@ def install_release(
     api_state.notes += _notes(release, runs_in_phases=runs_in_phases)
     if runs_in_phases and (len(release.steps) > 1 or any(step.finishing for step in release.steps)):
         api_state.release_steps = list(release.steps)
-    else:
-        _prune(api_state, [obj for step in release.steps for obj in step.pruned])
     for obj in {id(obj): obj for step in release.steps for obj in step.objects}.values():
         is_recreated = isinstance(obj, WORKLOAD_TYPES) and release.recreates(obj)
         if is_recreated and isinstance(obj, Job) and (old_job := api_state.ownership.workload(workload_key(obj))):
@@ -66,6 +65,8 @@ def install_release(
             apply_staged_workload(api_state, obj, strategy)
         elif not (api_state.release_steps and isinstance(obj, _APPLIED_IN_THEIR_STEP)):
             apply_object(api_state, obj, RolloutMode.RECREATE if is_recreated and is_rolling else rollout_mode)
+    if not api_state.release_steps:
+        _prune(api_state, [obj for step in release.steps for obj in step.pruned])
 
 
 def _lazy_objects(api_state: ApiState) -> Iterator[TopLevel]:
@@ -95,7 +96,10 @@ def _pods_and_workloads(objects: Iterable[TopLevel]) -> list[TopLevel]:
 
 
 def _prune(api_state: ApiState, manifests: Iterable[TopLevel]) -> None:
-    """Delete the live objects of manifests, with what they control or contain."""
+    """Delete the live objects of manifests, with what they control or contain.
+
+    Helm and Flux prune after they apply, and Argo CD does not wait in between. So new pods meet the terminating ones.
+    """
     for manifest in manifests:
         namespace, name = object_key(manifest)
         live_object = api_state.find(type(manifest), name, namespace)
@@ -118,9 +122,9 @@ def _delete(api_state: ApiState, objects: Iterable[TopLevel]) -> None:
         if api_state.find(type(obj), *reversed(object_key(obj))) is None:
             continue  # it went with its owner
         if isinstance(obj, WORKLOAD_TYPES):
-            delete_workload(api_state, obj)
+            delete_workload(api_state, obj, is_graceful=True)
         elif isinstance(obj, Pod):
-            api_state.remove(obj)
+            api_state.remove(obj, shutdown_mode(api_state, obj))
         elif isinstance(obj, Node):
             remove_nodes(api_state, [obj])
         else:
@@ -132,10 +136,12 @@ class ReleaseController(Controller):
 
     Attributes:
         blocker: What keeps the remaining steps from starting, if anything does.
+        stall: Why that object never becomes healthy, if no pending pod shows it.
     """
 
     def __init__(self) -> None:
         self.blocker: BlockReason | None = None
+        self.stall = ""
         self._deferred_workloads: dict[WorkloadKey, AppliedWorkload] = {}
         self._step: ReleaseStep | None = None
         self._awaited: dict[WorkloadKey, TopLevel] = {}
@@ -155,7 +161,6 @@ class ReleaseController(Controller):
 
     def _start(self, api_state: ApiState, step: ReleaseStep) -> None:
         self._step, self._last_progress = step, ()
-        _prune(api_state, step.pruned)
         keys = {id(obj): user_facing_key(obj) for obj in step.objects}
         for obj in step.objects:
             key = workload_key(obj)
@@ -167,6 +172,7 @@ class ReleaseController(Controller):
                 applied_workload = api_state.deployed[key] = self._deferred_workloads[key]
                 if applied_workload.rollout is RolloutMode.RECREATE:
                     delete_old_pods(api_state, workload)
+        _prune(api_state, step.pruned)
         self._awaited = {keys[id(obj)]: obj for obj in step.awaited if not isinstance(obj, CronJob)}
         self._finishing = {keys[id(obj)] for obj in step.finishing}
 
@@ -180,7 +186,8 @@ class ReleaseController(Controller):
         finished_pods = [pod for pod in tracked_pods if pod.placed and pod.workload in self._finishing]
         for pod in filter(None, (api_state.pod(tracked_pod.key) for tracked_pod in finished_pods)):
             api_state.finish_pod(pod)
-        if finished_pods or not api_state.release_steps:
+        stalls = {} if finished_pods else dict(self._idle_workloads(api_state, step))
+        if finished_pods or not (api_state.release_steps or stalls):
             return bool(finished_pods)
         # As with `helm --wait`, continue only after a whole round in which no rollout advanced.
         progress = (
@@ -192,30 +199,36 @@ class ReleaseController(Controller):
             self._last_progress = progress
             return True
         unhealthy_keys = [pod.workload for pod in tracked_pods if not (pod.placed or pod.was_pending)]
-        if (blocker_key := next(iter(unhealthy_keys or self._unbound_claims(api_state)), None)) is None:
+        stalls = {} if unhealthy_keys else stalls or dict(self._unbound_claims(api_state, step))
+        if (blocker_key := next(iter(unhealthy_keys or stalls), None)) is None:
+            # A completed Job or Pod holds nothing, and stays for the report.
+            _prune(api_state, [obj for obj in step.expiring if not runs_to_completion(obj)])
             self._step = self.blocker = None
             return True
+        self.stall = stalls.get(blocker_key, "")
         self.blocker = _block_reason(step, blocker_key, self._awaited[blocker_key])
         self._blocked_pods = list(self._later_pods(api_state, self.blocker))
         api_state.tracked_pods.update(dict.fromkeys(self._blocked_pods))
         return False
 
-    def _unbound_claims(self, api_state: ApiState) -> Iterator[WorkloadKey]:
-        """Yield the step's PVCs that wait for a first pod, if later steps have objects in their namespace.
+    def _idle_workloads(self, api_state: ApiState, step: ReleaseStep) -> Iterator[tuple[WorkloadKey, str]]:
+        """Yield the step's suspended and failed Jobs, and its paused Deployments if the tool waits for those."""
+        for key, obj in self._awaited.items():
+            workload = api_state.ownership.workload(key) if isinstance(obj, Job | Deployment) else None
+            reason = idle_reason(workload) if isinstance(workload, Job) else ""
+            if isinstance(workload, Deployment) and workload.spec.paused and step.tool.has_waves:
+                reason = "it is paused"
+            if reason not in ("", "it is complete") and (is_hook(obj) or _holds_back(api_state, step, key)):
+                yield key, reason.removeprefix("it ")
 
-        Objects in other namespaces more likely belong to another application, which does not wait for them.
-        """
+    def _unbound_claims(self, api_state: ApiState, step: ReleaseStep) -> Iterator[tuple[WorkloadKey, str]]:
+        """Yield the step's PVCs that wait for a first pod."""
         claim_keys = [key for key, obj in self._awaited.items() if isinstance(obj, PersistentVolumeClaim)]
-        if not claim_keys:
-            return
-        api_state.commit_claims()
-        namespaces = {obj.namespace for step in api_state.release_steps for obj in step.objects}
+        if claim_keys:
+            api_state.commit_claims()
         for key in claim_keys:
-            claim = api_state.find(PersistentVolumeClaim, key.name, key.namespace)
-            if claim is not None and not claim.spec.volume_name and key.namespace in namespaces:
-                storage_class = resolve_storage_class(api_state, claim)
-                if storage_class is not None and storage_class.volume_binding_mode == "WaitForFirstConsumer":
-                    yield key
+            if _holds_back(api_state, step, key) and waits_for_consumer(api_state, key):
+                yield key, "stays Pending until a pod uses it (WaitForFirstConsumer)"
 
     def _later_pods(self, api_state: ApiState, reason: BlockReason) -> Iterator[TrackedPod]:
         later_objects = {id(obj): obj for step in api_state.release_steps for obj in step.objects}
@@ -237,7 +250,20 @@ class ReleaseController(Controller):
                 yield TrackedPod(pod, None, user_facing_key(obj), PodOrigin.NEW, blocked=reason)
 
 
+def waits_for_consumer(api_state: ApiState, key: WorkloadKey) -> bool:
+    """Return whether a PVC is unbound, and binds only once a pod uses it."""
+    claim = api_state.find(PersistentVolumeClaim, key.name, key.namespace)
+    storage_class = resolve_storage_class(api_state, claim) if claim and not claim.spec.volume_name else None
+    return storage_class is not None and storage_class.volume_binding_mode == "WaitForFirstConsumer"
+
+
+def _holds_back(api_state: ApiState, step: ReleaseStep, key: WorkloadKey) -> bool:
+    """Return whether later steps wait for an object. Waves in other namespaces likely belong to other applications."""
+    later_objects = (obj for later_step in api_state.release_steps for obj in later_step.objects)
+    return any(obj.namespace == key.namespace or not step.tool.has_waves for obj in later_objects)
+
+
 def _block_reason(step: ReleaseStep, key: WorkloadKey, obj: TopLevel) -> BlockReason:
-    code = BlockCode.SYNC_WAVE if step.tool.has_waves else BlockCode.HELM_HOOK
-    text = f"{step.tool.name} hook {key}" if is_hook(obj) else f"{key} in {step.tool.name} sync wave {step.wave}"
-    return BlockReason(Stage.APPLY, code, key, text)
+    code = BlockCode.HELM_HOOK if is_hook(obj) and not step.tool.has_waves else BlockCode.SYNC_WAVE
+    group = "a Flux dependency" if step.tool is FLUX else f"{step.tool.name} sync wave {step.wave}"
+    return BlockReason(Stage.APPLY, code, key, f"{step.tool.name} hook {key}" if is_hook(obj) else f"{key} in {group}")

@@ -17,6 +17,7 @@ from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.products.deploy_tools import BUNDLE_DEPTH, BUNDLE_OPTIONS
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.apply import apply_object
 from kschedctl.simulation.modes import RolloutMode
@@ -198,7 +199,11 @@ def _with_patch(release: ManifestSet, index: int, patch: JsonPatch, pod_template
         message = f"{failure}: a patch cannot rename, add or remove objects or pod templates"
         raise UsageError(message, place=patch.place, hint="Edit the manifest instead.")
     for each, obj in zip(indexes, new_objects, strict=True):
-        named = replace(obj, metadata=replace(obj.metadata, name=objects[each].name))  # its name may be generated
+        old = objects[each].metadata  # its name may be generated
+        marks = {key: old.annotations[key] for key in (BUNDLE_DEPTH, BUNDLE_OPTIONS) if key in old.annotations}
+        named = replace(
+            obj, metadata=replace(obj.metadata, name=old.name, annotations=obj.metadata.annotations | marks)
+        )
         objects[each] = with_dry_run_of(objects[each], named)
     documents[position] = replace(document, data=data)
     return replace(release, objects=tuple(objects), raw_input=replace(release.raw_input, documents=tuple(documents)))

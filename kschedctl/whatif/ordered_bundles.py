@@ -1,0 +1,89 @@
+"""Mark manifests with the order and the options of the Flux Kustomization that applies them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from graphlib import CycleError, TopologicalSorter
+from pathlib import PurePosixPath
+
+from msgspec.structs import replace
+
+from kschedctl.admission.validation.field import Field
+from kschedctl.errors import Place
+from kschedctl.objects.meta import TopLevel
+from kschedctl.products.deploy_tools import BUNDLE_DEPTH, BUNDLE_OPTIONS, KUSTOMIZATION, Option
+from kschedctl.sources.content import KUSTOMIZE_PREFIX
+from kschedctl.sources.provenance import SkippedObject
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.workload import user_facing_key
+
+
+class _Bundles:
+    """The Kustomizations among manifests. If their dependencies have a cycle, they get no order."""
+
+    def __init__(self, skipped_objects: Sequence[SkippedObject]) -> None:
+        self._specs = {
+            _key(Field("", each.data)["metadata"]): Field("", each.data)["spec"]
+            for each in skipped_objects
+            if each.kind == KUSTOMIZATION.kind and each.api_version.startswith(f"{KUSTOMIZATION.group}/")
+        }
+        dependencies = {key: list(self._dependencies(key)) for key in self._specs}
+        self._awaited = {other for others in dependencies.values() for other in others}
+        self._depths: dict[WorkloadKey, int] = {}
+        with suppress(CycleError):
+            for key in TopologicalSorter(dependencies).static_order():
+                depths = (self._depths[other] + self._checks_health(other) for other in dependencies[key])
+                self._depths[key] = max(depths, default=0)
+
+    def _dependencies(self, key: WorkloadKey) -> Iterator[WorkloadKey]:
+        """Yield the dependencies that must be ready. An expression replaces that check."""
+        references = (each for each in self._specs[key]["dependsOn"].items if not each["readyExpr"].is_set)
+        return (other for each in references if (other := _key(each, key.namespace)) in self._specs)
+
+    def _checks_health(self, key: WorkloadKey) -> bool:
+        """Return whether a Kustomization waits for objects. Otherwise, it is ready once they are applied."""
+        return self._specs[key]["wait"].is_true or bool(self._specs[key]["healthChecks"].items)
+
+    def annotations(self, kind: str, name: str, labels: Mapping[str, object], place: Place) -> dict[str, str]:
+        """Return the marks of an object."""
+        if (key := self._owner(labels, place)) is None:
+            return {}
+        spec = self._specs[key]
+        options = [option for (field, value), option in KUSTOMIZATION.options.items() if spec[field].value is value]
+        is_checked = any((each["kind"].text, each["name"].text) == (kind, name) for each in spec["healthChecks"].items)
+        options += [Option.AWAIT] * (key in self._awaited and (spec["wait"].is_true or is_checked))
+        marks = {BUNDLE_DEPTH: str(self._depths.get(key) or ""), BUNDLE_OPTIONS: ",".join(o.name for o in options)}
+        return {annotation: value for annotation, value in marks.items() if value}
+
+    def _owner(self, labels: Mapping[str, object], place: Place) -> WorkloadKey | None:
+        """Return the Kustomization that the labels name, or else the only one with the closest directory."""
+        name, namespace = (labels.get(f"{KUSTOMIZATION.group}/{part}") for part in ("name", "namespace"))
+        if name:
+            return next((key for key in self._specs if key.name == name and key.namespace in ("", namespace)), None)
+        path = f"/{PurePosixPath((place.file or '').removeprefix(KUSTOMIZE_PREFIX))}/"
+        directories = {key: PurePosixPath(spec["path"].text.lstrip("/")) for key, spec in self._specs.items()}
+        lengths = {key: len(each.parts) for key, each in directories.items() if each.parts and f"/{each}/" in path}
+        owners = [key for key, length in lengths.items() if length == max(lengths.values())]
+        return owners[0] if len(owners) == 1 else None
+
+
+def with_bundle_marks(
+    manifests: Sequence[TopLevel], places: Sequence[Place], skipped: Sequence[SkippedObject]
+) -> tuple[tuple[TopLevel, ...], tuple[SkippedObject, ...]]:
+    """Add the annotations that `Release` reads. Kustomizations are not decoded, so it cannot see them itself."""
+    bundles, objects, skipped_objects = _Bundles(skipped), [], []
+    for obj, place in zip(manifests, places, strict=True):
+        key, metadata = user_facing_key(obj), obj.metadata
+        marks = bundles.annotations(key.kind, key.name, metadata.labels, place)
+        objects.append(replace(obj, metadata=replace(metadata, annotations={**metadata.annotations, **marks})))
+    for each in skipped:
+        fields = Field("", each.data)["metadata"]
+        marks = bundles.annotations(each.kind, fields["name"].text, fields["labels"].mapping, each.place)
+        marked = fields.mapping | {"annotations": fields["annotations"].mapping | marks}
+        skipped_objects.append(replace(each, data={**each.data, "metadata": marked}) if marks else each)
+    return tuple(objects), tuple(skipped_objects)
+
+
+def _key(reference: Field, namespace: str = "") -> WorkloadKey:
+    return WorkloadKey(KUSTOMIZATION.kind, reference["namespace"].text or namespace, reference["name"].text)
