@@ -63,6 +63,11 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Rep
     worst = group[0].impacts[0].disruption
     main = part(replace(worst, target="") if event is RiskEvent.POD_DELETION else worst)
 
+    def has_cause(risk: FoundRisk) -> bool:
+        """If nodes are gone, the scheduler can have the same reason because of that."""
+        is_comparable = risk.event is RiskEvent.ROLLOUT or risk.obstacle.diagnosis is None
+        return is_comparable and risk.obstacle.cause.code == code
+
     def review(result: SimulationResult, inputs: TrialInputs) -> Review:
         if main.problem(result):
             return Review([main])
@@ -74,7 +79,7 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Rep
             impact.disruption
             for risk in changed.find(dict.fromkeys(risk.event for risk in group))
             for impact in risk.impacts
-            if impact.obstacle and not risk.is_expected and (risk.event is event or impact.obstacle.cause.code == code)
+            if impact.obstacle and not risk.is_expected and (risk.event is event or has_cause(risk))
         )
         # A node that a step has added may have another name next time.
         old = [each for each in failing if each.target in nodes or not settled.api_state.find(Node, each.target)]

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 MAX_RISK_SERIES: Final = 1000
 MAX_POOL_SERIES: Final = 300
-_STATES: Final = ("open", "known", "accepted", "expected")
+_STATES: Final = ("open", "possible", "known", "accepted", "expected")
 
 
 class Gauge(Struct, frozen=True):
@@ -34,7 +34,7 @@ class Gauge(Struct, frozen=True):
     labels: tuple[str, ...] = ()
 
 
-class Gauges(Struct):
+class Gauges(Struct, eq=False):
     """A Prometheus collector. Assign to `gauges` to replace all of them at once."""
 
     gauges: list[Gauge]
@@ -88,6 +88,7 @@ def report_gauges(report: Check) -> list[Gauge]:
             ("workload_namespace", "kind", "workload", "event", "effect", "state"),
         ),
         Gauge("workload_risks_omitted", "The risks without a series.", {(): max(len(series) - MAX_RISK_SERIES, 0)}),
+        Gauge("pool_nodes", "A pool's schedulable nodes.", {(each.pool,): each.nodes for each in pools}, ("pool",)),
         Gauge(
             "pool_headroom_ratio",
             "What a pool has free after its worst node loss, as a part of what it has now. Negative if it is short.",
@@ -101,4 +102,6 @@ def report_gauges(report: Check) -> list[Gauge]:
 
 
 def _state(risk: WorkloadRisk) -> str:
-    return "expected" if risk.expected else "accepted" if risk.accepted else "known" if risk.known else "open"
+    if risk.is_open:
+        return "possible" if risk.likelihood == "possible" else "open"
+    return "expected" if risk.expected else "accepted" if risk.accepted else "known"

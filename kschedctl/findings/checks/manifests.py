@@ -23,6 +23,13 @@ from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.workload import user_facing_key
 
 # Deploy tools differ in whether they reject unknown fields or drop them, and the cluster may know newer ones.
+DOCUMENT_INVALID = register(
+    "document-invalid",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "A gate skipped an invalid document, which is the same in the base revision. It is always excused.",
+    "an invalid document was skipped",
+)
 UNKNOWN_FIELDS = register(
     "unknown-fields",
     Stage.APPLY,

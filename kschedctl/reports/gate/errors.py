@@ -6,7 +6,9 @@ import re
 from typing import Final
 
 from kschedctl.errors import KschedError
+from kschedctl.findings.checks.manifests import DOCUMENT_INVALID
 from kschedctl.reports.model import Caveat
+from kschedctl.reports.summaries import caveat_of
 
 # Each pattern takes the longest match, because a value can contain anything, including the text that follows it.
 _VALUES: Final = (
@@ -27,4 +29,4 @@ def error_text(error: KschedError) -> str:
 
 def skipped_document(error: KschedError) -> Caveat:
     """Report an invalid document that the base revision has too."""
-    return Caveat(code=error.code, message=error_text(error), may_change_answer=True, stage="apply")
+    return caveat_of(DOCUMENT_INVALID.finding(error_text(error)))

@@ -37,6 +37,7 @@ VERBS = {
     "simulate queue": ("-f", "fixtures/release-shop/manifests", "-c", SHOP, "--queue", "replay"),
     "simulate group": ("-f", "fixtures/gang/fits.yaml", "-c", "fixtures/gang/cluster.yaml"),
     "drain": ("w3", "w4", "-c", SHOP, "--timeline"),
+    "check": ("-c", "fixtures/check/cluster.yaml"),
     "capacity": ("deploy/web", "-n", "shop", "-c", SHOP),
     "plan": (
         "fixtures/plan/release.yaml",

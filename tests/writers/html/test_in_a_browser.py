@@ -61,6 +61,18 @@ def test_page_is_accessible_offline_and_starts_with_its_summary(browser, page, v
     assert browser.run("document.querySelector('.summary')?.lastElementChild?.offsetTop ?? 0") < DESK[1] - 40
 
 
+def test_cell_of_the_risk_matrix_opens_to_its_cause(browser, page):
+    browser.show_as(*DESK, "light")
+    browser.open(page(*arguments("check")))
+    assert browser.run("document.querySelectorAll('.heat tbody tr').length") == 4
+    assert browser.run("document.querySelector('.pools').getBoundingClientRect().bottom") < DESK[1]
+    is_shown = "document.querySelector('.heat details p').checkVisibility()"
+    assert not browser.run(is_shown)
+    browser.run("document.querySelector('.heat summary').click()")
+    assert browser.run(is_shown)
+    assert "tier=frontend" in browser.run("document.querySelector('.heat details').textContent")
+
+
 @pytest.mark.parametrize("command", ["simulate", "gate"])
 def test_many_causes_leave_the_fix_and_the_pools_on_the_first_screen(browser, page, tmp_path, command):
     names = [f"ip-10-0-0-{i}.eu-west-1.compute.internal" for i in range(40)]
@@ -93,6 +105,7 @@ def test_many_causes_leave_the_fix_and_the_pools_on_the_first_screen(browser, pa
         ("simulate", "-f", "pod.json", "--queue", "replay"),
         ("drain", "n1", "--timeline"),
         ("capacity", "pod.json"),
+        ("check",),
         ("plan", "pod.json", "--catalogue", "catalogue.json"),
         ("compare", "pod.json", "--to-cluster", "pod.json"),
         ("gate", "scenario.json"),
