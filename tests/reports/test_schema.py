@@ -35,6 +35,8 @@ def test_shipped_schemas_are_valid_json_schema(report):
 @pytest.mark.parametrize("report", REPORTS)
 def test_every_schema_field_is_described_and_required(report):
     for name, definition in shipped_schema(report)["$defs"].items():
+        if "enum" in definition:  # it has values, and no fields
+            continue
         assert definition["required"] == list(definition["properties"]), name
         for field, schema in definition["properties"].items():
             assert "description" in schema or "$ref" in schema or "anyOf" in schema, f"{name}.{field}"
