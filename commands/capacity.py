@@ -130,11 +130,11 @@ def capacity(
     from .timings import collect_timings
 
     check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
-    manifest_paths, object_references = split_arguments(pods or [])
+    manifest_paths, references = split_arguments(pods or [])
     manifest_paths = candidates.paths(manifest_paths)
     change_args = changes.ordered_values(option_order(context))
     with collect_timings(timing) as timings, progress_observer(report) as observer:
-        loaded_cluster = load_cluster(
+        loaded = load_cluster(
             cluster,
             scheduler,
             observer,
@@ -145,19 +145,16 @@ def capacity(
         )
         request = CapacityQuestion(
             **changes.change_set(change_args, manifest_paths, candidates.namespace),
-            references=[
-                str(resolve_reference(loaded_cluster.objects, argument_text, candidates.namespace))
-                for argument_text in object_references
-            ],
+            references=[str(resolve_reference(loaded.objects, text, candidates.namespace)) for text in references],
             proportions=[] if proportions == _REPLICAS else _parse_proportions(proportions),
             by_replicas=proportions == _REPLICAS,
             limit=limit,
             target=target_options.target,
             shapes=target_options.shapes(),
-            headroom=[parse_headroom(argument_text) for argument_text in headroom or []],
+            headroom=[parse_headroom(text) for text in headroom or []],
             place_pending=pending,
         )
-        capacity_report = run_request(loaded_cluster, request, stdin=sys.stdin.buffer, observer=observer)
+        capacity_report = run_request(loaded, request, stdin=sys.stdin.buffer, observer=observer)
     print_report(WRITERS, capacity_report, report)
     save_first_fix(save_fix, capacity_report.fixes)
     return exit_code(capacity_report, report)

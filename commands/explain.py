@@ -159,7 +159,7 @@ def explain(
     write_report = writer_for(WRITERS, report.output)
     costs, nodes = suggestions.fix_costs(), node_options.selected_nodes()
     with collect_timings(timing) as timings:
-        selected_pods = select_pods(
+        selection = select_pods(
             pods or [],
             candidates,
             cluster,
@@ -172,13 +172,11 @@ def explain(
             with_shortfalls=True,
             allowed=report.allowed,
         )
-        node_count = selected_pods.requests[0].cluster.session.cluster.nodes.count if selected_pods.requests else 0
-        search_limits = (
-            FULL_LIMITS if suggestions.suggest else default_limits_for(len(selected_pods.requests), node_count)
-        )
-        has_details, stuck = suggestions.suggest or nodes is not None, selected_pods.stuck
-        searches = selected_pods.shows_reports(report, has_details=has_details)
-        with_capacities = report.includes_node_details and not selected_pods.pending
+        node_count = selection.requests[0].cluster.session.cluster.nodes.count if selection.requests else 0
+        search_limits = FULL_LIMITS if suggestions.suggest else default_limits_for(len(selection.requests), node_count)
+        has_details, stuck = suggestions.suggest or nodes is not None, selection.stuck
+        searches = selection.shows_reports(report, has_details=has_details)
+        with_capacities = report.includes_node_details and not selection.pending
 
         def explain_one(request: PodEvaluationRequest) -> Explanation:
             # The display must be gone before a report is printed.
@@ -189,20 +187,20 @@ def explain(
                 )
 
         explanations: Iterable[Explanation]
-        if any(request.base_cluster is not None for request in selected_pods.requests):
+        if any(request.base_cluster is not None for request in selection.requests):
             from kschedctl.operations.shortfalls import explain_missing_first
 
-            explanations = list(explain_missing_first(selected_pods.requests, explain_one))
+            explanations = list(explain_missing_first(selection.requests, explain_one))
         else:
-            explanations = chain(selected_pods.evaluate(explain_one), stuck.reports if stuck else ())
+            explanations = chain(selection.evaluate(explain_one), stuck.reports if stuck else ())
         return print_pod_results(
-            selected_pods,
+            selection,
             explanations,
             write_report,
             explain_headline,
             report,
             has_details=has_details,
-            shorten=partial(_shorten, selected_pods),
+            shorten=partial(_shorten, selection),
             save_fix=save_fix,
         )
 

@@ -18,10 +18,9 @@ from msgspec import Struct
 def expand_option_groups(command: Callable[..., int]) -> Callable[..., int]:
     """Expand each struct parameter of a command into one option per field."""
     type_hints = get_type_hints(command, include_extras=True)
+    hinted_types = {name: _unannotated(type_hint) for name, type_hint in type_hints.items()}
     group_type_by_name: dict[str, Any] = {
-        name: _unannotated(type_hint)
-        for name, type_hint in type_hints.items()
-        if _is_option_group(_unannotated(type_hint))
+        name: type_ for name, type_ in hinted_types.items() if _is_option_group(type_)
     }
     parameters = []
     for name, parameter in inspect.signature(command).parameters.items():
@@ -33,17 +32,13 @@ def expand_option_groups(command: Callable[..., int]) -> Callable[..., int]:
 
     @functools.wraps(command)
     def call_with_groups(**option_values: Any) -> int:
-        for name, option_group in group_type_by_name.items():
-            option_values[name] = option_group(
-                **{field: option_values.pop(field) for field in option_group.__struct_fields__}
-            )
+        for name, group in group_type_by_name.items():
+            option_values[name] = group(**{field: option_values.pop(field) for field in group.__struct_fields__})
         return command(**option_values)
 
     call_with_groups.__signature__ = inspect.Signature(parameters, return_annotation=int)  # type: ignore[attr-defined]
     del call_with_groups.__wrapped__
-    call_with_groups.__annotations__ = {
-        signature_parameter.name: signature_parameter.annotation for signature_parameter in parameters
-    }
+    call_with_groups.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
     return call_with_groups
 
 

@@ -63,15 +63,16 @@ def display_options(options: OutputOptions) -> DisplayOptions:
     is_terminal = sys.stdout.isatty()
     use_color = is_terminal and not options.no_color and not os.environ.get("NO_COLOR")
     width = min(max(60, shutil.get_terminal_size((80, 24)).columns), _MAX_WIDTH)
+    allowed_caveats = None
+    if isinstance(options, ReportOptions) and options.strict_caveats:
+        allowed_caveats = tuple(options.allow_caveat or ())
     return DisplayOptions(
         width=_QUIET_WIDTH if options.quiet else width,
         color=use_color and os.environ.get("TERM") != "dumb",
         unicode=options.output not in _TERMINAL_FORMATS or (sys.stdout.encoding or "").lower().startswith("utf"),
         quiet=options.quiet,
         now=datetime.now(UTC),
-        allowed_caveats=tuple(options.allow_caveat or ())
-        if isinstance(options, ReportOptions) and options.strict_caveats
-        else None,
+        allowed_caveats=allowed_caveats,
     )
 
 

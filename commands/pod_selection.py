@@ -189,8 +189,8 @@ def explain_with_versions(
         pending_requests_by_version,
     )
 
-    manifest_paths, object_references = _split_pod_arguments(arguments, manifest_options, selector)
-    first_version_cluster, second_version_cluster = load_clusters(
+    manifest_paths, references = _split_pod_arguments(arguments, manifest_options, selector)
+    first, second = load_clusters(
         cluster,
         scheduler,
         observer,
@@ -201,34 +201,27 @@ def explain_with_versions(
         allowed=allowed,
     )
     stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths else b""
-    first_version_cluster, second_version_cluster = (
+    first, second = (
         changes.apply_to(version_cluster, manifest_options.namespace, manifest_paths, stdin_bytes)
-        for version_cluster in (first_version_cluster, second_version_cluster)
+        for version_cluster in (first, second)
     )
     namespace = None if manifest_options.all_namespaces else manifest_options.namespace
     if selector:
-        object_references = [
-            f"{pod.namespace}/pod/{pod.name}"
-            for pod in _select_by_label(first_version_cluster, selector, manifest_options)
-        ]
-    if not manifest_paths and not object_references:
+        references = [f"{pod.namespace}/pod/{pod.name}" for pod in _select_by_label(first, selector, manifest_options)]
+    if not manifest_paths and not references:
         namespace = explicit_namespace(namespace)
-        pending_requests = pending_requests_by_version((first_version_cluster, second_version_cluster), namespace)
-        if not pending_requests[0] and (hint := _other_namespaces_hint(first_version_cluster, namespace)):
+        pending_requests = pending_requests_by_version((first, second), namespace)
+        if not pending_requests[0] and (hint := _other_namespaces_hint(first, namespace)):
             observer.note(hint)
         return explain_in_versions(pending_requests)
-    requests = [
-        _pod_requests(
-            version_cluster, manifest_paths, object_references, namespace, BytesIO(stdin_bytes), version_observer
-        )
-        for version_cluster, version_observer in ((first_version_cluster, observer), (second_version_cluster, SILENT))
-    ]
-    api_changes = (
-        manifest_api_changes((first_version_cluster, second_version_cluster), manifest_paths, namespace, stdin_bytes)
-        if manifest_paths
-        else []
+    requests = (
+        _pod_requests(first, manifest_paths, references, namespace, BytesIO(stdin_bytes), observer),
+        _pod_requests(second, manifest_paths, references, namespace, BytesIO(stdin_bytes), SILENT),
     )
-    return explain_in_versions((requests[0], requests[1]), api_changes)
+    api_changes = (
+        manifest_api_changes((first, second), manifest_paths, namespace, stdin_bytes) if manifest_paths else []
+    )
+    return explain_in_versions(requests, api_changes)
 
 
 def _fallback_namespace(manifest_options: ManifestOptions) -> str:

@@ -323,17 +323,13 @@ def summary_lines(snapshot: Snapshot, output: str) -> list[str]:
     from kschedctl.objects.pod import Pod
 
     count_by_type = Counter(map(type, snapshot.objects))
-    other_object_count = sum(count_by_type.values()) - count_by_type[Node] - count_by_type[Pod]
+    other_count = sum(count_by_type.values()) - count_by_type[Node] - count_by_type[Pod]
     lines = [
-        f"{count_by_type[Node]} nodes, {count_by_type[Pod]} pods and "
-        f"{other_object_count} other objects written to {output}"
+        f"{count_by_type[Node]} nodes, {count_by_type[Pod]} pods and {other_count} other objects written to {output}"
     ]
     lines += (f"note: {note.text}" for note in snapshot.header.notes)
-    missing_kinds = [missing_kind for missing_kind in snapshot.header.missing if missing_kind.weakens]
-    lines += (
-        f"missing: {missing_kind.resource} ({missing_kind.reason}): {missing_kind.weakens}"
-        for missing_kind in missing_kinds
-    )
-    if any(missing_kind.rule for missing_kind in missing_kinds):
+    missing_kinds = [kind for kind in snapshot.header.missing if kind.weakens]
+    lines += (f"missing: {kind.resource} ({kind.reason}): {kind.weakens}" for kind in missing_kinds)
+    if any(kind.rule for kind in missing_kinds):
         lines.append("hint: `kschedctl snapshot rbac` prints the required permissions")
     return lines

@@ -224,12 +224,12 @@ class SinglePod(Subject, frozen=True):
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
-        cluster, decision, unevaluated_cause = self.cluster, self.decision, None
+        cluster, decision, cause = self.cluster, self.decision, None
         rejected_pods = [self.pod] if decision is None and isinstance(self.pod, Pod) else []
         if cluster.gaps and rejected_pods:
-            unevaluated_cause = why_rejected(cluster.gaps, rejected_pods[0])
+            cause = why_rejected(cluster.gaps, rejected_pods[0])
         elif cluster.gaps and decision is not None and decision.outcome is Outcome.UNSCHEDULABLE:
-            unevaluated_cause = why_unschedulable(
+            cause = why_unschedulable(
                 cluster.gaps, cluster.session, [decision.pod], lambda: self.node_results(decision)
             )
         yield CreatedPods(
@@ -238,7 +238,7 @@ class SinglePod(Subject, frozen=True):
             [] if decision is None else [decision.pod],
             Effects(preempts=bool(decision and decision.preemption and decision.preemption.candidates)),
             rejected_pods,
-            {self.pod.full_name: unevaluated_cause} if unevaluated_cause else {},
+            {self.pod.full_name: cause} if cause else {},
             with_groups=self.with_groups,
             with_resizes=self.is_resize,
             release=None if self.may_replace_pods else ManifestSet(),
@@ -282,34 +282,33 @@ class SettledCluster(Subject, frozen=True):
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
-        simulation_result, spec, extra_scope = self.result, self.result.spec, self.further
+        result, spec, extra_scope = self.result, self.result.spec, self.further
         if self.release is not None:
-            with_new_pods = {tracked_pod.workload for tracked_pod in simulation_result.tasks}
-            yield AppliedRelease(self.cluster, self.release, with_new_pods, simulation_result.api_state.recreated)
+            with_new_pods = {task.workload for task in result.tasks}
+            yield AppliedRelease(self.cluster, self.release, with_new_pods, result.api_state.recreated)
         from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, RemoveNode
         from kschedctl.whatif.disruption.drain import DrainSimulation
 
         removes_nodes = any(isinstance(change, DrainNodes | FailDomain | RemoveNode) for change in spec.changes)
+        is_resizing = bool(result.simulator.informer.resizing_pods)
         yield CreatedPods(
             self.cluster,
-            simulation_result.session,
-            [tracked_pod.record for tracked_pod in simulation_result.tasks if tracked_pod.record is not None],
+            result.session,
+            [task.record for task in result.tasks if task.record is not None],
             Effects(
-                preempts=bool(simulation_result.evictions),
+                preempts=bool(result.evictions),
                 drains=extra_scope.drains,
                 new_nodes=extra_scope.new_nodes or adds_nodes(spec.changes),
                 changes=extra_scope.changes or bool(spec.manifests or spec.changes),
                 evicts=any(isinstance(change, DrainNodes) for change in spec.changes),
                 empties_nodes=not self.is_preparation and (removes_nodes or isinstance(self.result, DrainSimulation)),
             ),
-            [tracked_pod.pod for tracked_pod in simulation_result.tasks if tracked_pod.outcome is Outcome.INVALID],
+            [task.pod for task in result.tasks if task.outcome is Outcome.INVALID],
             self._unreadable,
             spec.manifests,
-            simulation_result.simulator,
-            with_groups=simulation_result.group_messages is not None,
-            with_resizes=self.is_preparation
-            or bool(simulation_result.simulator.informer.resizing_pods)
-            or not simulation_result.session.deferred_resizes,
+            result.simulator,
+            with_groups=result.group_messages is not None,
+            with_resizes=self.is_preparation or is_resizing or not result.session.deferred_resizes,
             release=self.release,
         )
 
@@ -377,16 +376,13 @@ class Disruptions(Subject, frozen=True):
 
     @cached_property
     def _affected_pods(self) -> list[PodRecord]:
-        api_state, cluster_state = self.result.api_state, self.result.session.cluster
+        api_state, cluster = self.result.api_state, self.result.session.cluster
         drain_targets = (drain.nodes for drain in self.drains)
         from kschedctl.whatif.changes.targets import find_nodes_to_drain
 
         nodes = api_state.nodes if self.survival.is_required else find_nodes_to_drain(api_state, *drain_targets)
-        bound_pods = (
-            cluster_state.pods.records[pod]
-            for affected_node in nodes
-            for pod in cluster_state.usage.pods[cluster_state.nodes.row_of[affected_node.name]]
-        )
+        rows = (cluster.nodes.row_of[node.name] for node in nodes)
+        bound_pods = (cluster.pods.records[pod_id] for row in rows for pod_id in cluster.usage.pods[row])
         pods = [each for each in bound_pods if not (each.pod.is_terminating or is_static_pod(each.pod))]
         if self.restarted is None:
             return pods
@@ -397,16 +393,11 @@ class Disruptions(Subject, frozen=True):
         if not (self.survival.is_required or self.drains):
             return
         session = self.result.session
-        sample_pod_by_class = {
-            pod_record.pod_class.index: pod_record.pod
-            for pod_record in (self.displaced if self.restarted is None else self._affected_pods)
-            if pod_record.pod_class.controller
-        }
+        records = self.displaced if self.restarted is None else self._affected_pods
+        samples = {record.pod_class.index: record.pod for record in records if record.pod_class.controller}
         with session.cluster.fork():
-            admitted_pods = (
-                session.admit(replacement_pod(running_pod(pod, "")), existing=True)
-                for pod in sample_pod_by_class.values()
-            )
+            replacements = (replacement_pod(running_pod(pod, "")) for pod in samples.values())
+            admitted_pods = (session.admit(pod, existing=True) for pod in replacements)
             pods = [session.cluster.add_pod(pod) for pod in admitted_pods if not isinstance(pod, AdmissionRejection)]
             scope = Effects(changes=True, empties_nodes=True)
             yield CreatedPods(
@@ -440,10 +431,10 @@ class CheckedScenario(Subject, frozen=True):
         from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
         from kschedctl.whatif.scenarios.scenario import DrainableExpectation
 
-        scenario_expectations = self.expectations
-        for expectation_result in self.outcomes:
-            if expectation_result.upgrade is not None:
-                yield UpgradedPools(upgrade := expectation_result.upgrade)
+        expected = self.expectations
+        for outcome in self.outcomes:
+            if outcome.upgrade is not None:
+                yield UpgradedPools(upgrade := outcome.upgrade)
                 # `Disruptions` covers the evicted pods, but new nodes also need new DaemonSet pods.
                 pods = [task.record for task in upgrade.tasks if task.record and is_daemon_set_pod(task.pod)]
                 yield CreatedPods(
@@ -455,19 +446,13 @@ class CheckedScenario(Subject, frozen=True):
                     is_trial=True,
                     release=self.release,
                 )
-            if expectation_result.with_new_nodes is not None:
-                yield PlannedNodes(self.cluster, expectation_result.with_new_nodes)
-        drains = [scenario_expectations.drainable] if scenario_expectations.drainable else []
-        drains += (
-            [DrainableExpectation(scenario_expectations.upgradable.nodes, together=True)]
-            if scenario_expectations.upgradable
-            else []
-        )
+            if outcome.with_new_nodes is not None:
+                yield PlannedNodes(self.cluster, outcome.with_new_nodes)
+        drains = [expected.drainable] if expected.drainable else []
+        if expected.upgradable:
+            drains.append(DrainableExpectation(expected.upgradable.nodes, together=True))
         failure_tolerance = FailureTolerance(
-            scenario_expectations.survives_nodes,
-            scenario_expectations.survives_zones,
-            scenario_expectations.fail_mode,
-            scenario_expectations.is_fail_mode_assumed,
+            expected.survives_nodes, expected.survives_zones, expected.fail_mode, expected.is_fail_mode_assumed
         )
         is_survived = not any(outcome.findings or outcome.excused for outcome in self.outcomes)
         yield Disruptions(self.cluster, self.result, failure_tolerance, drains, self.release, is_survived)

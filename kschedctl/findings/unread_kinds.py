@@ -165,10 +165,8 @@ def why_rejected(gaps: Gaps, pod: Pod) -> str | None:
         PriorityClass: pod.spec.priority_class_name,
         RuntimeClass: pod.spec.runtime_class_name,
     }
-    return (
-        _describe_cause(gaps, [kind for kind, class_name in class_name_by_kind.items() if class_name and kind in gaps])
-        or None
-    )
+    unread_kinds = [kind for kind, class_name in class_name_by_kind.items() if class_name and kind in gaps]
+    return _describe_cause(gaps, unread_kinds) or None
 
 
 def _describe_cause(gaps: Gaps, kinds: Iterable[type[TopLevel]]) -> str:

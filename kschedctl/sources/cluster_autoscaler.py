@@ -126,11 +126,8 @@ def _parse_yaml(yaml_text: str) -> Any:
 
 
 def _parse_status(status_text: str) -> AutoscalerStatus:
-    raw_status = (
-        {"nodeGroups": list(_parse_text_status(status_text))}
-        if status_text.startswith(_TEXT_STATUS_PREFIX)
-        else _parse_yaml(status_text)
-    )
+    is_text = status_text.startswith(_TEXT_STATUS_PREFIX)
+    raw_status = {"nodeGroups": list(_parse_text_status(status_text))} if is_text else _parse_yaml(status_text)
     return AutoscalerStatus(
         tuple(
             NodeGroupStatus(
@@ -152,15 +149,11 @@ def _parse_status(status_text: str) -> AutoscalerStatus:
 def _parse_text_status(status_text: str) -> Iterator[dict[str, Any]]:
     """Convert the groups of a text status to the YAML layout."""
     for node_group_section in re.split(r"(?m)^ *(?=Name:)", status_text)[1:]:
-        values_by_label = dict(re.findall(r"(?m)^ *(\w+): +(\S+)", node_group_section))
+        values = dict(re.findall(r"(?m)^ *(\w+): +(\S+)", node_group_section))
         counts_by_name = {name: int(count) for name, count in re.findall(r"\b(\w+)=([0-9]{1,9})", node_group_section)}
         node_counts = {**counts_by_name, "registered": {"total": counts_by_name.get("registered")}}
-        health = {**counts_by_name, "status": values_by_label.get("Health"), "nodeCounts": node_counts}
-        yield {
-            "name": values_by_label.get("Name"),
-            "health": health,
-            "scaleUp": {"status": values_by_label.get("ScaleUp")},
-        }
+        health = {**counts_by_name, "status": values.get("Health"), "nodeCounts": node_counts}
+        yield {"name": values.get("Name"), "health": health, "scaleUp": {"status": values.get("ScaleUp")}}
 
 
 def with_autoscaler_command(obj: _T, raw_object: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:
@@ -205,11 +198,7 @@ def _parse_command(container: Container, command_words: Sequence[str]) -> Autosc
     for flag_name, flag_value in split_flags(command_words):
         if flag_name in FLAG_FIELDS:
             flags.append(f"--{flag_name}={flag_value}")
-        elif flag_name == "nodes" and (
-            group_bounds_match := re.fullmatch("([0-9]{1,9}):([0-9]{1,9}):(.+)", flag_value)
-        ):
-            node_groups.append(
-                NodeGroupStatus(group_bounds_match[3], int(group_bounds_match[1]), int(group_bounds_match[2]))
-            )
+        elif flag_name == "nodes" and (bounds := re.fullmatch("([0-9]{1,9}):([0-9]{1,9}):(.+)", flag_value)):
+            node_groups.append(NodeGroupStatus(bounds[3], int(bounds[1]), int(bounds[2])))
     version_tag_match = re.search(r":v?1\.([0-9]{1,3})\b", container.image)
     return AutoscalerCommand(int(version_tag_match[1]) if version_tag_match else 0, tuple(flags), tuple(node_groups))

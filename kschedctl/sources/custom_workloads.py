@@ -81,20 +81,18 @@ class _BatchConventions(Struct, frozen=True):
         # Kueue resumes the jobs in its queues.
         is_suspended = (spec["suspend"] or run_policy["suspend"]).flag() and not kueue_label_paths
         is_admitted_whole = queue_integration(str(raw_resource.get("apiVersion")), str(raw_resource.get("kind")))
-        unmodeled_paths = (
+        unmodeled = (
             *(() if is_admitted_whole else kueue_label_paths),
             *run_policy.paths_in_use("schedulingPolicy"),
             *spec.paths_in_use("elasticPolicy"),
         )
         if spec["tasks"]:  # Volcano applies these to the pods of every task
-            unmodeled_paths += spec.paths_in_use(
-                "schedulerName", "minAvailable", "queue", "priorityClassName", "volumes"
-            )
+            unmodeled += spec.paths_in_use("schedulerName", "minAvailable", "queue", "priorityClassName", "volumes")
         for pod_template in self.source.pod_templates(raw_resource):
             if is_suspended:
                 yield replace(pod_template, replicas=0, unmodeled=())
             else:
-                yield replace(pod_template, unmodeled=pod_template.unmodeled + unmodeled_paths)
+                yield replace(pod_template, unmodeled=pod_template.unmodeled + unmodeled)
 
 
 PodTemplates = Mapping[tuple[str, str], tuple[TemplateSource, ...]]
@@ -149,12 +147,8 @@ def pod_templates_schema() -> dict[str, Any]:
 
 
 def _parse_rules(rules_document: Mapping[str, Any]) -> PodTemplates:
-    return MappingProxyType(
-        {
-            (kind_entry["group"], kind_entry["kind"]): tuple(_parse_rule(raw_rule) for raw_rule in kind_entry["pods"])
-            for kind_entry in rules_document["kinds"]
-        }
-    )
+    kinds = rules_document["kinds"]
+    return MappingProxyType({(kind["group"], kind["kind"]): tuple(map(_parse_rule, kind["pods"])) for kind in kinds})
 
 
 def _parse_rule(raw_rule: Mapping[str, Any]) -> PodTemplateRule:

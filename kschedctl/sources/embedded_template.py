@@ -151,11 +151,8 @@ class BadValueError(Exception):
 
     def __init__(self, path: FieldPath, expected_description: str, actual_value: object) -> None:
         # A mapping or a list may hold credentials.
-        actual_description = (
-            describe(actual_value)
-            if actual_value is None or isinstance(actual_value, Mapping | list)
-            else repr(actual_value)
-        )
+        is_described = actual_value is None or isinstance(actual_value, Mapping | list)
+        actual_description = describe(actual_value) if is_described else repr(actual_value)
         super().__init__(f"expected {expected_description}, got {actual_description}")
         self.path = path
 

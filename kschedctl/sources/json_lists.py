@@ -29,21 +29,16 @@ def read_list(content: Buffer, decode_item: Callable[[msgspec.Raw], Any]) -> Lis
 
     `decode_item` must return its argument if it cannot decode all of it.
     """
-    list_header_match = _HEAD.match(content)
-    if (
-        list_header_match is None
-        or (items_end := content.rfind(items_terminator := list_header_match[1] + b"],", list_header_match.end())) < 0
-    ):
+    head = _HEAD.match(content)
+    if head is None or (items_end := content.rfind(items_terminator := head[1] + b"],", head.end())) < 0:
         return None
     try:
         list_trailer = msgspec.json.decode(b"{" + content[items_end + len(items_terminator) :], type=_ListTail)
         if list_trailer.kind != "List":
             return None
         decoded_items = [
-            msgspec.json.decode(raw_item, type=msgspec.Raw)
-            if (decoded_item := decode_item(raw_item)) is raw_item
-            else decoded_item
-            for raw_item in _split_raw_items(content, list_header_match, items_end)
+            msgspec.json.decode(raw_item, type=msgspec.Raw) if (item := decode_item(raw_item)) is raw_item else item
+            for raw_item in _split_raw_items(content, head, items_end)
         ]
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return None

@@ -60,17 +60,12 @@ class LoadedObjects(Struct, frozen=True, dict=True):
         proven = {each.name for each in proven_priority_classes(self.objects)}  # the loader may have added these
         types = {type(obj) for obj in self.objects if type(obj) is not PriorityClass or obj.name not in proven}
         supplied_kinds = {(KIND_BY_TYPE[type_].resource, NOT_COLLECTED) for type_ in types}
-        return tuple(
-            replace(
-                header,
-                missing=tuple(
-                    missing_kind
-                    for missing_kind in header.missing
-                    if (missing_kind.resource, missing_kind.reason) not in supplied_kinds
-                ),
-            )
-            for header in headers
-        )
+
+        def still_missing(header: SnapshotHeader) -> SnapshotHeader:
+            missing = (kind for kind in header.missing if (kind.resource, kind.reason) not in supplied_kinds)
+            return replace(header, missing=tuple(missing))
+
+        return tuple(map(still_missing, headers))
 
     @cached_property
     def absent_kinds(self) -> frozenset[type[TopLevel]]:
@@ -157,15 +152,9 @@ def load(
 
 def concat_loaded(first_loaded: LoadedObjects, second_loaded: LoadedObjects) -> LoadedObjects:
     """Concatenate the results of two loads."""
-    first_object_count = len(first_loaded.objects)
-    shifted_origins = [
-        replace(origin, first_index=origin.first_index + first_object_count)
-        for origin in second_loaded._provenance.origins
-    ]
-    provenance = Provenance(
-        [*first_loaded._provenance.origins, *shifted_origins],
-        [*first_loaded._provenance.paths, *second_loaded._provenance.paths],
-    )
+    first, second, offset = first_loaded._provenance, second_loaded._provenance, len(first_loaded.objects)
+    shifted_origins = [replace(origin, first_index=origin.first_index + offset) for origin in second.origins]
+    provenance = Provenance([*first.origins, *shifted_origins], [*first.paths, *second.paths])
     return LoadedObjects(
         [*first_loaded.objects, *second_loaded.objects],
         first_loaded.skipped + second_loaded.skipped,

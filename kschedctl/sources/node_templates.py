@@ -21,17 +21,14 @@ def load_nodes_with_drivers(path: str) -> list[tuple[Node, CsiNode | None]]:
         InputError: The input has one problem.
         InputErrors: The input has several problems.
     """
-    loaded_objects = load([path], check_fields=True)
+    loaded = load([path], check_fields=True)
     problems: list[KschedError] = [
-        InputError("unknown field", place=unknown_field.place, hint=unknown_field.hint)
-        for unknown_field in loaded_objects.unknown
+        InputError("unknown field", place=field.place, hint=field.hint) for field in loaded.unknown
     ]
-    nodes = [(obj, i) for i, obj in enumerate(loaded_objects.objects) if isinstance(obj, Node)]
+    nodes = [(obj, i) for i, obj in enumerate(loaded.objects) if isinstance(obj, Node)]
     problems += [
-        InputError("Node without metadata.name", place=loaded_objects.place_of(i))
-        for node, i in nodes
-        if not node.name
+        InputError("Node without metadata.name", place=loaded.place_of(i)) for node, i in nodes if not node.name
     ]
     raise_all(problems)
-    csi_nodes = {obj.name: obj for obj in loaded_objects.objects if isinstance(obj, CsiNode)}
+    csi_nodes = {obj.name: obj for obj in loaded.objects if isinstance(obj, CsiNode)}
     return [(node, csi_nodes.get(node.name)) for node, _ in nodes]

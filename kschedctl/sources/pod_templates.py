@@ -43,15 +43,13 @@ def fold_pods(pods: Iterable[Pod]) -> tuple[list[bytes], list[PodRow]]:
 
 def unfold_pods(templates: Sequence[Pod], pod_rows: Iterable[PodRow]) -> Iterator[Pod]:
     """Yield the pods. Replicas share their identical parts in memory."""
-    template_parts = [(template_pod.metadata, template_pod.spec, template_pod.status) for template_pod in templates]
-    for pod_row in pod_rows:
-        metadata, spec, status = template_parts[pod_row.template]
+    template_parts = [(pod.metadata, pod.spec, pod.status) for pod in templates]
+    for row in pod_rows:
+        metadata, spec, status = template_parts[row.template]
         yield Pod(
             api_version="v1",
             kind="Pod",
-            metadata=replace(
-                metadata, name=pod_row.name, uid=pod_row.uid, creation_timestamp=pod_row.creation_timestamp
-            ),
-            spec=replace(spec, node_name=pod_row.node_name) if pod_row.node_name else spec,
-            status=replace(status, start_time=pod_row.start_time) if pod_row.start_time is not None else status,
+            metadata=replace(metadata, name=row.name, uid=row.uid, creation_timestamp=row.creation_timestamp),
+            spec=replace(spec, node_name=row.node_name) if row.node_name else spec,
+            status=replace(status, start_time=row.start_time) if row.start_time is not None else status,
         )

@@ -73,19 +73,14 @@ class LazyListLines:
 
     def __call__(self, path: FieldPath) -> int | None:
         """Return the line of a field, or None if the input has changed since it was read."""
-        item_offsets, item_line_numbers = self._layout.item_offsets, self._layout.item_lines
+        offsets, lines = self._layout.item_offsets, self._layout.item_lines
         match path:
             case ():
                 return self._start_line
-            case ("items", int(item_index)) if item_index + 1 < len(item_offsets):
-                return item_line_numbers[item_index]
-            case ("items", int(item_index), *path_in_item) if item_index + 1 < len(item_offsets):
-                return self._line_in(
-                    item_offsets[item_index],
-                    item_offsets[item_index + 1],
-                    item_line_numbers[item_index],
-                    (0, *path_in_item),
-                )
+            case ("items", int(index)) if index + 1 < len(offsets):
+                return lines[index]
+            case ("items", int(index), *path_in_item) if index + 1 < len(offsets):
+                return self._line_in(offsets[index], offsets[index + 1], lines[index], (0, *path_in_item))
             case _:
                 return self._line_in(self._layout.start, self._layout.end, self._first_line, path)
 

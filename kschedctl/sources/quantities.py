@@ -96,12 +96,10 @@ def quantity_message(path: FieldPath, raw_quantity: RawQuantity) -> str:
         example_quantities = "512Mi, 2Gi or 1G"
     else:
         example_quantities = "a whole number"
-    displayed_quantity = (
-        raw_quantity
-        if len(str(raw_quantity)) <= MAX_DIGITS
-        else f"{str(raw_quantity)[:20]}… ({len(str(raw_quantity)):,} digits)"
-    )
-    return f'"{displayed_quantity}" is not a valid quantity; write {example_quantities}'
+    text = str(raw_quantity)
+    if len(text) > MAX_DIGITS:
+        text = f"{text[:20]}… ({len(text):,} digits)"
+    return f'"{text}" is not a valid quantity; write {example_quantities}'
 
 
 def _keyed_items(container: Any) -> Iterable[tuple[str | int, Any]]:

@@ -113,9 +113,9 @@ def _reduce_pod_spec(spec: PodSpec, keep_annotations: AnnotationFilter) -> PodSp
         spec.map_containers(_reduce_container),
         service_account_name="" if spec.service_account_name == "default" else spec.service_account_name,
         volumes=tuple(
-            _reduce_volume(pod_volume, keep_annotations)
-            for pod_volume in spec.volumes
-            if pod_volume.has_source or pod_volume.is_local_storage or pod_volume.empty_dir is not None
+            _reduce_volume(volume, keep_annotations)
+            for volume in spec.volumes
+            if volume.has_source or volume.is_local_storage or volume.empty_dir is not None
         ),
     )
 
@@ -172,20 +172,14 @@ def _reduce_pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
         )
     if not status.conditions:
         return status
-    kept_conditions = [
-        pod_condition
-        for pod_condition in status.conditions
-        if pod_condition.type in _POD_CONDITIONS or _is_unready(pod_condition)
+    kept = [
+        condition for condition in status.conditions if condition.type in _POD_CONDITIONS or _is_unready(condition)
     ]
-    unscheduled_conditions = [
-        pod_condition
-        for pod_condition in kept_conditions
-        if pod_condition.type == _SCHEDULER_MESSAGE and pod_condition.status == "False"
+    unscheduled = [
+        condition for condition in kept if condition.type == _SCHEDULER_MESSAGE and condition.status == "False"
     ]
-    other_conditions = tuple(
-        pod_condition for pod_condition in kept_conditions if pod_condition.type != _SCHEDULER_MESSAGE
-    )
-    return replace(status, conditions=(*map(_without_message, other_conditions), *unscheduled_conditions))
+    others = [_without_message(condition) for condition in kept if condition.type != _SCHEDULER_MESSAGE]
+    return replace(status, conditions=(*others, *unscheduled))
 
 
 def _is_unready(condition: Condition | TimedCondition) -> bool:

@@ -120,11 +120,7 @@ def _nested_errors(error: ValidationError) -> list[ValidationError]:
     if not error.context or not isinstance(error.instance, list | Mapping):
         return []
     type_validators = ("type", "enum", "const")
-    return [
-        nested_error
-        for nested_error in error.context
-        if nested_error.relative_path or nested_error.validator not in type_validators
-    ]
+    return [nested for nested in error.context if nested.relative_path or nested.validator not in type_validators]
 
 
 def _did_you_mean(field_name: str, known_names: Sequence[str]) -> str:

@@ -141,14 +141,10 @@ def _decode_templates(raw_templates: list[msgspec.Raw]) -> list[Pod]:
 
 
 def _check_templates(pod_rows: list[PodRow], template_count: int) -> None:
-    invalid_rows = [i for i, row in enumerate(pod_rows) if not 0 <= row.template < template_count]
-    if invalid_rows:
-        raise SchemaMismatchError(
-            [
-                FieldMismatch(
-                    ("pods", i, "template"),
-                    f"pod template {pod_rows[i].template} not found; the file has {template_count}",
-                )
-                for i in invalid_rows
-            ]
-        )
+    mismatches = [
+        FieldMismatch(("pods", i, "template"), f"pod template {row.template} not found; the file has {template_count}")
+        for i, row in enumerate(pod_rows)
+        if not 0 <= row.template < template_count
+    ]
+    if mismatches:
+        raise SchemaMismatchError(mismatches)

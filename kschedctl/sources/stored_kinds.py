@@ -37,9 +37,5 @@ def with_unstored_kinds(header: Header, unstored_types: frozenset[type[TopLevel]
     """Return a header that implies these unstored kinds, listing the stored ones only if necessary."""
     if unstored_kinds(header) == unstored_types:
         return header
-    return replace(
-        header,
-        stored_kinds=tuple(
-            stored_kind.resource for stored_kind in STORED_KINDS if stored_kind.type not in unstored_types
-        ),
-    )
+    stored_kinds = tuple(kind.resource for kind in STORED_KINDS if kind.type not in unstored_types)
+    return replace(header, stored_kinds=stored_kinds)

@@ -132,14 +132,10 @@ class _TypeChecker:
         return self._check_scalar(raw_value, allowed_types, field_path)
 
     def _check_scalar(self, raw_value: Any, allowed_types: tuple[inspect.Type, ...], field_path: FieldPath) -> Any:
-        allowed_type = next(
-            (candidate_type for candidate_type in allowed_types if _accepts(candidate_type, raw_value)), None
-        )
+        allowed_type = next((type_ for type_ in allowed_types if _accepts(type_, raw_value)), None)
         if allowed_type is None:
-            actual_description = f"got {describe(raw_value)}{_quoting_hint(allowed_types, raw_value)}"
-            return self._record_mismatch(
-                field_path, f"expected {_describe_expected(allowed_types)}, {actual_description}"
-            )
+            actual = f"got {describe(raw_value)}{_quoting_hint(allowed_types, raw_value)}"
+            return self._record_mismatch(field_path, f"expected {_describe_expected(allowed_types)}, {actual}")
         if isinstance(allowed_type, inspect.IntType) and (bound_text := _out_of_range(allowed_type, raw_value)):
             if _is_quantity(allowed_types):
                 return str(Decimal(raw_value))

@@ -66,16 +66,12 @@ def _read_list_documents(
 
 def _item_offsets(content: Buffer, start_offset: int, end_offset: int) -> list[int]:
     """Return the offset of each item, followed by the end of the last one."""
-    item_start_offsets = [start_offset]
+    offsets = [start_offset]
     for match in _UNINDENTED.finditer(content, start_offset, end_offset):
-        if content[item_start_offsets[-1] : item_start_offsets[-1] + 2] != b"- ":
-            return item_start_offsets
-        item_start_offsets.append(match.start() + 1)
-    return (
-        [*item_start_offsets, end_offset]
-        if content[item_start_offsets[-1] : item_start_offsets[-1] + 2] == b"- "
-        else item_start_offsets
-    )
+        if content[offsets[-1] : offsets[-1] + 2] != b"- ":
+            return offsets
+        offsets.append(match.start() + 1)
+    return [*offsets, end_offset] if content[offsets[-1] : offsets[-1] + 2] == b"- " else offsets
 
 
 def _decode_items(content: Buffer, layout: ListLayout, decode_item: Callable[[Any], Any]) -> Iterator[Any]:
@@ -102,7 +98,7 @@ def _split_lines(yaml_text: str) -> list[str]:
     if (
         lines.pop()
         or "\r" in yaml_text
-        or (not yaml_text.isascii() and any(unicode_mark in yaml_text for unicode_mark in _UNICODE_MARKS))
+        or (not yaml_text.isascii() and any(mark in yaml_text for mark in _UNICODE_MARKS))
     ):
         raise UnsupportedYaml
     return lines

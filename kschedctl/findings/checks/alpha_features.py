@@ -56,19 +56,12 @@ def features_of_pods(created: CreatedPods) -> list[Finding]:
     raw_specs = (spec.written.get("spec") for spec in specs if isinstance(spec, ManifestPodSpec))
     distinct_raw_specs = {id(spec): spec for spec in raw_specs}.values()  # equal parts of documents are shared
     return _feature_findings(
-        feature_use
-        for spec in distinct_raw_specs
-        for feature_use in _features_used_by_pod(Field("", {"spec": spec})["spec"])
+        use for spec in distinct_raw_specs for use in _features_used_by_pod(Field("", {"spec": spec})["spec"])
     )
 
 
 def _object_findings(objects: Iterable[TopLevel]) -> list[Finding]:
-    return _feature_findings(
-        feature_use
-        for api_object in objects
-        if type(api_object) in _KINDS
-        for feature_use in _features_used_by_object(api_object)
-    )
+    return _feature_findings(use for obj in objects if type(obj) in _KINDS for use in _features_used_by_object(obj))
 
 
 def _feature_findings(feature_uses: Iterable[tuple[str, str]]) -> list[Finding]:
@@ -85,17 +78,10 @@ def _features_used_by_object(api_object: TopLevel) -> _Evidence:
             for feature_name in _NOT_SIMULATED.intersection(api_object.status.declared_features):
                 yield feature_name, f"node {api_object.name} declares it"
         case ResourceSlice():
-            counter_sets = [
-                counter_consumption.counters
-                for device in api_object.spec.devices
-                for counter_consumption in device.consumes_counters
-            ]
+            counter_sets = [use.counters for device in api_object.spec.devices for use in device.consumes_counters]
             counter_sets += [counter_set.counters for counter_set in api_object.spec.shared_counters]
-            if any(
-                device_counter.consumption_policy or device_counter.value_from
-                for counters in counter_sets
-                for device_counter in counters.values()
-            ):
+            counters = (counter for counter_set in counter_sets for counter in counter_set.values())
+            if any(counter.consumption_policy or counter.value_from for counter in counters):
                 yield "DRASharedConsumableCapacity", f"the counters of ResourceSlice {api_object.name} use it"
         case DeviceClass() if api_object.spec.extended_resource_request is not None:
             yield ("DRAExtendedResourceCapacity", f"DeviceClass {api_object.name} sets spec.extendedResourceRequest")
@@ -106,20 +92,17 @@ def _features_used_by_object(api_object: TopLevel) -> _Evidence:
 
 
 def _features_used_by_pod(spec: Field) -> _Evidence:
-    for pod_or_container in (spec, *spec["initContainers"].items, *spec["containers"].items):
-        security_context, limits = (pod_or_container["securityContext"], pod_or_container["resources"]["limits"])
+    for part in (spec, *spec["initContainers"].items, *spec["containers"].items):
+        security_context, limits = part["securityContext"], part["resources"]["limits"]
         if not (
-            security_context.is_set
-            or limits.is_set
-            or pod_or_container["podNetwork"].is_set
-            or pod_or_container["hostCgroupNamespace"].is_set
+            security_context.is_set or limits.is_set or part["podNetwork"].is_set or part["hostCgroupNamespace"].is_set
         ):
             continue
         for feature_name, field, triggering_value in (
-            ("NetworkIsolatedPods", pod_or_container["podNetwork"], "Isolated"),
+            ("NetworkIsolatedPods", part["podNetwork"], "Isolated"),
             ("SecurityProfileOCI", security_context["seccompProfile"]["type"], "OCI"),
             ("CgroupOptions", security_context["cgroupOptions"]["mountMode"], None),
-            ("CgroupNamespacesSupport", pod_or_container["hostCgroupNamespace"], None),
+            ("CgroupNamespacesSupport", part["hostCgroupNamespace"], None),
             ("PerPodPIDLimit", limits["pids"], None),
             ("WorkloadControlledSwap", limits["swap"], None),
         ):

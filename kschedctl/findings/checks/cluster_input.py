@@ -81,14 +81,11 @@ def missing_pods_or_nodes(cluster: ClusterInput) -> Iterator[Finding]:
     cluster_state = cluster.session.cluster
     if Pod in cluster.absent and cluster_state.nodes.count:
         yield NO_PODS.finding("no Pod in the cluster input (kubectl get pods -A): assuming all nodes are empty")
-    node_row_by_pod = cluster_state.pods.node
-    if unknown_node_names := sorted(
-        {
-            pod_record.pod.node_name
-            for pod_record in cluster_state.pods.records
-            if pod_record.pod.node_name and node_row_by_pod[pod_record.id] < 0
-        }
-    ):
+    pods = cluster_state.pods
+    named_nodes = {
+        record.pod.node_name for record in pods.records if record.pod.node_name and pods.node[record.id] < 0
+    }
+    if unknown_node_names := sorted(named_nodes):
         yield PODS_ON_UNKNOWN_NODES.finding(
             f"ignored pods bound to nodes that are not in the input ({format_names(unknown_node_names, 3)})",
             weight=unknown_if(not cluster_state.nodes.count),  # otherwise those nodes were probably just deleted

@@ -59,10 +59,7 @@ def skipped_kinds(manifests: AppliedObjects) -> Iterator[Finding]:
         f"{object_count} {kind} ({api_version})"
         for (api_version, kind), object_count in sorted(skipped_counts.items())
         if _may_create_pods(api_version, kind) and not bundle_kind(api_version, kind)
-        if not any(
-            known_kind.is_add_on and known_kind.kind == kind and known_kind.is_in_group_of(api_version)
-            for known_kind in KINDS
-        )
+        if not any(known.is_add_on and known.kind == kind and known.is_in_group_of(api_version) for known in KINDS)
     ]:
         yield KINDS_NOT_EVALUATED.finding(
             f"pods created by these custom resources are not counted: {', '.join(unevaluated_kind_texts)} "
@@ -88,13 +85,10 @@ def derived_pods(manifests: AppliedObjects) -> Iterator[Finding]:
         if (owner := template.metadata.controller) is not None
     }
     if owners:
-        owner_count_by_kind = Counter((kind, api_version) for api_version, kind, *_ in owners)
-        kind_counts_text = ", ".join(
-            f"{object_count} {kind} ({version})"
-            for (kind, version), object_count in sorted(owner_count_by_kind.items())
-        )
+        owner_counts = Counter((kind, api_version) for api_version, kind, *_ in owners)
+        kinds = ", ".join(f"{count} {kind} ({version})" for (kind, version), count in sorted(owner_counts.items()))
         yield CUSTOM_PODS.finding(
-            f"pods of {kind_counts_text} are derived from the manifests, assuming default operator settings"
+            f"pods of {kinds} are derived from the manifests, assuming default operator settings"
         )
 
 

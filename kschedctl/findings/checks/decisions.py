@@ -47,11 +47,10 @@ def sampling(single_pod: SinglePod) -> Iterator[Finding]:
         return
     profile = decision.framework.profile
     if single_pod.victims is None:
-        profile_percentage = profile.percentage_of_nodes_to_score
-        yield from scored_nodes(
-            decision,
-            cluster.scheduler.percentage_of_nodes_to_score if profile_percentage is None else profile_percentage,
-        )
+        percentage = profile.percentage_of_nodes_to_score
+        if percentage is None:
+            percentage = cluster.scheduler.percentage_of_nodes_to_score
+        yield from scored_nodes(decision, percentage)
     elif decision.preemption:
         preemption_args = profile.args_by_type(DefaultPreemptionArgs)
         candidate_count = len(decision.preemption.candidates)
@@ -62,9 +61,8 @@ def sampling(single_pod: SinglePod) -> Iterator[Finding]:
         )
         if candidate_count > max_candidates:
             yield ALL_CANDIDATES_COMPARED.finding(
-                "kube-scheduler starts at a random node and stops after "
-                f"{max_candidates} candidates, so it may choose "
-                f"another node; all {candidate_count} were compared here (--sampling off)"
+                f"kube-scheduler starts at a random node and stops after {max_candidates} candidates, so it may "
+                f"choose another node; all {candidate_count} were compared here (--sampling off)"
             )
 
 
@@ -73,9 +71,8 @@ def scored_nodes(decision: Decision, percentage: int) -> Iterator[Finding]:
     feasible_node_limit = num_feasible_nodes_to_find(decision.cluster.nodes.count, percentage)
     if decision.feasible is not None and len(decision.feasible) > feasible_node_limit:
         yield ALL_NODES_SCORED.finding(
-            f"kube-scheduler stops at {feasible_node_limit} feasible nodes "
-            "(percentageOfNodesToScore) and may not see the best; "
-            f"this result scores all {len(decision.feasible)} (--sampling off)"
+            f"kube-scheduler stops at {feasible_node_limit} feasible nodes (percentageOfNodesToScore) and may not see "
+            f"the best; this result scores all {len(decision.feasible)} (--sampling off)"
         )
 
 

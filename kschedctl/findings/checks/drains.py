@@ -82,18 +82,15 @@ def bypassed_budgets(settled_cluster: SettledCluster) -> Iterator[Finding]:
 @runs_on(SettledCluster)
 def quota_delays(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Name the namespaces whose quota would delay replacement pods if evicted pods took time to terminate."""
-    simulation_result = settled_cluster.result
-    quotas, new_pods_by_namespace = simulation_result.session.quotas, dict[str, list[AdmittedPod]]()
-    for tracked_pod in simulation_result.tasks if simulation_result.effects is EffectsModel.IMMEDIATE else ():
-        if tracked_pod.running_on and tracked_pod.record is not None and quotas.quotas_in(tracked_pod.pod.namespace):
-            new_pods_by_namespace.setdefault(tracked_pod.pod.namespace, []).append(tracked_pod.record.pod)
-    if exhausted_namespaces := sorted(
-        namespace for namespace, pods in new_pods_by_namespace.items() if not quotas.max_sets(pods, 1)
-    ):
+    result = settled_cluster.result
+    quotas, new_pods = result.session.quotas, dict[str, list[AdmittedPod]]()
+    for task in result.tasks if result.effects is EffectsModel.IMMEDIATE else ():
+        if task.running_on and task.record is not None and quotas.quotas_in(task.pod.namespace):
+            new_pods.setdefault(task.pod.namespace, []).append(task.record.pod)
+    if exhausted := sorted(namespace for namespace, pods in new_pods.items() if not quotas.max_sets(pods, 1)):
         yield QUOTA_DELAY_IGNORED.finding(
-            f"terminating pods would exhaust a ResourceQuota in {format_names(exhausted_namespaces)}, "
-            "which can change the order in "
-            "which replacement pods are scheduled; run without --effects immediate and --single-pass"
+            f"terminating pods would exhaust a ResourceQuota in {format_names(exhausted)}, which can change the order "
+            "in which replacement pods are scheduled; run without --effects immediate and --single-pass"
         )
 
 

@@ -45,26 +45,22 @@ def unreadable_base(scenario: CheckedScenario) -> Iterator[Finding]:
 @runs_on(CheckedScenario)
 def unscheduled_pods(scenario: CheckedScenario) -> Iterator[Finding]:
     """Report expectations that may be met only because pods of the change have no node."""
-    if not all(
-        expectation_result.passed for expectation_result in scenario.outcomes
-    ):  # a failure stands with or without those pods
+    if not all(outcome.passed for outcome in scenario.outcomes):  # a failure stands with or without those pods
         return
     from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 
-    simulation_result = scenario.result
     scheduled_only_rules = (
         ExpectationRule.HEADROOM,
         ExpectationRule.SURVIVES,
         ExpectationRule.DRAINABLE,
         ExpectationRule.UPGRADABLE,
     )
-    ignored_pods_by_rule = dict.fromkeys(scheduled_only_rules, simulation_result.unscheduled) | {
-        ExpectationRule.MAX_PENDING: simulation_result.not_created
-    }
+    ignored_pods_by_rule = dict.fromkeys(scheduled_only_rules, scenario.result.unscheduled)
+    ignored_pods_by_rule[ExpectationRule.MAX_PENDING] = scenario.result.not_created
     field_workload_pairs = {
-        (str(expectation_result.field[0]), tracked_pod.workload)
-        for expectation_result in scenario.outcomes
-        for tracked_pod in ignored_pods_by_rule.get(expectation_result.rule, ())
+        (str(outcome.field[0]), tracked_pod.workload)
+        for outcome in scenario.outcomes
+        for tracked_pod in ignored_pods_by_rule.get(outcome.rule, ())
         if not tracked_pod.was_pending
     }
     if field_workload_pairs:

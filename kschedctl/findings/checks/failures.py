@@ -50,14 +50,10 @@ _MAX_WORKLOADS: Final = 5
 @runs_on(Disruptions)
 def uncovered_by_failures(disruptions: Disruptions) -> Iterator[Finding]:
     """Report the nodes that no failure includes, and the pods that no controller replaces after one."""
-    failure_tolerance = disruptions.survival
-    if not failure_tolerance.is_required:
+    if not disruptions.survival.is_required:
         return
-    nodes = (
-        [node for node in disruptions.result.api_state.nodes if not is_tainted_control_plane(node)]
-        if failure_tolerance.zones
-        else []
-    )
+    all_nodes = disruptions.result.api_state.nodes if disruptions.survival.zones else ()
+    nodes = [node for node in all_nodes if not is_tainted_control_plane(node)]
     nodes_without_zone = [node.name for node in nodes if node.metadata.first_label(ZONE_KEYS) is None]
     if 0 < len(nodes_without_zone) < len(nodes):
         yield NODES_WITHOUT_ZONE.finding(

@@ -151,12 +151,8 @@ def _group_fit(session: Session, group: tuple[str, str, str]) -> str:
 
     with Simulator.attach(session).fork() as fork:
         copies = (replacement_pod(running_pod(record.pod, "")) for record in members)
-        tasks = [
-            fork.api_state.create_pod(
-                replace(pod, spec=replace(pod.spec, scheduler_name=DEFAULT_SCHEDULER)), is_admitted=True
-            )
-            for pod in copies
-        ]
+        pods = (replace(pod, spec=replace(pod.spec, scheduler_name=DEFAULT_SCHEDULER)) for pod in copies)
+        tasks = [fork.api_state.create_pod(pod, is_admitted=True) for pod in pods]
         fork.settle()
         fit_count = sum(task.placed for task in tasks)
     return f". Under default-scheduler, {fit_count} of its {plural(len(members), 'pending pod')} would fit together"
@@ -231,12 +227,11 @@ def owners_of_pending_pods(settled: SettledCluster) -> Iterator[Finding]:
 
 
 def _operator_note(pods: Iterable[AdmittedPod], session: Session) -> Iterator[Finding]:
+    objects = session.cluster.objects
     owners = set()
     for pod in pods:
-        owner = root_owner(pod, session.cluster.objects)
-        if owner.kind == "Deployment" and (
-            deployment := session.cluster.objects.find(Deployment, owner.name, owner.namespace)
-        ):
+        owner = root_owner(pod, objects)
+        if owner.kind == "Deployment" and (deployment := objects.find(Deployment, owner.name, owner.namespace)):
             owner = user_facing_key(deployment)
         if owner.kind not in _BUILT_IN_OWNERS:
             owners.add(owner)

@@ -99,12 +99,11 @@ def _eviction_findings(api_state: ApiState, pods: Sequence[Pod]) -> Iterator[Fin
 def _eviction_webhooks(api_state: ApiState, namespaces: Sequence[str]) -> Iterator[Finding]:
     for configuration in (obj for kind in WEBHOOK_CONFIGURATIONS for obj in api_state.all(kind)):
         for webhook in configuration.webhooks:
+            if not intercepts_pod_create(webhook, "eviction"):
+                continue
             # The objectSelector applies to the Eviction, which has no labels.
-            if intercepts_pod_create(webhook, "eviction") and (
-                selected := [
-                    name for name in namespaces if may_select(webhook, name, api_state.find(Namespace, name), {})
-                ]
-            ):
+            selected = [name for name in namespaces if may_select(webhook, name, api_state.find(Namespace, name), {})]
+            if selected:
                 yield EVICTION_WEBHOOK.finding(
                     f"webhook {webhook.name} can deny or delay evictions in {format_names(selected)}; "
                     "assuming that it allows them",
@@ -158,11 +157,8 @@ def _is_left_behind(api_state: ApiState, pdb: PodDisruptionBudget, pod: Pod) -> 
 def _unknown_controllers(pods: Iterable[Pod | AdmittedPod]) -> Iterator[Finding]:
     owners_by_kind: dict[tuple[str, str], set[WorkloadKey]] = {}
     for pod in pods:
-        if (
-            (owner := pod.metadata.controller)
-            and not is_upstream_group(owner.api_version)
-            and not is_node_agent(owner)
-        ):
+        owner = pod.metadata.controller
+        if owner and not is_upstream_group(owner.api_version) and not is_node_agent(owner):
             group_kind = owner.api_version.rpartition("/")[0], owner.kind
             owners_by_kind.setdefault(group_kind, set()).add(WorkloadKey(owner.kind, pod.namespace, owner.name))
     for (group, kind), owners in sorted(owners_by_kind.items()):

@@ -64,33 +64,25 @@ def preempted_jobs(single_pod: SinglePod) -> Iterator[Finding]:
 @runs_on(Disruptions)
 def disrupted_jobs(disruptions: Disruptions) -> Iterator[Finding]:
     """Check the pods that each Job loses in the simulation and then in its worst failure or drain."""
-    simulation_result, failure_tolerance = disruptions.result, disruptions.survival
-    cluster_state = simulation_result.session.cluster
+    result, survival = disruptions.result, disruptions.survival
+    cluster = result.session.cluster
     displaced_by_node: dict[str, list[AdmittedPod]] = {}
     displaced_by_zone: dict[str, list[AdmittedPod]] = {}
-    for pod_record in disruptions.displaced:
-        displaced_by_node.setdefault(
-            cluster_state.nodes.names[int(cluster_state.pods.node[pod_record.id])], []
-        ).append(pod_record.pod)
-    for node in simulation_result.api_state.nodes if failure_tolerance.zones else ():
+    for record in disruptions.displaced:
+        displaced_by_node.setdefault(cluster.nodes.names[int(cluster.pods.node[record.id])], []).append(record.pod)
+    for node in result.api_state.nodes if survival.zones else ():
         if zone := node.metadata.first_label(ZONE_KEYS):
             displaced_by_zone.setdefault(zone, []).extend(displaced_by_node.get(node.name, ()))
-    worst_losses_by_job = _worst_losses(displaced_by_node.values(), failure_tolerance.nodes) | _worst_losses(
-        displaced_by_zone.values(), failure_tolerance.zones
-    )
+    worst_losses_by_job = _worst_losses(displaced_by_node.values(), survival.nodes)
+    worst_losses_by_job |= _worst_losses(displaced_by_zone.values(), survival.zones)
     from kschedctl.whatif.changes.targets import find_nodes_to_drain
 
     for drain in disruptions.drains:
-        pods_per_domain = [
-            displaced_by_node.get(node.name, ())
-            for node in find_nodes_to_drain(simulation_result.api_state, drain.nodes)
-        ]
+        drained_nodes = find_nodes_to_drain(result.api_state, drain.nodes)
+        pods_per_domain = [displaced_by_node.get(node.name, ()) for node in drained_nodes]
         worst_losses_by_job |= _worst_losses(pods_per_domain, len(pods_per_domain) if drain.together else 1)
     if worst_losses_by_job:
-        yield from _job_failure_findings(
-            cluster_state,
-            worst_losses_by_job + _lost_pods(simulation_result),
-        )
+        yield from _job_failure_findings(cluster, worst_losses_by_job + _lost_pods(result))
 
 
 def _count_pods_by_job(pods: Iterable[Pod | AdmittedPod]) -> _JobCounts:
@@ -101,35 +93,24 @@ def _count_pods_by_job(pods: Iterable[Pod | AdmittedPod]) -> _JobCounts:
 
 def _worst_losses(pods_per_domain: Iterable[Iterable[AdmittedPod]], simultaneous_failures: int) -> _JobCounts:
     """Return the most pods that each Job loses if that many nodes or zones fail at once."""
-    domain_losses_by_job: dict[tuple[str, str], list[int]] = {}
+    losses_by_job: dict[tuple[str, str], list[int]] = {}
     for pods in pods_per_domain:
         for job, lost_pod_count in _count_pods_by_job(pods).items():
-            domain_losses_by_job.setdefault(job, []).append(lost_pod_count)
+            losses_by_job.setdefault(job, []).append(lost_pod_count)
     return Counter(
-        {
-            job: sum(sorted(losses_per_domain, reverse=True)[:simultaneous_failures])
-            for job, losses_per_domain in domain_losses_by_job.items()
-        }
+        {job: sum(sorted(losses, reverse=True)[:simultaneous_failures]) for job, losses in losses_by_job.items()}
     )
 
 
 def _job_failure_findings(
     cluster_state: ClusterState, evictions_by_job: _JobCounts, weight: Weight | None = None
 ) -> Iterator[Finding]:
-    jobs_with_counts = (
-        (cluster_state.objects.find(Job, *job_key), lost_pod_count)
-        for job_key, lost_pod_count in evictions_by_job.items()
-    )
-    if failing_job_keys := sorted(
-        workload_key(job)
-        for job, lost_pod_count in jobs_with_counts
-        if job and fails_after_evictions(job, lost_pod_count)
-    ):
+    losses = ((cluster_state.objects.find(Job, *key), count) for key, count in evictions_by_job.items())
+    if failing_jobs := sorted(workload_key(job) for job, count in losses if job and fails_after_evictions(job, count)):
         yield JOB_FAILS.finding(
-            f"{format_names(list(map(str, failing_job_keys)))} would fail instead of "
-            "replacing evicted pods, because of the backoff "
-            "limit or podFailurePolicy",
-            failing_job_keys,
+            f"{format_names(list(map(str, failing_jobs)))} would fail instead of replacing evicted pods, "
+            "because of the backoff limit or podFailurePolicy",
+            failing_jobs,
             weight=weight,
-            blocks=failing_job_keys,
+            blocks=failing_jobs,
         )

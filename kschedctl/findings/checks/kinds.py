@@ -162,20 +162,15 @@ def unstored_kinds(created: CreatedPods) -> Iterator[Finding]:
     )
     if kind_names := [kind.kind for kind in KINDS if kind.type in unstored_types and affects_verdict.get(kind.type)]:
         yield KIND_NOT_STORED.finding(
-            "the snapshot is from a kschedctl release that did not store "
-            f"{format_names(kind_names, len(kind_names))} objects, "
-            "so the cluster may have some; take a new snapshot"
+            f"the snapshot is from a kschedctl release that did not store {format_names(kind_names, len(kind_names))} "
+            "objects, so the cluster may have some; take a new snapshot"
         )
 
 
 def _autoscaler_kinds(created: CreatedPods) -> Iterator[Reading]:
     """Yield the kinds that could set the replicas or requests of a workload that already runs."""
-    existing_workload_keys = {
-        workload_key(api_object)
-        for api_object in created.cluster.objects
-        if isinstance(api_object, Deployment | StatefulSet)
-    }
-    if any(workload_key(api_object) in existing_workload_keys for api_object in created.manifests):
+    existing_keys = {workload_key(obj) for obj in created.cluster.objects if isinstance(obj, Deployment | StatefulSet)}
+    if any(workload_key(obj) in existing_keys for obj in created.manifests):
         for kind in (HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler):
             yield Reading(kind, True)
 

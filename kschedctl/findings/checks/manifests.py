@@ -82,9 +82,8 @@ def unknown_fields(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
     """Report unknown fields, since the evaluated pod may not be the intended one."""
     if fields := applied_workloads.unknown_fields:
         descriptions = [
-            f"{unknown_field.place.field} "
-            f"({unknown_field.place.without_field}{f'; {unknown_field.hint}' if unknown_field.hint else ''})"
-            for unknown_field in fields
+            f"{field.place.field} ({field.place.without_field}{f'; {field.hint}' if field.hint else ''})"
+            for field in fields
         ]
         yield UNKNOWN_FIELDS.finding(
             f"ignored unknown fields that the API server would reject: {format_names(descriptions, _MAX_FIELDS)}",
@@ -119,9 +118,7 @@ def cluster_objects(manifests: AppliedObjects) -> Iterator[Finding]:
     if (candidates := manifests.candidates) is None:
         return
     live_objects = {
-        (type(api_object), api_object.namespace, api_object.name): api_object
-        for api_object in manifests.cluster.objects
-        if not isinstance(api_object, Pod)
+        (type(obj), obj.namespace, obj.name): obj for obj in manifests.cluster.objects if not isinstance(obj, Pod)
     }
     kind_counts_by_file: dict[str, tuple[Counter[str], Counter[str]]] = {}
     for api_object, file in zip(candidates.other_objects, candidates.other_object_files, strict=True):
@@ -131,9 +128,8 @@ def cluster_objects(manifests: AppliedObjects) -> Iterator[Finding]:
             (added_by_kind if live_object is None else replaced_by_kind)[KIND_BY_TYPE[type(api_object)].kind] += 1
     for file, (added_by_kind, replaced_by_kind) in kind_counts_by_file.items():
         change_phrases = [f"adds {_kind_counts_text(added_by_kind)} to the cluster"] if added_by_kind else []
-        change_phrases += (
-            [f"replaces {_kind_counts_text(replaced_by_kind)} in the cluster"] if replaced_by_kind else []
-        )
+        if replaced_by_kind:
+            change_phrases.append(f"replaces {_kind_counts_text(replaced_by_kind)} in the cluster")
         yield CLUSTER_CHANGED.finding(f"{file or 'the input'} also {' and '.join(change_phrases)}")
 
 

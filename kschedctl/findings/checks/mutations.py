@@ -68,12 +68,9 @@ def mutations(created: CreatedPods) -> Iterator[Finding]:
     """Yield one line per distinct mutation, with the workloads that received it."""
     workloads_by_mutation: dict[str, list[str]] = {}
     workloads_by_unknown: dict[str, list[str]] = {}
-    for mutation_note in dict.fromkeys(
-        mutation_note for pod_record in created.pods for mutation_note in pod_record.pod.mutations
-    ):
-        (workloads_by_unknown if mutation_note.is_unknown else workloads_by_mutation).setdefault(
-            mutation_note.text, []
-        ).append(mutation_note.workload)
+    for note in dict.fromkeys(note for record in created.pods for note in record.pod.mutations):
+        workloads_by_text = workloads_by_unknown if note.is_unknown else workloads_by_mutation
+        workloads_by_text.setdefault(note.text, []).append(note.workload)
     for message in _mutation_messages(workloads_by_unknown, "may also differ from their templates"):
         yield MUTATION_UNKNOWN.finding(message)
     for message in _mutation_messages(workloads_by_mutation, "were also mutated"):
@@ -81,16 +78,10 @@ def mutations(created: CreatedPods) -> Iterator[Finding]:
 
 
 def _mutation_messages(workloads_by_mutation: dict[str, list[str]], summary: str) -> Iterator[str]:
-    mutation_workload_pairs = list(workloads_by_mutation.items())
-    for mutation_text, workload_names in mutation_workload_pairs[:_MAX_LINES]:
-        yield f"{format_names(workload_names)}: {mutation_text}"
-    if omitted_workloads := list(
-        dict.fromkeys(
-            workload_name
-            for _, workload_names in mutation_workload_pairs[_MAX_LINES:]
-            for workload_name in workload_names
-        )
-    ):
+    entries = list(workloads_by_mutation.items())
+    for text, names in entries[:_MAX_LINES]:
+        yield f"{format_names(names)}: {text}"
+    if omitted_workloads := list(dict.fromkeys(name for _, names in entries[_MAX_LINES:] for name in names)):
         yield f"pods of {format_names(omitted_workloads)} {summary}; explain a workload for details"
 
 
@@ -114,11 +105,9 @@ def vpa_updates(created: CreatedPods) -> list[Finding]:
     """Report that the VPA updater may evict or resize running pods to raise their requests."""
     if not created.pods:
         return []
-    return (
-        created.cluster.cached(_loaded_vpa_updates)
-        if created.session is created.cluster.session
-        else _vpa_updates(created.session)
-    )
+    if created.session is created.cluster.session:
+        return created.cluster.cached(_loaded_vpa_updates)
+    return _vpa_updates(created.session)
 
 
 def _loaded_vpa_updates(cluster: ClusterInput) -> list[Finding]:
@@ -129,25 +118,21 @@ def _vpa_updates(session: Session) -> list[Finding]:
     cluster, mutator = session.cluster, session.mutator
     if mutator is None or not cluster.objects.all(VerticalPodAutoscaler):
         return []
+    pods = cluster.pods
     running_pods = (
-        loaded_pod
-        for loaded_pod in session.loaded_pods
-        if cluster.pods.node[loaded_pod.id] >= 0 and not cluster.pods.terminating[loaded_pod.id]
+        record for record in session.loaded_pods if pods.node[record.id] >= 0 and not pods.terminating[record.id]
     )
     is_due_by_vpa: dict[str, bool] = {}
     for pod in {pod_record.pod_class.index: pod_record.pod.source for pod_record in running_pods}.values():
         if pod is not None and (vpa := mutator.find_vpa(pod, cluster.objects)) is not None:
-            for is_increase_due in pending_increases(
-                pod, vpa, session.admission.context.limit_ranges.get(pod.namespace, ())
-            ):
+            limit_ranges = session.admission.context.limit_ranges.get(pod.namespace, ())
+            for is_increase_due in pending_increases(pod, vpa, limit_ranges):
                 is_due_by_vpa[vpa.full_name] = is_increase_due or is_due_by_vpa.get(vpa.full_name, False)
     if not is_due_by_vpa:
         return []
-    vpa_names_text = format_names(sorted(is_due_by_vpa, key=lambda vpa_name: (not is_due_by_vpa[vpa_name], vpa_name)))
-    finding_message = (
-        f"VerticalPodAutoscaler {vpa_names_text} may raise the requests of running pods; the increase is not counted"
-    )
-    return [VPA_UPDATE_PENDING.finding(finding_message, weight=unknown_if(any(is_due_by_vpa.values())))]
+    names = format_names(sorted(is_due_by_vpa, key=lambda name: (not is_due_by_vpa[name], name)))
+    message = f"VerticalPodAutoscaler {names} may raise the requests of running pods; the increase is not counted"
+    return [VPA_UPDATE_PENDING.finding(message, weight=unknown_if(any(is_due_by_vpa.values())))]
 
 
 @runs_on(CreatedPods)
@@ -168,9 +153,8 @@ def namespace_selectors(created: CreatedPods) -> Iterator[Finding]:
             if selector and not selector_labels(selector).items() <= (pod_record.pod.spec.node_selector or {}).items():
                 reported_namespaces.add(pod_record.namespace)
                 yield NAMESPACE_NODE_SELECTOR.finding(
-                    f"namespace {pod_record.namespace} has the annotation "
-                    f"{annotation_key}={selector}, which applies only "
-                    f"{condition}. This result ignores it. If it applies, "
+                    f"namespace {pod_record.namespace} has the annotation {annotation_key}={selector}, which applies "
+                    f"only {condition}. This result ignores it. If it applies, "
                     f"{_matching_nodes_text(selector, cluster_state)}",
                     [WorkloadKey("Namespace", "", namespace.name)],
                 )

@@ -148,30 +148,22 @@ def autoscalers_of_disruptions(disruptions: Disruptions) -> Iterator[Finding]:
     """Report that a failure or drain may rely on new nodes, and the settings that those trials ignored."""
     session = disruptions.result.session
     yield from _unmodeled_findings(disruptions.result.api_state.scale_up)
-    if (
-        (disruptions.survival.is_required or disruptions.drains)
-        and session.autoscaling.enabled
-        and session.has_autoscaler
-    ):
+    has_trials = disruptions.survival.is_required or disruptions.drains
+    if has_trials and session.autoscaling.enabled and session.has_autoscaler:
         yield _CLOUD_CAPACITY
 
 
 def _missing_node_pools(session: Session, gaps: Gaps) -> Iterator[Finding]:
     """Report an input that has Karpenter's nodes but not its NodePools."""
-    cluster_state, node_pool_gap = session.cluster, gaps.get(NodePool)
-    if node_pool_gap is not None and (node_pool_gap.text or node_pool_gap.reason == "OtherVersion"):
-        cause_text = (
-            "its NodePools were not read: "
-            f"{node_pool_gap.text or node_pool_gap.detail or 'only karpenter.sh/v1 is supported'}"
-        )
-    elif cluster_state.objects.all(NodePool) or not any(
-        NODE_POOL in node.metadata.labels for node in cluster_state.nodes.objects
-    ):
+    cluster, gap = session.cluster, gaps.get(NodePool)
+    if gap is not None and (gap.text or gap.reason == "OtherVersion"):
+        cause = f"its NodePools were not read: {gap.text or gap.detail or 'only karpenter.sh/v1 is supported'}"
+    elif cluster.objects.all(NodePool) or not any(NODE_POOL in node.metadata.labels for node in cluster.nodes.objects):
         return
-    elif node_pool_gap is not None:
-        cause_text = f"its NodePools could not be read: {node_pool_gap.reason} (see snapshot rbac)"
+    elif gap is not None:
+        cause = f"its NodePools could not be read: {gap.reason} (see snapshot rbac)"
     else:
-        cause_text = "the input has no NodePool (kubectl get nodepools)"
+        cause = "the input has no NodePool (kubectl get nodepools)"
     yield SCALE_UP_UNKNOWN.finding(
-        f"Karpenter may add nodes, but {cause_text}", weight=unknown_if(session.autoscaling.enabled)
+        f"Karpenter may add nodes, but {cause}", weight=unknown_if(session.autoscaling.enabled)
     )

@@ -114,14 +114,9 @@ def may_return_in_drain(drained_nodes: DrainedNodes) -> Iterator[Finding]:
 @runs_on(UpgradedPools)
 def may_return_in_upgrade(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
     """Like `may_return_in_drain`, for the platforms that do not simply delete the node with such a pod."""
-    steps = (
-        step
-        for step in upgraded_pools.result.steps
-        if step.pool.strategy.needs_empty_node or step.pool.strategy.in_place
-    )
-    yield from _may_return_after(
-        upgraded_pools.result, (drained_pod.pod for step in steps for drained_pod in step.pods if drained_pod.task)
-    )
+    result = upgraded_pools.result
+    steps = (step for step in result.steps if step.pool.strategy.needs_empty_node or step.pool.strategy.in_place)
+    yield from _may_return_after(result, (drained.pod for step in steps for drained in step.pods if drained.task))
 
 
 @runs_on(CheckedScenario)
@@ -143,9 +138,8 @@ def _may_return_after(drain: DrainSimulation, evicted_pods: Iterable[Pod]) -> It
 
 
 def _may_return(api_state: ApiState, evicted_pods: Iterable[Pod]) -> Iterator[Finding]:
-    if workloads := sorted(
-        {api_state.workload_of(pod) for pod in evicted_pods if is_tolerated(pod.spec.tolerations, _CORDON)}
-    ):
+    tolerating_pods = (pod for pod in evicted_pods if is_tolerated(pod.spec.tolerations, _CORDON))
+    if workloads := sorted({api_state.workload_of(pod) for pod in tolerating_pods}):
         yield POD_MAY_RETURN.finding(
             f"pods of {format_names(list(map(str, workloads)))} tolerate {CORDON_TAINT}, so the scheduler may put "
             "their replacements on the node that is being drained",

@@ -168,13 +168,12 @@ def load_balancer_pods(created: CreatedPods) -> Iterator[Finding]:
             # One node with a free port is enough to serve the Service.
             nodes = (pinned_node(running_pod(record.pod, "")) for record in records)
             rows = [cluster.nodes.row_of[node] for node in nodes if node in cluster.nodes.row_of]
-            if rows and (
-                taken := sorted(
-                    f"{port[2]}/{port[1]}"
-                    for port in records[0].pod_class.ports
-                    if Rows(cluster).port_conflicts(port)[rows].all()
-                )
-            ):
+            if not rows:
+                continue
+            taken_ports = (
+                port for port in records[0].pod_class.ports if Rows(cluster).port_conflicts(port)[rows].all()
+            )
+            if taken := sorted(f"{port[2]}/{port[1]}" for port in taken_ports):
                 pod = records[0].pod
                 yield LOAD_BALANCER_PORT.finding(
                     f"{row.name} runs {root_owner(pod, cluster.objects)} for LoadBalancer Service "

@@ -87,21 +87,13 @@ def _rejection(quota: ResourceQuota, new_pods: list[PodRecord], cluster: Cluster
             if node_row_by_pod[pod_record.id] >= 0 or pod_record.pod.metadata.creation_timestamp:
                 existing_pods.append(pod_record.pod)
     usage_outside, existing_usage = usage_outside_input(quota, known_pods), total_usage(quota, existing_pods)
-    shortfall = first_exceeded_entry(
-        quota,
-        {
-            resource_name: existing_usage[resource_name] + usage_outside[resource_name]
-            for resource_name in existing_usage
-        },
-        total_usage(quota, charged_pods),
-    )
+    used = {name: existing_usage[name] + usage_outside[name] for name in existing_usage}
+    shortfall = first_exceeded_entry(quota, used, total_usage(quota, charged_pods))
     if shortfall is None:
         return None
-    pods_title = (
-        charged_pods[0].full_name
-        if len(charged_pods) == 1
-        else f"{charged_pods[0].full_name} and {len(charged_pods) - 1} more"
-    )
+    pods_title = charged_pods[0].full_name
+    if len(charged_pods) > 1:
+        pods_title += f" and {len(charged_pods) - 1} more"
     hard_limit_text, used_text, requested = shortfall.formatted_amounts
     return QUOTA_EXCEEDED.finding(
         f"The API server would reject {pods_title} for exceeding ResourceQuota {quota.full_name} "

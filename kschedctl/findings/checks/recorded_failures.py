@@ -279,24 +279,20 @@ def _pod_findings(
             is_updated = contradiction.scope == workload and (is_update or workload in updated_workloads)
             if is_updated and _is_about_old_template(contradiction, cluster):
                 continue
-            if (
-                is_supplied(contradiction.record, skipped_objects)
-                or (
-                    contradiction.stage is Stage.CREATE
-                    and is_refusal_lifted(
-                        contradiction.record, pod_record, contradictions.records, cluster.session, session
-                    )
-                )
-                or (store_after is not None and _is_volume_freed(contradiction, store_after))
-            ):
+            record = contradiction.record
+            if is_supplied(record, skipped_objects):
                 continue
-            if webhook_name := binding_webhook(contradiction.record.message):
+            is_refusal = contradiction.stage is Stage.CREATE
+            if is_refusal and is_refusal_lifted(record, pod_record, contradictions.records, cluster.session, session):
+                continue
+            if store_after is not None and _is_volume_freed(contradiction, store_after):
+                continue
+            if webhook_name := binding_webhook(record.message):
                 bindings.setdefault(webhook_name, []).append((contradiction, workload))
-            elif contradiction.record not in reported:
-                reported.add(contradiction.record)
-                yield _ended_by_defaults(contradiction, pod, session) or _finding(
-                    _CHECK_BY_STAGE[contradiction.stage], contradiction
-                )
+            elif record not in reported:
+                reported.add(record)
+                check = _CHECK_BY_STAGE[contradiction.stage]
+                yield _ended_by_defaults(contradiction, pod, session) or _finding(check, contradiction)
     for webhook_name, failures in bindings.items():
         yield from _binding_findings(webhook_name, failures, cluster.session, session, manifests)
 

@@ -83,16 +83,13 @@ def _mismatch_by_scheduler(cluster: ClusterInput) -> dict[str, Finding]:
         scheduler_name = pod.spec.scheduler_name or "default-scheduler"
         if scheduler_name in finding_by_scheduler or scheduler_name not in profile_by_name:
             continue
+        profile = profile_by_name[scheduler_name]
         for reason in filter_reasons(recorded_scheduler_message(pod) or ""):
-            if not _can_produce_reason(
-                profile_by_name[scheduler_name], pod, reason, has_extenders=bool(configuration.extenders)
-            ):
-                message = (
-                    f'{scheduler_name} reported "{reason}" for {pod.full_name}, '
-                    "which the assumed configuration cannot "
-                    "produce; pass the cluster's with --scheduler-config"
+            if not _can_produce_reason(profile, pod, reason, has_extenders=bool(configuration.extenders)):
+                finding_by_scheduler[scheduler_name] = SCHEDULER_DIFFERS.finding(
+                    f'{scheduler_name} reported "{reason}" for {pod.full_name}, which the assumed configuration '
+                    "cannot produce; pass the cluster's with --scheduler-config"
                 )
-                finding_by_scheduler[scheduler_name] = SCHEDULER_DIFFERS.finding(message)
     return finding_by_scheduler
 
 

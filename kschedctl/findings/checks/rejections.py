@@ -114,17 +114,12 @@ def rejected_objects(manifests: AppliedObjects) -> Iterator[Finding]:
     for api_object, problems in manifests.cached(_ManifestValidator).rejected_objects():
         rejections.setdefault(AdmissionRejection(tuple(problems)), []).append(api_object)
     for rejection, objects in rejections.items():
-        object_titles = [
-            f"{api_object.kind} {'/'.join(filter(None, object_key(api_object)))}" for api_object in objects
-        ]
-        object_keys = [WorkloadKey(workload_key(api_object).kind, *object_key(api_object)) for api_object in objects]
+        titles = [f"{obj.kind} {'/'.join(filter(None, object_key(obj)))}" for obj in objects]
+        object_keys = [WorkloadKey(workload_key(obj).kind, *object_key(obj)) for obj in objects]
         path = field_tokens(rejection.errors[0].path)
+        message = f"the API server would reject {format_names(titles)}: {rejection}"
         yield APPLY_REJECTED.finding(
-            ". ".join(
-                filter(
-                    None, (f"the API server would reject {format_names(object_titles)}: {rejection}", rejection.hint)
-                )
-            ),
+            f"{message}. {rejection.hint}" if rejection.hint else message,
             object_keys,
             place=manifests.release.locate_field(workload_key(objects[0]), tuple(path)),
             blocks=[workload_key(obj) for obj in objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))],
@@ -192,16 +187,15 @@ def missing_namespaces(applied_workloads: AppliedWorkloads) -> Iterator[Finding]
     """Report the namespaces that neither the cluster nor the manifests have."""
     if not applied_workloads.workloads:
         return
-    manifests, validation = (applied_workloads.manifests, applied_workloads.manifests.cached(_ManifestValidator))
+    manifests = applied_workloads.manifests
+    validation = manifests.cached(_ManifestValidator)
     owners = [
-        api_object
-        for api_object in validation.without_ignored_hooks(applied_workloads.workloads)
-        if validation.dry_run.outcome(api_object) is not DryRunOutcome.NO_NAMESPACE  # that has its own finding
+        obj
+        for obj in validation.without_ignored_hooks(applied_workloads.workloads)
+        if validation.dry_run.outcome(obj) is not DryRunOutcome.NO_NAMESPACE  # that has its own finding
     ]
-    for namespace_name in filter(validation.is_missing, sorted({api_object.namespace for api_object in owners})):
-        workload_keys = [
-            user_facing_key(api_object) for api_object in owners if api_object.namespace == namespace_name
-        ]
+    for namespace_name in filter(validation.is_missing, sorted({obj.namespace for obj in owners})):
+        workload_keys = [user_facing_key(obj) for obj in owners if obj.namespace == namespace_name]
         yield NAMESPACE_MISSING.finding(
             f'namespaces "{namespace_name}" not found: create the namespace, or the API server will reject the pod',
             [WorkloadKey("Namespace", "", namespace_name)],
@@ -247,11 +241,8 @@ def pod_security(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
             workloads_by_reason.setdefault(reason, []).append(workload_key(api_object))
             settings_by_reason[reason] = recorded_settings(reason, api_object.namespace, spec)
     for reason, workload_keys in workloads_by_reason.items():
-        blocked_workloads = [
-            rejected_key
-            for rejected_key in workload_keys
-            if applied_workloads.with_new_pods is None or rejected_key in applied_workloads.with_new_pods
-        ]
+        with_new_pods = applied_workloads.with_new_pods
+        blocked_workloads = [key for key in workload_keys if with_new_pods is None or key in with_new_pods]
         yield POD_SECURITY.finding(
             f"Pod Security admission would reject new pods of {format_names(list(map(str, workload_keys)))}: {reason}",
             blocked_workloads or workload_keys,
@@ -294,15 +285,13 @@ class _ManifestValidator:
             header.redacted or any(note.code in PARTIAL_INPUT for note in header.notes)
             for header in applied_objects.cluster.headers
         )
-        self._manifests = [api_object for api_object in manifests if id(api_object) not in ignored_hook_ids]
+        self._manifests = [obj for obj in manifests if id(obj) not in ignored_hook_ids]
         self._cluster_objects = objects
         dependents = [obj for obj in generated_objects if isinstance(obj, PersistentVolumeClaim | Job)]
-        self._manifest_namespaces = {api_object.namespace for api_object in (*manifests, *dependents)}
+        self._manifest_namespaces = {obj.namespace for obj in (*manifests, *dependents)}
         self._updates = LiveUpdates(applied_objects)
         self._live_store = self._updates.store
-        self._applied_store = self._live_store.updated(
-            [api_object for api_object in self._manifests if type(api_object) is not Pod], []
-        )
+        self._applied_store = self._live_store.updated([obj for obj in self._manifests if type(obj) is not Pod], [])
         self._manifests += [
             obj for obj in dependents if not self._applied_store.find(type(obj), obj.name, obj.namespace)
         ]
@@ -369,11 +358,8 @@ class _ManifestValidator:
         yield from self._updates.problems(live, applied, self._documents.get(id(applied), {}))
         if isinstance(live, PersistentVolumeClaim) and isinstance(applied, PersistentVolumeClaim):
             storage_class = self._applied_store.find(StorageClass, live.spec.storage_class_name or "")
-            if (
-                storage_class is not None
-                and storage_class.allow_volume_expansion is None
-                and self._updates.is_old_snapshot
-            ):
+            lacks_field = storage_class is not None and storage_class.allow_volume_expansion is None
+            if lacks_field and self._updates.is_old_snapshot:
                 storage_class = None  # earlier releases did not store the field
             if problem := expansion_problem(live, applied, storage_class):
                 yield problem
@@ -381,11 +367,8 @@ class _ManifestValidator:
     def _limit_reason(self, api_object: TopLevel, *, is_new: bool) -> str:
         """Return why a LimitRange or a quota rejects an object."""
         if isinstance(api_object, PersistentVolumeClaim) and is_new:
-            limit_ranges = [
-                limit_range
-                for limit_range in self._applied_store.all(LimitRange).values()
-                if limit_range.namespace == api_object.namespace
-            ]
+            all_ranges = self._applied_store.all(LimitRange).values()
+            limit_ranges = [each for each in all_ranges if each.namespace == api_object.namespace]
             if problem := pvc_limit_range_problem(api_object, limit_ranges):
                 return problem
         if api_object.namespace in self._quota_usage_by_namespace:
@@ -412,13 +395,11 @@ class _ManifestValidator:
         }
 
     def is_missing(self, namespace_name: str) -> bool:
-        if (
-            not self._live_store.all(Namespace)
-            or namespace_name in _BUILT_IN_NAMESPACES
-            or self._applied_store.find(Namespace, namespace_name)
-        ):
+        if not self._live_store.all(Namespace) or namespace_name in _BUILT_IN_NAMESPACES:
             return False
-        return namespace_name not in self._namespaces_in_use
+        return (
+            not self._applied_store.find(Namespace, namespace_name) and namespace_name not in self._namespaces_in_use
+        )
 
     @cached_property
     def _namespaces_in_use(self) -> set[str]:

@@ -66,15 +66,8 @@ def unscaled_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
             if kind in gaps
         ]
     if any(isinstance(change, Autoscale) and change.mode == ReplicaMode.MAX for change in changes):
-        elastic_workloads = {
-            user_facing_key(replica_set)
-            for replica_set in api_state.all(ReplicaSet)
-            if ELASTIC in replica_set.metadata.annotations
-        }
-        messages += [
-            f"{target_key} keeps its initial size: its own autoscaler is not simulated"
-            for target_key in sorted(elastic_workloads)
-        ]
+        elastic = {user_facing_key(obj) for obj in api_state.all(ReplicaSet) if ELASTIC in obj.metadata.annotations}
+        messages += [f"{key} keeps its initial size: its own autoscaler is not simulated" for key in sorted(elastic)]
     return map(REPLICAS_NOT_APPLIED.finding, messages)
 
 
@@ -98,9 +91,8 @@ def _temporary_replicas(result: SimulationResult, evicted_pods: Callable[[], Ite
     from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 
     api_state, floors = result.api_state, {}
-    for key, bounds in (
-        replica_bounds_by_workload(api_state).items() if result.spec.manifests or result.spec.changes else ()
-    ):
+    has_changes = result.spec.manifests or result.spec.changes
+    for key, bounds in replica_bounds_by_workload(api_state).items() if has_changes else ():
         workload, before = api_state.ownership.workload(key), api_state.original.ownership.workload(key)
         # Under the same load, the autoscaler returns to the count from before.
         floor = bounds.clamp(max(1, (before and replica_count(before)) or 0))
@@ -126,11 +118,7 @@ def keda_fallback(created: CreatedPods) -> Iterator[Finding]:
     pod or the free capacity, and does not depend on the replica count.
     """
     cluster, pods, manifests, simulator = (created.session.cluster, created.pods, created.manifests, created.simulator)
-    namespaces = {
-        scaled_object.namespace
-        for scaled_object in cluster.objects.all(ScaledObject).values()
-        if scaled_object.spec.fallback
-    }
+    namespaces = {obj.namespace for obj in cluster.objects.all(ScaledObject).values() if obj.spec.fallback}
     if not namespaces:
         return
     from kschedctl.simulation.api_state import ApiState
@@ -138,22 +126,18 @@ def keda_fallback(created: CreatedPods) -> Iterator[Finding]:
     if simulator is not None:
         api_state = simulator.api_state
         owners = {tracked_pod.workload for tracked_pod in simulator.tasks if not tracked_pod.was_pending}
-    elif namespaces := namespaces & {pod_record.namespace for pod_record in pods}:
+    elif namespaces := namespaces & {record.namespace for record in pods}:
         stored_objects = (
-            api_object for kind in (ScaledObject, *WORKLOAD_TYPES) for api_object in cluster.objects.all(kind).values()
+            obj for kind in (ScaledObject, *WORKLOAD_TYPES) for obj in cluster.objects.all(kind).values()
         )
         objects = (obj for obj in (*stored_objects, *manifests) if obj.namespace in namespaces)
         api_state = ApiState(list({workload_key(obj): obj for obj in objects}.values()))
-        owners = {
-            api_state.ownership.root_owner(pod_record.pod.source) for pod_record in pods if pod_record.pod.source
-        }
+        owners = {api_state.ownership.root_owner(record.pod.source) for record in pods if record.pod.source}
     else:
         return
     if not (fallback_counts := list(_fallback_counts(api_state, owners.union(map(workload_key, manifests))))):
         return
-    targets_text = format_names(
-        [f"{user_facing_key(workload)} to {fallback_replicas}" for workload, fallback_replicas in fallback_counts]
-    )
+    targets_text = format_names([f"{user_facing_key(workload)} to {count}" for workload, count in fallback_counts])
     fallback_fits = None if simulator is None else _fallback_fits(simulator, fallback_counts)
     outlooks = {True: "fits", False: "may not fit", None: "was not checked (use kschedctl simulate --scale)"}
     yield KEDA_FALLBACK.finding(

@@ -39,9 +39,7 @@ def ignored_resizes(created: CreatedPods) -> Iterator[Finding]:
 def _preempting_pods(cluster: ClusterInput) -> list[str]:
     session, cluster_state = cluster.session, cluster.session.cluster
     with cluster_state.fork():
-        bound_resizing_pods = (pod for pod in session.deferred_resizes if cluster_state.pods.node[pod.id] >= 0)
+        bound_pods = (pod for pod in session.deferred_resizes if cluster_state.pods.node[pod.id] >= 0)
         return [
-            pod.full_name
-            for pod in bound_resizing_pods
-            if session.scheduler.decide(pod, cluster_state).nominated_by_preemption
+            pod.full_name for pod in bound_pods if session.scheduler.decide(pod, cluster_state).nominated_by_preemption
         ]

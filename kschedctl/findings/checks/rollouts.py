@@ -120,21 +120,15 @@ def unfinished_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
     rolling_workloads.update(map(workload_key, unblocked_stateful_sets(result.api_state)))
     if not (unfinished_keys := rolling_workloads | (set(_workloads_short_of_pods(result)) - applied_workloads)):
         return
-    with result.simulator.fork() as forked_simulator:
-        forked_simulator.api_state.deployed.update(
-            dict.fromkeys(sorted(unfinished_keys), AppliedWorkload(RolloutMode.ROLLING))
-        )
-        forked_simulator.settle()
-        stuck_workloads = {
-            tracked_pod.workload
-            for tracked_pod in forked_simulator.newly_unscheduled
-            if tracked_pod.pending or tracked_pod.workload in rolling_workloads
-        } & unfinished_keys
+    with result.simulator.fork() as fork:
+        fork.api_state.deployed.update(dict.fromkeys(sorted(unfinished_keys), AppliedWorkload(RolloutMode.ROLLING)))
+        fork.settle()
+        stuck_tasks = (task for task in fork.newly_unscheduled if task.pending or task.workload in rolling_workloads)
+        stuck_workloads = {task.workload for task in stuck_tasks} & unfinished_keys
     if stuck_workloads:
         yield WORKLOAD_UNFINISHED.finding(
-            f"{format_names(sorted(map(str, stuck_workloads)))}: the cluster "
-            "input shows an unfinished rollout or missing "
-            "replicas, and the remaining pods would not fit; add the manifest to the simulation to see why",
+            f"{format_names(sorted(map(str, stuck_workloads)))}: the cluster input shows an unfinished rollout or "
+            "missing replicas, and the remaining pods would not fit; add the manifest to the simulation to see why",
             sorted(stuck_workloads),
         )
 
@@ -156,11 +150,8 @@ def still_refused_workloads(scenario: CheckedScenario) -> Iterator[Finding]:
 
 def _workloads_in_rollout(result: SimulationResult, applied_workloads: set[WorkloadKey]) -> Iterator[WorkloadKey]:
     api_state = result.api_state
-    for owner_key in {
-        tracked_pod.workload
-        for tracked_pod in result.tasks
-        if tracked_pod.placed and tracked_pod.origin is not PodOrigin.DAEMON
-    } - applied_workloads:
+    placed_workloads = {task.workload for task in result.tasks if task.placed and task.origin is not PodOrigin.DAEMON}
+    for owner_key in placed_workloads - applied_workloads:
         workload = api_state.ownership.workload(owner_key)
         if workload is not None and outdated_pods(workload, api_state.replica_sets_of(workload), api_state.pods_of):
             yield owner_key
@@ -180,10 +171,9 @@ def _workloads_short_of_pods(result: SimulationResult) -> Iterator[WorkloadKey]:
     """Yield the workloads with missing replicas in the namespaces whose quota the manifests change."""
     api_state = result.api_state
     namespaces = {
-        loaded_quota.namespace
-        for loaded_quota in api_state.loaded.all(ResourceQuota)
-        if (api_state.find(ResourceQuota, loaded_quota.name, loaded_quota.namespace) or loaded_quota).spec
-        != loaded_quota.spec
+        quota.namespace
+        for quota in api_state.loaded.all(ResourceQuota)
+        if (api_state.find(ResourceQuota, quota.name, quota.namespace) or quota).spec != quota.spec
     }
     workloads: list[Deployment | StatefulSet] = [*api_state.all(Deployment), *api_state.all(StatefulSet)]
     for workload in workloads:
@@ -206,30 +196,21 @@ def possible_rollouts(settled_cluster: SettledCluster) -> Iterator[Finding]:
     ]
     from kschedctl.whatif.simulate import simulate
 
-    rollout_simulation = simulate(
-        settled_cluster.cluster.session, result.session.scheduler.options, replace(result.spec, manifests=manifests)
-    )
-    if not (
-        stuck_workloads := [
-            rollout_result.workload
-            for rollout_result in rollout_simulation.stuck_rollouts
-            if rollout_result.workload in maybe_changed_keys
-        ]
-    ):
+    trial_spec = replace(result.spec, manifests=manifests)
+    trial = simulate(settled_cluster.cluster.session, result.session.scheduler.options, trial_spec)
+    stuck_workloads = [rollout.workload for rollout in trial.stuck_rollouts if rollout.workload in maybe_changed_keys]
+    if not stuck_workloads:
         return
     # With a digest, only the template of an earlier revision can be unknown.
     loaded = result.api_state.loaded
     workloads: list[Deployment | DaemonSet] = [*loaded.all(Deployment), *loaded.all(DaemonSet)]
-    live_deployments = (api_object for api_object in workloads if workload_key(api_object) in stuck_workloads)
-    if sum(
-        api_object.spec.template.kschedctl_digest not in ("", UNKNOWN_DIGEST) for api_object in live_deployments
-    ) == len(stuck_workloads):
+    digests = (obj.spec.template.kschedctl_digest for obj in workloads if workload_key(obj) in stuck_workloads)
+    if sum(digest not in ("", UNKNOWN_DIGEST) for digest in digests) == len(stuck_workloads):
         uncertainty_clause = "exactly matches the earlier revision; if it does, this is a rollback that keeps its pods"
     else:
         uncertainty_clause = "changed; take a new snapshot without --redact"
     yield ROLLOUT_MAY_BE_STUCK.finding(
-        f"a rollout of {format_names(list(map(str, stuck_workloads)))} would "
-        "get stuck, and the cluster input does not show "
-        f"whether the pod template {uncertainty_clause}",
+        f"a rollout of {format_names(list(map(str, stuck_workloads)))} would get stuck, and the cluster input does "
+        f"not show whether the pod template {uncertainty_clause}",
         stuck_workloads,
     )

@@ -59,16 +59,12 @@ UNKNOWN_SCHEDULER = register(
 def skipped_parts(cluster: ClusterInput) -> Iterator[Finding]:
     """Report the extenders and plugins that did not run."""
     extenders = cluster.scheduler.extenders
-    bind_extender_url = next((extender.url_prefix for extender in extenders if extender.bind_verb), None)
-    if cluster.calls_extenders and bind_extender_url is not None:
-        yield BIND_NOT_CALLED.finding(
-            f"extender {bind_extender_url} was not called to bind the pod; a real binding could fail"
-        )
+    bind_url = next((extender.url_prefix for extender in extenders if extender.bind_verb), None)
+    if cluster.calls_extenders and bind_url is not None:
+        yield BIND_NOT_CALLED.finding(f"extender {bind_url} was not called to bind the pod; a real binding could fail")
     if extenders and not cluster.calls_extenders:
-        extender_urls = ", ".join(extender.url_prefix for extender in extenders)
-        yield EXTENDERS_NOT_CALLED.finding(
-            f"extender{'s' if extenders[1:] else ''} {extender_urls} configured but not called"
-        )
+        urls = ", ".join(extender.url_prefix for extender in extenders)
+        yield EXTENDERS_NOT_CALLED.finding(f"extender{'s' if extenders[1:] else ''} {urls} configured but not called")
     if ignored_plugin_names := cluster.scheduler.ignored_plugins:
         yield PLUGINS_IGNORED.finding(
             f"ignored unknown plugin{'s' if ignored_plugin_names[1:] else ''} in the "
@@ -116,9 +112,8 @@ def _dropped_annotation_finding(reader_phrase: str, annotation_keys: Sequence[st
 @runs_on(CreatedPods)
 def scheduler_names(created: CreatedPods) -> Iterator[Finding]:
     """Report each scheduler name whose profile is approximated or missing."""
-    for scheduler_name, pod_record in {
-        pod_record.pod.spec.scheduler_name: pod_record for pod_record in reversed(created.pods)
-    }.items():
+    first_pods = {record.pod.spec.scheduler_name: record for record in reversed(created.pods)}
+    for scheduler_name, pod_record in first_pods.items():
         if scheduler_name == FARGATE_SCHEDULER and pod_record.pod.node_name:
             yield PLATFORM_SCHEDULER.finding(
                 "each Fargate pod gets its own node; Fargate profiles and AWS quotas are not checked"

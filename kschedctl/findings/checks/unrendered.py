@@ -112,11 +112,8 @@ class _RenderedObjects:
             first_pair, *other_pairs = ((key, bundle.text([value])) for key, value in sign.items())
             for signs, namespace, skipped in self._by_sign.get(first_pair, ()):
                 is_elsewhere = bool(namespace and bundle.namespace) and namespace != bundle.namespace
-                if (
-                    skipped is not bundle.skipped
-                    and not is_elsewhere
-                    and all(signs.get(k) == v for k, v in other_pairs)
-                ):
+                is_other = skipped is not bundle.skipped
+                if is_other and not is_elsewhere and all(signs.get(key) == value for key, value in other_pairs):
                     return True
         directory = PurePosixPath(bundle.text([bundle.row.directory]).lstrip("/"))
         return (

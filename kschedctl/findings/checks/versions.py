@@ -41,11 +41,9 @@ VERSION_ASSUMED = register(
 def simulated_version(cluster: ClusterInput) -> Iterator[Finding]:
     """Compare the simulated version with what the input says."""
     scheduler_version, kubelet_version = cluster.scheduler.version, cluster.kubelet_version
-    for cluster_version in (header.kubernetes_version for header in cluster.headers):
-        if is_version(cluster_version) and not scheduler_version.matches_cluster_version(
-            parse_version(cluster_version)
-        ):
-            yield OTHER_VERSION.finding(f"the cluster runs {cluster_version}; this result is for {scheduler_version}")
+    for version in (header.kubernetes_version for header in cluster.headers):
+        if is_version(version) and not scheduler_version.matches_cluster_version(parse_version(version)):
+            yield OTHER_VERSION.finding(f"the cluster runs {version}; this result is for {scheduler_version}")
     unsupported_clause = f"is not supported; this result is for {scheduler_version}, the nearest supported version"
     if scheduler_version.asked and kubelet_version:
         yield VERSION_ASSUMED.finding(f"the nodes run kubelet {kubelet_version}, which {unsupported_clause}")

@@ -78,28 +78,23 @@ def _never_bound(pod_record: PodRecord, claim: str, workloads: Sequence[Workload
 @runs_on(CreatedPods)
 def shared_volumes(created: CreatedPods) -> Iterator[Finding]:
     """Yield one finding per PVC that scheduled pods use on two nodes."""
-    cluster_state = created.session.cluster
-    pods_with_volumes = [
-        pod_record
-        for pod_record in created.pods
-        if pod_record.pod.spec.volumes and cluster_state.pods.node[pod_record.id] >= 0
-    ]
-    claim_users, reported_claims = (ClaimUsers(cluster_state) if pods_with_volumes else None, set[tuple[str, str]]())
-    for pod_record in pods_with_volumes:
-        node_row = int(cluster_state.pods.node[pod_record.id])
-        attach_conflict = claim_users.attached_elsewhere(pod_record, node_row) if claim_users else None
-        if attach_conflict is not None and (pod_record.namespace, attach_conflict[0]) not in reported_claims:
-            reported_claims.add((pod_record.namespace, attach_conflict[0]))
-            source_pod, simulator = pod_record.pod.source, created.simulator
+    cluster = created.session.cluster
+    node_rows = cluster.pods.node
+    pods_with_volumes = [record for record in created.pods if record.pod.spec.volumes and node_rows[record.id] >= 0]
+    if not pods_with_volumes:
+        return
+    claim_users, reported_claims = ClaimUsers(cluster), set[tuple[str, str]]()
+    for record in pods_with_volumes:
+        node_row = int(node_rows[record.id])
+        conflict = claim_users.attached_elsewhere(record, node_row)
+        if conflict is not None and (record.namespace, conflict[0]) not in reported_claims:
+            reported_claims.add((record.namespace, conflict[0]))
+            source_pod, simulator = record.pod.source, created.simulator
             workloads = [simulator.api_state.workload_of(source_pod)] if simulator and source_pod else []
             # When copies are only counted, those on the volume's node can start and may be enough.
-            attached_node_row = cluster_state.pods.node[attach_conflict[1].id]
-            some_pods_start = simulator is None and any(
-                cluster_state.pods.node[other_pod.id] == attached_node_row for other_pod in pods_with_volumes
-            )
-            yield multi_attach(
-                pod_record, node_row, cluster_state, *attach_conflict, may_resolve=some_pods_start, workloads=workloads
-            )
+            attached_row = node_rows[conflict[1].id]
+            some_start = simulator is None and any(node_rows[other.id] == attached_row for other in pods_with_volumes)
+            yield multi_attach(record, node_row, cluster, *conflict, may_resolve=some_start, workloads=workloads)
 
 
 @runs_on(SinglePod)
@@ -136,11 +131,9 @@ def multi_attach(
     is_leaving = claim_user.pod.is_terminating and not is_unreachable(attached_node)
     needs_attachment = requires_attachment(cluster_state, pod.namespace, claim)
     return MULTI_ATTACH.finding(
-        f"PVC {claim} is ReadWriteOnce and in use by {claim_user.full_name} on "
-        f"{attached_node.name}: kube-scheduler places "
-        f"{pod.full_name} on {cluster_state.nodes.names[node_row]}, where "
-        "its volume cannot be attached until that pod "
-        "terminates (Multi-Attach)",
+        f"PVC {claim} is ReadWriteOnce and in use by {claim_user.full_name} on {attached_node.name}: "
+        f"kube-scheduler places {pod.full_name} on {cluster_state.nodes.names[node_row]}, "
+        "where its volume cannot be attached until that pod terminates (Multi-Attach)",
         [WorkloadKey("PersistentVolumeClaim", pod.namespace, claim)],
         weight=blocker_if(bool(needs_attachment) and not (may_resolve or is_leaving)),
         blocks=workloads,
@@ -157,27 +150,21 @@ def volumes_of_unreachable_nodes(disruptions: Disruptions) -> Iterator[Finding]:
         return
     cluster_state, api_state = disruptions.result.session.cluster, disruptions.result.api_state
     claim_users, claim_by_pod = ClaimUsers(cluster_state), dict[str, WorkloadKey]()
-    for pod_record in disruptions.displaced:
+    for record in disruptions.displaced:
         if (
-            pod_record.pod_class.controller is not None
-            and not tolerates_forever(pod_record.pod.spec, UNREACHABLE_NO_EXECUTE)
-            and (attach_conflict := claim_users.attached_elsewhere(pod_record, -1))
-            and not is_replaced_after_termination(running_pod(pod_record.pod, ""), api_state.find)
+            record.pod_class.controller is not None
+            and not tolerates_forever(record.pod.spec, UNREACHABLE_NO_EXECUTE)
+            and (conflict := claim_users.attached_elsewhere(record, -1))
+            and not is_replaced_after_termination(running_pod(record.pod, ""), api_state.find)
         ):
-            claim_by_pod[pod_record.full_name] = WorkloadKey(
-                "PersistentVolumeClaim", pod_record.namespace, attach_conflict[0]
-            )
+            claim_by_pod[record.full_name] = WorkloadKey("PersistentVolumeClaim", record.namespace, conflict[0])
     if claim_by_pod:
+        claims = claim_by_pod.values()
         yield MULTI_ATTACH.finding(
             f"a replacement for {format_names(sorted(claim_by_pod))} cannot start while its ReadWriteOnce volume is "
             "attached to the unreachable node (Multi-Attach)",
-            sorted(set(claim_by_pod.values())),
-            weight=blocker_if(
-                any(
-                    requires_attachment(cluster_state, claim_key.namespace, claim_key.name)
-                    for claim_key in claim_by_pod.values()
-                )
-            ),
+            sorted(set(claims)),
+            weight=blocker_if(any(requires_attachment(cluster_state, key.namespace, key.name) for key in claims)),
         )
 
 

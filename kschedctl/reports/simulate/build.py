@@ -338,17 +338,14 @@ def node_name_notes(tracked_pods: Iterable[TrackedPod]) -> list[str]:
 
 def pod_placement(tracked_pod: TrackedPod, *, detail: bool = False) -> PodPlacement:
     """Convert one pod's result."""
+    outcome = "NotCreated" if tracked_pod.not_created else "Refused" if tracked_pod.kubelet_rejection else None
     return PodPlacement(
         namespace=tracked_pod.pod.namespace,
         name=tracked_pod.pod.name,
         workload=str(tracked_pod.workload),
         origin=tracked_pod.origin.value,
         priority=None if tracked_pod.record is None else tracked_pod.record.priority,
-        outcome="NotCreated"
-        if tracked_pod.not_created
-        else "Refused"
-        if tracked_pod.kubelet_rejection
-        else _outcome_name(tracked_pod),
+        outcome=outcome or _outcome_name(tracked_pod),
         node=tracked_pod.node,
         came_from=tracked_pod.running_on or None,
         message=tracked_pod.unbound_reason,
@@ -384,6 +381,7 @@ def _workload_placement(
         rejected_count += copy_count if tracked_pod.kubelet_rejection is not None else 0
         if tracked_pod.node is not None:
             pod_count_by_node[tracked_pod.node] = pod_count_by_node.get(tracked_pod.node, 0) + 1
+    has_unplaced = pending_count or not_created_count or rejected_count
     return WorkloadPlacement(
         kind=workload_key.kind,
         namespace=workload_key.namespace,
@@ -395,10 +393,7 @@ def _workload_placement(
         not_created=not_created_count,
         refused=rejected_count,
         nodes=dict(sorted(pod_count_by_node.items())),
-        blocked_by=blocked_by(
-            (workload_reason(tracked_pods) if pending_count or not_created_count or rejected_count else None)
-            or other_reason
-        ),
+        blocked_by=blocked_by((workload_reason(tracked_pods) if has_unplaced else None) or other_reason),
     )
 
 

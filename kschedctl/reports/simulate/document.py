@@ -137,10 +137,7 @@ def _workloads_table(workloads: Sequence[WorkloadPlacement], pending_groups: Seq
     """Tabulate pods by workload. If rows are cut, workloads with unscheduled pods come first."""
     titled_workloads = [*_titled_workloads(workloads, pending_groups)]
     if len(titled_workloads) > _MAX_ROWS:
-        titled_workloads = sorted(
-            titled_workloads,
-            key=lambda workload: not (workload[1].pending or workload[1].refused or workload[1].not_created),
-        )
+        titled_workloads.sort(key=lambda pair: not (pair[1].pending or pair[1].refused or pair[1].not_created))
     has_rejected = any(workload.refused for workload in workloads)
     has_not_created = any(workload.not_created for workload in workloads)
     columns = [
@@ -156,10 +153,8 @@ def _workloads_table(workloads: Sequence[WorkloadPlacement], pending_groups: Seq
     def workload_row(titled_workloads: tuple[str, WorkloadPlacement]) -> Row:
         title, workload = titled_workloads
         nodes = NodeNames([(node, f":{pod_count}") for node, pod_count in workload.nodes.items()])
-        extra_cells = [
-            *([workload.refused] if has_rejected else []),
-            *([workload.not_created] if has_not_created else []),
-        ]
+        extra_cells = [workload.refused] if has_rejected else []
+        extra_cells += [workload.not_created] if has_not_created else []
         return Row([title, workload.wanted, workload.placed, workload.pending, *extra_cells, nodes])
 
     return Table(columns, LazyRows(titled_workloads, workload_row), row_noun="workload", limits=_ROW_LIMITS)
@@ -220,11 +215,8 @@ def _pods_table(pods: Sequence[PodPlacement]) -> Table:
 
 def _pod_row(pod: PodPlacement) -> Row:
     pod_name, node = f"{pod.namespace}/{pod.name}", pod.node or node_placeholder(pod.outcome)
-    narrow_lines = [
-        f"{pod_name}: {pod.origin}",
-        *([f"  from {pod.came_from}"] if pod.came_from else []),
-        f"  to   {node}",
-    ]
+    source_lines = [f"  from {pod.came_from}"] if pod.came_from else []
+    narrow_lines = [f"{pod_name}: {pod.origin}", *source_lines, f"  to   {node}"]
     return Row([pod_name, pod.origin, pod.came_from or "-", node], told=narrow_lines)
 
 
@@ -233,20 +225,9 @@ def _queue_blocks(report: QueueReport) -> Iterator[Block]:
     column_titles = ("priority", "pods", "scheduled", "median", "p90", "p99", "longest", "max attempts")
     columns = [Column(title, CellKind.NUMBER) for title in column_titles]
 
-    def waits_row(priority_waits: PriorityWaits) -> Row:
-        wait_texts = map(
-            queue_statistics.percentile_text,
-            (priority_waits.median, priority_waits.p90, priority_waits.p99, priority_waits.longest),
-        )
-        return Row(
-            [
-                priority_waits.priority,
-                priority_waits.pods,
-                priority_waits.scheduled,
-                *wait_texts,
-                priority_waits.most_attempts,
-            ]
-        )
+    def waits_row(waits: PriorityWaits) -> Row:
+        wait_texts = map(queue_statistics.percentile_text, (waits.median, waits.p90, waits.p99, waits.longest))
+        return Row([waits.priority, waits.pods, waits.scheduled, *wait_texts, waits.most_attempts])
 
     yield Table(columns, LazyRows(report.waits, waits_row), row_noun="priority", limits=_ROW_LIMITS)
     title_text = f"scheduling queue, replayed over {report.seconds:g} s: {plural(report.attempts, 'attempt')}"

@@ -27,8 +27,7 @@ def queue_report(queue_result: QueueResult) -> QueueReport:
         arrived=len(queue_result.waits),
         attempts=sum(pod_wait.attempts for pod_wait in queue_result.waits),
         waits=[
-            _priority_waits(priority, waits_by_priority[priority])
-            for priority in sorted(waits_by_priority, reverse=True)
+            _priority_waits(priority, waits) for priority, waits in sorted(waits_by_priority.items(), reverse=True)
         ],
         lengths=[_queue_sample(queue_length) for queue_length in _downsample(queue_result.lengths)],
         most_backing_off=max((queue_length.backoff for queue_length in queue_result.lengths), default=0),
@@ -39,9 +38,7 @@ def queue_report(queue_result: QueueResult) -> QueueReport:
 
 
 def _priority_waits(priority: int, waits: Sequence[PodWait]) -> PriorityWaits:
-    wait_seconds = sorted(
-        pod_wait.scheduled - pod_wait.arrived for pod_wait in waits if pod_wait.scheduled is not None
-    )
+    wait_seconds = sorted(wait.scheduled - wait.arrived for wait in waits if wait.scheduled is not None)
     return PriorityWaits(
         priority=priority,
         pods=len(waits),
@@ -50,7 +47,7 @@ def _priority_waits(priority: int, waits: Sequence[PodWait]) -> PriorityWaits:
         p90=_percentile(wait_seconds, 90),
         p99=_percentile(wait_seconds, 99),
         longest=_percentile(wait_seconds, 100),
-        most_attempts=max(pod_wait.attempts for pod_wait in waits),
+        most_attempts=max(wait.attempts for wait in waits),
     )
 
 
@@ -65,13 +62,8 @@ def _downsample(queue_lengths: Sequence[QueueLength]) -> Sequence[QueueLength]:
     return queue_lengths[::sample_stride]
 
 
-def _queue_sample(queue_length: QueueLength) -> QueueSample:
-    return QueueSample(
-        at=queue_length.at,
-        backoff=queue_length.backoff,
-        unschedulable=queue_length.unschedulable,
-        gated=queue_length.gated,
-    )
+def _queue_sample(length: QueueLength) -> QueueSample:
+    return QueueSample(at=length.at, backoff=length.backoff, unschedulable=length.unschedulable, gated=length.gated)
 
 
 def _queued_pod_report(queued_pod: StillQueuedPod) -> QueuedPodReport:

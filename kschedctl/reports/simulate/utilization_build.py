@@ -16,10 +16,7 @@ def utilization_changes(usage_before: Utilization, usage_after: Utilization) -> 
     cluster_usage_pair = (usage_before.total(), usage_after.total())
     zone_usage_pair = (usage_before.by_zone(), usage_after.by_zone())
     pool_usage_pair = (usage_before.by_pool(), usage_after.by_pool())
-    resource_names = [
-        *usage_after.resources,
-        *(name for name in usage_before.resources if name not in usage_after.resources),
-    ]
+    removed_resources = [name for name in usage_before.resources if name not in usage_after.resources]
     return [
         ResourceLoad(
             resource=resource_name,
@@ -29,7 +26,7 @@ def utilization_changes(usage_before: Utilization, usage_after: Utilization) -> 
             zones=_changes_by_group(zone_usage_pair, resource_name),
             pools=_changes_by_group(pool_usage_pair, resource_name),
         )
-        for resource_name in resource_names
+        for resource_name in (*usage_after.resources, *removed_resources)
     ]
 
 

@@ -34,11 +34,9 @@ def postgres_cluster(resource: CustomField) -> Iterator[EmbeddedTemplate]:
         "containers": [container("postgres", spec["resources"].resources(), spec["imageName"].text())],
     }
     annotations = resource["metadata"]["annotations"]
+    metadata = {key: spec["inheritedMetadata"][key].mapping() for key in ("labels", "annotations")}
     pod_template = EmbeddedTemplate(
-        {
-            "metadata": {key: spec["inheritedMetadata"][key].mapping() for key in ("labels", "annotations")},
-            "spec": pod,
-        },
+        {"metadata": metadata, "spec": pod},
         (),
         int(annotations["cnpg.io/hibernation"].value != "on"),
         "",
@@ -107,12 +105,11 @@ def _affinity(affinity_config: CustomField, labels: Mapping[str, str]) -> dict[s
             "preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": affinity_term}]
         },
     }
-    is_anti_affinity_enabled = affinity_config["enablePodAntiAffinity"].flag(default=True)
-    generated_anti_affinity = (
-        anti_affinity_by_type.get(affinity_config["podAntiAffinityType"].text("preferred"), {})
-        if is_anti_affinity_enabled
-        else {}
-    )
+    generated_anti_affinity = {}
+    if affinity_config["enablePodAntiAffinity"].flag(default=True):
+        generated_anti_affinity = anti_affinity_by_type.get(
+            affinity_config["podAntiAffinityType"].text("preferred"), {}
+        )
     return affinity_config.pick("nodeAffinity") | {
         "podAffinity": affinity_config["additionalPodAffinity"].mapping(),
         "podAntiAffinity": deep_merge(affinity_config["additionalPodAntiAffinity"], generated_anti_affinity),

@@ -27,28 +27,23 @@ def job_set(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     """Yield a template per replicated Job, or per Job if each gets its own topology domain."""
     job_set_name, annotations = resource_name(resource), resource["metadata"]["annotations"]
     for replicated_job in resource["spec"]["replicatedJobs"].entries():
-        job, replicated_job_name = replicated_job["template"], replicated_job["name"].text()
+        job, job_name = replicated_job["template"], replicated_job["name"].text()
         job_annotations, parallelism = job["metadata"]["annotations"], job["spec"]["parallelism"].count()
         pods_per_job = min(parallelism, job["spec"]["completions"].count(parallelism))
-        pod_template = _with_claims(template_at(job["spec"]["template"], pods_per_job, replicated_job_name), resource)
-        pod_template = with_labels(
-            pod_template,
-            {f"{_PREFIX}/jobset-name": job_set_name, f"{_PREFIX}/replicatedjob-name": replicated_job_name},
-        )
-        unmodeled_paths = (
-            *annotations.paths_in_use(_BY_NODE_SELECTOR),
-            *job_annotations.paths_in_use(_BY_NODE_SELECTOR),
-        )
+        pod_template = _with_claims(template_at(job["spec"]["template"], pods_per_job, job_name), resource)
+        labels = {f"{_PREFIX}/jobset-name": job_set_name, f"{_PREFIX}/replicatedjob-name": job_name}
+        pod_template = with_labels(pod_template, labels)
+        unmodeled = (*annotations.paths_in_use(_BY_NODE_SELECTOR), *job_annotations.paths_in_use(_BY_NODE_SELECTOR))
         if any(dependency["status"].text() == "Complete" for dependency in replicated_job["dependsOn"].entries()):
-            unmodeled_paths += replicated_job.paths_in_use("dependsOn")
-        pod_template = replace(pod_template, unmodeled=unmodeled_paths)
+            unmodeled += replicated_job.paths_in_use("dependsOn")
+        pod_template = replace(pod_template, unmodeled=unmodeled)
         topology_key = (job_annotations[_EXCLUSIVE] or annotations[_EXCLUSIVE]).text()
         if not topology_key or not replicated_job["replicas"].count():
             yield replace(pod_template, replicas=pods_per_job * replicated_job["replicas"].count())
             continue
         for index in range(replicated_job["replicas"].group_count()):
-            job_key = f"{resource['metadata']['namespace'].text()}/{job_set_name}-{replicated_job_name}-{index}"
-            job_template = replace(pod_template, name=f"{replicated_job_name}-{index}")
+            job_key = f"{resource['metadata']['namespace'].text()}/{job_set_name}-{job_name}-{index}"
+            job_template = replace(pod_template, name=f"{job_name}-{index}")
             yield with_exclusive_placement(
                 job_template, f"{_PREFIX}/job-key", job_key, topology_key, namespaceSelector={}
             )
@@ -58,15 +53,12 @@ def _with_claims(pod_template: EmbeddedTemplate, resource: CustomField) -> Embed
     """Add the shared PVCs that a container mounts (upstream addVolumes)."""
     pod = CustomField(pod_template.data, pod_template.path)["spec"]
     containers = (*pod["containers"].entries(), *pod["initContainers"].entries())
-    mounted_volume_names = {
-        mount["name"].text() for container_field in containers for mount in container_field["volumeMounts"].entries()
-    }
+    mounted = {mount["name"].text() for container in containers for mount in container["volumeMounts"].entries()}
     for volume_claim_policy in resource["spec"]["volumeClaimPolicies"].entries():
         for template in volume_claim_policy["templates"].entries():
-            if (volume := template["metadata"]["name"].text()) in mounted_volume_names:
+            if (volume := template["metadata"]["name"].text()) in mounted:
                 claim = f"{volume}-{resource_name(resource)}"
                 pod_template = with_spec(pod_template, volumes=[claim_volume(volume, claim)])
-                pod_template = replace(
-                    pod_template, claims={**pod_template.claims, claim: template["spec"].claim_spec()}
-                )
+                claims = {**pod_template.claims, claim: template["spec"].claim_spec()}
+                pod_template = replace(pod_template, claims=claims)
     return pod_template

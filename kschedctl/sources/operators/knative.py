@@ -33,36 +33,27 @@ def revision(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     replicas = max(annotated_scale("min", 0), annotated_scale("initial", 1))
     pod_template = template_at(template, min(replicas, annotated_scale("max", 0) or replicas))
     spec = {key: value for key, value in template["spec"].mapping().items() if key not in _REVISION_FIELDS}
-    for key, container_name_prefix in (("containers", "user-container"), ("initContainers", "init-container")):
-        container_fields = template["spec"][key].entries()
+    for key, base_name in (("containers", "user-container"), ("initContainers", "init-container")):
+        containers = template["spec"][key].entries()
         spec[key] = [
-            _defaulted_container(
-                container_field, f"{container_name_prefix}-{i}" if len(container_fields) > 1 else container_name_prefix
-            )
-            for i, container_field in enumerate(container_fields)
+            _defaulted_container(container, f"{base_name}-{i}" if len(containers) > 1 else base_name)
+            for i, container in enumerate(containers)
         ]
-    sidecar_annotation_keys = [
-        key for key in annotations.mapping() if str(key).startswith("queue.sidecar.serving.knative.dev/")
-    ]
+    sidecar_keys = [key for key in annotations.mapping() if str(key).startswith("queue.sidecar.serving.knative.dev/")]
     pod_template = replace(
         pod_template,
         data={**pod_template.data, "spec": spec},
-        unmodeled=annotations.paths_in_use(*sidecar_annotation_keys),
+        unmodeled=annotations.paths_in_use(*sidecar_keys),
         elastic=annotated_scale("max", 0) != pod_template.replicas,
     )
-    labels = {
-        f"serving.knative.dev/{kind.lower()}": resource_name(resource)
-        for kind in ("Configuration", resource["kind"].text())
-    }
+    kinds = ("Configuration", resource["kind"].text())
+    labels = {f"serving.knative.dev/{kind.lower()}": resource_name(resource) for kind in kinds}
     yield with_spec(with_labels(pod_template, labels), containers=[_QUEUE_PROXY])
 
 
 def _defaulted_container(container_field: CustomField, name: str) -> dict[str, Any]:
     """Name a container and its port. Drop its probes, which are valid only after Knative rewrites them."""
-    non_probe_fields = {
-        field_name: field_value
-        for field_name, field_value in container_field.mapping().items()
-        if field_name not in ("readinessProbe", "livenessProbe", "startupProbe")
-    }
+    probes = ("readinessProbe", "livenessProbe", "startupProbe")
+    non_probe_fields = {key: value for key, value in container_field.mapping().items() if key not in probes}
     ports = [{"containerPort": _DEFAULT_PORT} | port for port in container_field["ports"].mappings()]
     return non_probe_fields | {"name": container_field["name"].text(name), "ports": ports}

@@ -34,11 +34,9 @@ def leader_worker_set(resource: CustomField) -> Iterator[EmbeddedTemplate]:
 
     def in_group(pod_template: EmbeddedTemplate, group_index: int) -> EmbeddedTemplate:
         pod_template = with_labels(pod_template, {f"{_PREFIX}/group-index": str(group_index)})
-        return (
-            with_exclusive_placement(pod_template, f"{_PREFIX}/group-key", f"{name}-{group_index}", topology_key)
-            if topology_key
-            else pod_template
-        )
+        if not topology_key:
+            return pod_template
+        return with_exclusive_placement(pod_template, f"{_PREFIX}/group-key", f"{name}-{group_index}", topology_key)
 
     leaders_template = replace(
         stateful_set(group_template["leaderTemplate"] or group_template["workerTemplate"], group_count, name, 0),
@@ -48,18 +46,12 @@ def leader_worker_set(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     leaders_template = with_labels(leaders_template, {f"{_PREFIX}/worker-index": "0"})
     if topology_key and group_count:
         # Each leader has its own affinity, so its name and the names of its PVCs are not the real ones.
-        leaders_template = replace(
-            leaders_template,
-            unmodeled_update=leaders_template.unmodeled_update + group_template.paths_in_use("volumeClaimTemplates"),
-        )
-        yield from (
-            in_group(replace(leaders_template, replicas=1, full_name=f"{name}-leader-{i}"), i)
-            for i in range(group_count)
-        )
+        unmodeled = leaders_template.unmodeled_update + group_template.paths_in_use("volumeClaimTemplates")
+        leader_template = replace(leaders_template, replicas=1, unmodeled_update=unmodeled)
+        for i in range(group_count):
+            yield in_group(replace(leader_template, full_name=f"{name}-leader-{i}"), i)
     else:
         yield leaders_template
     if (workers_per_group := group_template["size"].count() - 1) > 0:
-        yield from (
-            in_group(stateful_set(group_template["workerTemplate"], workers_per_group, f"{name}-{i}", 1), i)
-            for i in range(group_count)
-        )
+        for i in range(group_count):
+            yield in_group(stateful_set(group_template["workerTemplate"], workers_per_group, f"{name}-{i}", 1), i)

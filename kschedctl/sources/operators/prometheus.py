@@ -47,8 +47,7 @@ def _stateful_set(resource: CustomField, containers: list[dict[str, Any]], label
         "containers": _merge_containers([*containers, container("config-reloader", _RELOADER)], spec["containers"]),
         "initContainers": _merge_containers([container("init-config-reloader", _RELOADER)], spec["initContainers"]),
         "topologySpreadConstraints": [
-            _spread_constraint(spread_constraint, labels)
-            for spread_constraint in spec["topologySpreadConstraints"].entries()
+            _spread_constraint(each, labels) for each in spec["topologySpreadConstraints"].entries()
         ],
     }
     pod_template = EmbeddedTemplate(
@@ -75,16 +74,11 @@ def _stateful_set(resource: CustomField, containers: list[dict[str, Any]], label
 
 def _merge_containers(generated_containers: list[dict[str, Any]], patches: CustomField) -> list[dict[str, Any]]:
     """Merge containers by name. Mounts and probes are left out, as they refer to generated volumes and ports."""
-    containers_by_name = {
-        generated_container["name"]: generated_container for generated_container in generated_containers
-    }
+    containers_by_name = {generated["name"]: generated for generated in generated_containers}
     for patch in patches.entries():
-        patched_fields = patch.pick("name", "image", "ports", "restartPolicy") | {
-            "resources": patch["resources"].resources()
-        }
-        containers_by_name[patch["name"].text()] = deep_merge(
-            CustomField(containers_by_name.get(patch["name"].text()), patch.path), patched_fields
-        )
+        fields = patch.pick("name", "image", "ports", "restartPolicy") | {"resources": patch["resources"].resources()}
+        name = patch["name"].text()
+        containers_by_name[name] = deep_merge(CustomField(containers_by_name.get(name), patch.path), fields)
     return list(containers_by_name.values())
 
 

@@ -49,26 +49,19 @@ def _cluster_templates(
     resource: CustomField, spec: CustomField, sidecars: Sequence[Mapping[str, Any]] = ()
 ) -> Iterator[EmbeddedTemplate]:
     def labels(node_type: str, group: str) -> dict[str, str]:
-        ray_label_values = {
-            "is-ray-node": "yes",
-            "cluster": resource_name(resource),
-            "node-type": node_type,
-            "group": group,
-        }
-        return {f"ray.io/{key}": value for key, value in ray_label_values.items()}
+        values = {"is-ray-node": "yes", "cluster": resource_name(resource), "node-type": node_type, "group": group}
+        return {f"ray.io/{key}": value for key, value in values.items()}
 
     if is_autoscaled := spec["enableInTreeAutoscaling"].flag():
         resources = spec["autoscalerOptions"]["resources"]
         sidecars = [*sidecars, container("autoscaler", resources.resources() if resources else _AUTOSCALER)]
     head_template = with_spec(template_at(spec["headGroupSpec"]["template"], 1, "head"), containers=list(sidecars))
-    unmodeled_paths = (
+    unmodeled = (
         *spec.paths_in_use("historyServerOptions"),
         *spec["gcsFaultToleranceOptions"].paths_in_use("storage"),
         *resource["metadata"]["labels"].paths_in_use("ray.io/scheduler-name", "ray.io/gang-scheduling-enabled"),
     )
-    yield replace(
-        with_labels(head_template, labels("head", "headgroup")), unmodeled=unmodeled_paths, elastic=is_autoscaled
-    )
+    yield replace(with_labels(head_template, labels("head", "headgroup")), unmodeled=unmodeled, elastic=is_autoscaled)
     for index, group in enumerate(spec["workerGroupSpecs"].entries()):
         group_name = group["groupName"].text(str(index))
         worker_template = template_at(group["template"], _desired_replicas(group), f"{group_name}-worker")

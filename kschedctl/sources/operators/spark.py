@@ -40,22 +40,17 @@ class SparkPods(Struct, frozen=True):
         for path_segment in self.spec:
             spec = spec[str(path_segment)]
         spark_conf = spec["sparkConf"]
-        unmodeled_conf_keys = [
-            key for key in spark_conf.mapping() if any(fragment in str(key) for fragment in _UNMODELED_CONF)
-        ]
+        unmodeled_keys = [key for key in spark_conf.mapping() if any(part in str(key) for part in _UNMODELED_CONF)]
         for spark_role, replica_count in (("driver", 1), ("executor", _initial_executor_number(spec))):
             pod_template = with_labels(
                 _role_pod_template(spec, spark_role, replica_count),
                 {"sparkoperator.k8s.io/app-name": resource_name(CustomField(raw_resource))},
             )
-            yield replace(
-                pod_template,
-                elastic=_is_dynamic(spec),
-                unmodeled=(
-                    *spark_conf.paths_in_use(*unmodeled_conf_keys),
-                    *spec.paths_in_use("batchScheduler", "sparkConfigMap"),
-                ),
+            unmodeled = (
+                *spark_conf.paths_in_use(*unmodeled_keys),
+                *spec.paths_in_use("batchScheduler", "sparkConfigMap"),
             )
+            yield replace(pod_template, elastic=_is_dynamic(spec), unmodeled=unmodeled)
 
 
 def _is_dynamic(spec: CustomField) -> bool:
@@ -82,10 +77,8 @@ def _role_pod_template(spec: CustomField, spark_role: str, replica_count: int) -
     role_spec, spark_conf = spec[spark_role], spec["sparkConf"]
     base_template = role_spec["template"]
     first_container, *other_containers = base_template["spec"]["containers"].entries() or [CustomField(None)]
-    main_container = {
-        "name": "spark",
-        "image": (role_spec["image"] or spec["image"]).text("spark"),
-    } | first_container.mapping()
+    image = (role_spec["image"] or spec["image"]).text("spark")
+    main_container = {"name": "spark", "image": image} | first_container.mapping()
     main_container["resources"] = deep_merge(first_container["resources"], _role_resources(spec, spark_role))
     pod = base_template["spec"].mapping() | role_spec.pick("affinity", "hostNetwork", "priorityClassName")
     pod["containers"] = [main_container, *(other_container.mapping() for other_container in other_containers)]
@@ -107,18 +100,14 @@ def _role_pod_template(spec: CustomField, spark_role: str, replica_count: int) -
         *role_spec["sidecars"].entries(),
         *role_spec["initContainers"].entries(),
     )
-    mounted_volume_names = {
-        mount["name"].text() for volume_user in volume_users for mount in volume_user["volumeMounts"].entries()
-    }
+    mounted = {mount["name"].text() for user in volume_users for mount in user["volumeMounts"].entries()}
     scheduler = role_spec["schedulerName"] or spark_conf[f"spark.kubernetes.{spark_role}.scheduler.name"]
     return with_spec(
         with_labels(pod_template, {"spark-role": spark_role}),
         containers=role_spec["sidecars"].mappings(),
         initContainers=role_spec["initContainers"].mappings(),
         tolerations=role_spec["tolerations"].mappings(),
-        volumes=[
-            volume.mapping() for volume in spec["volumes"].entries() if volume["name"].text() in mounted_volume_names
-        ],
+        volumes=[volume.mapping() for volume in spec["volumes"].entries() if volume["name"].text() in mounted],
         schedulerName=(scheduler or spark_conf["spark.kubernetes.scheduler.name"]).text(),
         nodeSelector=_conf_with_prefix(spark_conf, "node.selector")
         | spec["nodeSelector"].mapping()

@@ -30,11 +30,9 @@ def deep_merge(base_field: CustomField, added_fields: Any) -> Any:
     """Merge mappings by key and append lists. Any other value replaces the old one."""
     if isinstance(added_fields, Mapping):
         return base_field.mapping() | {key: deep_merge(base_field[key], value) for key, value in added_fields.items()}
-    return (
-        [*(list_element.value for list_element in base_field.entries()), *added_fields]
-        if isinstance(added_fields, list)
-        else added_fields
-    )
+    if isinstance(added_fields, list):
+        return [*(element.value for element in base_field.entries()), *added_fields]
+    return added_fields
 
 
 def with_labels(pod_template: EmbeddedTemplate, labels: Mapping[str, str]) -> EmbeddedTemplate:
@@ -49,11 +47,8 @@ def with_spec(pod_template: EmbeddedTemplate, **added_fields: Any) -> EmbeddedTe
     """Add to the pod spec. The result differs from the manifest, so suggested fixes do not patch it."""
     if not (added_fields := {name: value for name, value in added_fields.items() if value}):
         return pod_template
-    return replace(
-        pod_template,
-        data=deep_merge(CustomField(pod_template.data, pod_template.path), {"spec": added_fields}),
-        is_synthesized=True,
-    )
+    data = deep_merge(CustomField(pod_template.data, pod_template.path), {"spec": added_fields})
+    return replace(pod_template, data=data, is_synthesized=True)
 
 
 def container(name: str, resources: Mapping[str, Any], image: str = "") -> dict[str, Any]:
@@ -76,9 +71,8 @@ def with_exclusive_placement(
 
     def required_terms(*expressions: Mapping[str, Any]) -> dict[str, Any]:
         selector = {"matchExpressions": [{"key": label, **expression} for expression in expressions]}
-        return {
-            REQUIRED_AFFINITY_FIELD: [{"labelSelector": selector, "topologyKey": topology_key, **extra_term_fields}]
-        }
+        term = {"labelSelector": selector, "topologyKey": topology_key, **extra_term_fields}
+        return {REQUIRED_AFFINITY_FIELD: [term]}
 
     affinity = {
         "podAffinity": required_terms({"operator": "In", "values": [group_hash]}),

@@ -58,14 +58,13 @@ def compared_literals(expression: str) -> Iterator[str]:
 
 def replace_literals(expression: str, replace_literal: Callable[[str], str]) -> str:
     """Replace the compared literals in an expression and remove its comments."""
-    token_matches = [token_match for token_match in _TOKEN.finditer(expression) if token_match.lastgroup != "comment"]
+    tokens = [token for token in _TOKEN.finditer(expression) if token.lastgroup != "comment"]
     literal_offsets = {offset for offset, _ in _find_literals(expression)}
-    return "".join(
-        token_match.group()
-        if token_match.start() not in literal_offsets
-        else f"{token_match.group()[0]}{replace_literal(token_match.group()[1:-1])}{token_match.group()[0]}"
-        for token_match in token_matches
-    )
+
+    def replace_quoted(text: str) -> str:
+        return f"{text[0]}{replace_literal(text[1:-1])}{text[0]}"
+
+    return "".join(replace_quoted(token[0]) if token.start() in literal_offsets else token[0] for token in tokens)
 
 
 def _significant_tokens(expression: str) -> list[re.Match[str]]:

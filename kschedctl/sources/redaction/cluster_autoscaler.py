@@ -36,16 +36,9 @@ def with_resolved_groups(objects: Sequence[TopLevel]) -> Sequence[TopLevel]:
 
 def redact_command(command: AutoscalerCommand, redaction_scope: RedactionScope) -> AutoscalerCommand:
     """Replace the names in flags. Numbers, and the keys of labels and taints, are kept."""
-    known_flags = [
-        (flag_name, flag_value) for flag_name, flag_value in split_flags(command.flags) if flag_name in FLAG_FIELDS
-    ]
-    return replace(
-        command,
-        flags=tuple(
-            f"--{flag_name}={_redact_flag_value(flag_name, flag_value, redaction_scope)}"
-            for flag_name, flag_value in known_flags
-        ),
-    )
+    known_flags = [(name, value) for name, value in split_flags(command.flags) if name in FLAG_FIELDS]
+    flags = tuple(f"--{name}={_redact_flag_value(name, value, redaction_scope)}" for name, value in known_flags)
+    return replace(command, flags=flags)
 
 
 def _redact_flag_value(flag_name: str, flag_value: str, redaction_scope: RedactionScope) -> str:

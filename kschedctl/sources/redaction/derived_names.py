@@ -54,39 +54,29 @@ def ordered_tokens(
 def _assign_replacements(
     original_names: Sequence[str], derivations: Mapping[str, DerivedName], first_number: int, digit_count: int
 ) -> dict[str, str]:
-    replacement_by_name: dict[str, str] = {}
+    replacements: dict[str, str] = {}
     derived_claims = []
     # The root owner of the last derived name, and that name's replacement.
     root_owner_name = last_derived_token = ""
     for number, name in enumerate(original_names, start=first_number):
-        derived_name = derivations.get(name)
-        if derived_name is None or not (derived_name.is_claim or derived_name.base_name in replacement_by_name):
+        derived = derivations.get(name)
+        if derived is None or not (derived.is_claim or derived.base_name in replacements):
             sorts_under_owner = last_derived_token and name.startswith(f"{root_owner_name}-")
-            replacement_by_name[name] = (
-                f"{last_derived_token}-x{number:0{digit_count}d}"
-                if sorts_under_owner
-                else f"p{number:0{digit_count}d}"
-            )
-        elif derived_name.is_claim:
-            derived_claims.append((name, derived_name))
+            prefix = f"{last_derived_token}-x" if sorts_under_owner else "p"
+            replacements[name] = f"{prefix}{number:0{digit_count}d}"
+        elif derived.is_claim:
+            derived_claims.append((name, derived))
         else:
-            root_owner_name = root_owner_name if derived_name.base_name in derivations else derived_name.base_name
-            replacement_by_name[name] = last_derived_token = (
-                f"{replacement_by_name[derived_name.base_name]}{derived_name.suffix}"
-            )
-    for name, derived_name in sorted(derived_claims, key=lambda entry: len(entry[0])):  # shorter inner names first
-        replacement_by_name[name] = (
-            f"{derived_name.prefix}{replacement_by_name[derived_name.base_name]}{derived_name.suffix}"
-        )
-    return replacement_by_name
+            root_owner_name = root_owner_name if derived.base_name in derivations else derived.base_name
+            replacements[name] = last_derived_token = f"{replacements[derived.base_name]}{derived.suffix}"
+    for name, derived in sorted(derived_claims, key=lambda entry: len(entry[0])):  # shorter inner names first
+        replacements[name] = f"{derived.prefix}{replacements[derived.base_name]}{derived.suffix}"
+    return replacements
 
 
 def _preserves_order(
     original_names: Sequence[str], derivations: Mapping[str, DerivedName], replacement_by_name: Mapping[str, str]
 ) -> bool:
-    tokens_in_name_order = [
-        replacement_by_name[original_name]
-        for original_name in original_names
-        if original_name not in derivations or not derivations[original_name].is_claim
-    ]
-    return tokens_in_name_order == sorted(tokens_in_name_order)
+    names = (name for name in original_names if name not in derivations or not derivations[name].is_claim)
+    tokens = [replacement_by_name[name] for name in names]
+    return tokens == sorted(tokens)

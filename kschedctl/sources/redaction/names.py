@@ -163,9 +163,7 @@ class NameReplacer:
         self._namespaced_replacements = self._number_namespaced_names(collected_names)
         node_replacements = self._cluster_scoped.get(NameCategory.NODE, {})
         zone_segments = {
-            zone_segment
-            for zone in collected_names.zones - node_replacements.keys()
-            for zone_segment in zone.split("-")
+            segment for zone in collected_names.zones - node_replacements.keys() for segment in zone.split("-")
         }
         # Rank zones and other label values together, since topology domains are processed in name order.
         self._segment_replacements = self._number_in_order(
@@ -231,16 +229,13 @@ class NameReplacer:
 
     def volume_handle(self, handle: str) -> str:
         """Replace a volume handle, keeping cloud keywords and mapping zones as in node labels."""
-        handle_segments = handle.split(_LIST_SEPARATOR)
+        segments = handle.split(_LIST_SEPARATOR)
         replaced_parts = []
-        for previous_segment, handle_segment in zip(["", *handle_segments], handle_segments, strict=False):
-            name = _strip_volume_prefix(handle_segment)
-            redacted_segment = (
-                self._redact_zone(name)
-                if previous_segment in _HANDLE_ZONE_KEYWORDS
-                else self._text_replacements.get(name, name)
-            )
-            replaced_parts.append(f"{handle_segment[: len(handle_segment) - len(name)]}{redacted_segment}")
+        for previous, segment in zip(["", *segments], segments, strict=False):
+            name = _strip_volume_prefix(segment)
+            is_zone = previous in _HANDLE_ZONE_KEYWORDS
+            redacted = self._redact_zone(name) if is_zone else self._text_replacements.get(name, name)
+            replaced_parts.append(f"{segment[: len(segment) - len(name)]}{redacted}")
         return _LIST_SEPARATOR.join(replaced_parts)
 
     def address(self, address: str) -> str:
@@ -287,14 +282,9 @@ class NameReplacer:
         """Return replacements that preserve the namespaces' sort order, including relative to unredacted ones."""
         namespaces_by_prefix: dict[str, list[str]] = defaultdict(list)
         for name in namespaces - {*_PREFIX_AFTER_NAMESPACE, ""}:
-            preceding_built_ins = [
-                built_in_namespace
-                for built_in_namespace in _PREFIX_AFTER_NAMESPACE
-                if _list_key(built_in_namespace) < _list_key(name)
-            ]
-            namespaces_by_prefix[
-                _PREFIX_AFTER_NAMESPACE[preceding_built_ins[-1]] if preceding_built_ins else _FIRST_NAMESPACE_PREFIX
-            ].append(name)
+            preceding = [built_in for built_in in _PREFIX_AFTER_NAMESPACE if _list_key(built_in) < _list_key(name)]
+            prefix = _PREFIX_AFTER_NAMESPACE[preceding[-1]] if preceding else _FIRST_NAMESPACE_PREFIX
+            namespaces_by_prefix[prefix].append(name)
         replacements: dict[str, str] = {}
         for prefix, original_names in namespaces_by_prefix.items():
             replacements |= self._number_in_order(prefix, original_names, _LIST_SEPARATOR)

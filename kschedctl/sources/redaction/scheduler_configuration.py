@@ -25,25 +25,20 @@ def redact_aks_scheduler(
     return replace(spec, raw_config=json.dumps(redacted_configuration, default=str) if redacted_configuration else "")
 
 
-def _redact_configuration(config_value: Any, field: str, redaction_scope: RedactionScope) -> Any:
+def _redact_configuration(config_value: Any, field: str, scope: RedactionScope) -> Any:
     """Replace the strings in a scheduler configuration, except plugin names, resource names, keys and enums."""
     match config_value:
         case {"key": str(key), "operator": str(operator), "values": list(values)}:
             redacted_values = [
-                node_name(requirement_value, redaction_scope)
-                if field == "matchFields"
-                else label_value(key, requirement_value, redaction_scope)
-                for requirement_value in map(str, values)
+                node_name(value, scope) if field == "matchFields" else label_value(key, value, scope)
+                for value in map(str, values)
             ]
             return {"key": key, "operator": operator, "values": redacted_values}
         case dict():
-            return {
-                key: _redact_configuration(nested_value, key, redaction_scope)
-                for key, nested_value in config_value.items()
-            }
+            return {key: _redact_configuration(nested, key, scope) for key, nested in config_value.items()}
         case list():
-            return [_redact_configuration(nested_value, field, redaction_scope) for nested_value in config_value]
+            return [_redact_configuration(nested, field, scope) for nested in config_value]
         case str() if field not in _KEPT_CONFIGURATION_FIELDS:
-            return scheduler_name(config_value, redaction_scope)
+            return scheduler_name(config_value, scope)
         case _:
             return config_value

@@ -195,7 +195,7 @@ class CapacityCounter:
         simulator = Simulator.start(api_state, self._base_session, self._options, pending=request.place_pending)
         session = simulator.session
         ignored_pending = (
-            0 if request.place_pending else sum(not record.pod.is_terminating for record in session.pending())
+            0 if request.place_pending else sum(not each.pod.is_terminating for each in session.pending())
         )
         simulator.settle()
         if on_settled is not None:
@@ -220,13 +220,11 @@ class CapacityCounter:
         growth = ClusterGrowth(api_state, session, supplies, request.headroom, request.target_sets)
         set_limit = request.max_sets if request.past_room or can_autoscale else _max_sets(session, request)
         required_sets = request.target_sets or 1
-        exceeded_quotas = session.quotas.exceeded_limits(
-            [
-                (supply.template_pod or supply.records[0].pod, supply.pods_per_set * required_sets)
-                for supply in supplies
-            ],
-            counts_objects=False,  # one pod stands for all its copies, but has only its own PVCs
-        )
+        required_pods = [
+            (each.template_pod or each.records[0].pod, each.pods_per_set * required_sets) for each in supplies
+        ]
+        # One pod stands for all its copies, but has only its own PVCs.
+        exceeded_quotas = session.quotas.exceeded_limits(required_pods, counts_objects=False)
         fill_result = fill_cluster(session, supplies, set_limit, inspector, growth.grow if can_autoscale else None)
         if can_autoscale and fill_result.blocking_supply is None:
             set_limit = fill_result.sets

@@ -48,24 +48,19 @@ def parse_fail_domain(argument_text: str, change_context: ChangeContext) -> list
 def parse_add_node(argument_text: str, change_context: ChangeContext) -> list[Change]:
     """Parse `FILE[=N]` or `like=NODE[=N]`. NODE may be a label selector."""
     if argument_text.startswith(_LIKE_PREFIX):
-        node_or_file_name, node_count = _split_name_and_count(argument_text.removeprefix(_LIKE_PREFIX))
-        if not node_or_file_name:
+        name, count = _split_name_and_count(argument_text.removeprefix(_LIKE_PREFIX))
+        if not name:
             raise MalformedChangeError("missing node name")
-        return [AddNode(node_count, like=node_or_file_name)]
-    node_or_file_name, node_count = (
-        (argument_text, 1)
-        if os.path.exists(change_context.resolve_path(argument_text))
-        else _split_name_and_count(argument_text)
-    )
-    template_path = change_context.resolve_path(node_or_file_name)
+        return [AddNode(count, like=name)]
+    is_path = os.path.exists(change_context.resolve_path(argument_text))
+    name, count = (argument_text, 1) if is_path else _split_name_and_count(argument_text)
+    template_path = change_context.resolve_path(name)
     if template_path != "-" and not os.path.exists(template_path):
-        raise MalformedChangeError(
-            f"file {template_path} not found; to copy an existing node, use like={node_or_file_name}"
-        )
+        raise MalformedChangeError(f"file {template_path} not found; to copy an existing node, use like={name}")
     node_templates = load_nodes_with_drivers(template_path)
     if not node_templates:
         raise MalformedChangeError(f"{template_path} contains no Node")
-    return [AddNode(node_count, template=node, csi_node=csi_node) for node, csi_node in node_templates]
+    return [AddNode(count, template=node, csi_node=csi_node) for node, csi_node in node_templates]
 
 
 def _split_name_and_count(argument_text: str) -> tuple[str, int]:

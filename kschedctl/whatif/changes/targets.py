@@ -86,17 +86,10 @@ def find_exact_object(world: Store, reference: ResolvedReference) -> TopLevel:
     kind = find_kind(reference.kind)
     if kind is None:
         known_kinds = sorted({known_kind.kind for known_kind in KINDS})
-        in_namespace = sorted(
-            str(ResolvedReference.of(api_object))
-            for api_object in world.objects
-            if (api_object.namespace, api_object.name) == (reference.kind, reference.name)
-        )
-        raise UsageError(
-            f"{reference.kind!r} is not a supported resource type",
-            hint=f"Add the kind: {' or '.join(in_namespace)}."
-            if in_namespace
-            else did_you_mean(reference.kind, known_kinds),
-        )
+        namesakes = (obj for obj in world.objects if (obj.namespace, obj.name) == (reference.kind, reference.name))
+        choices = " or ".join(sorted(str(ResolvedReference.of(obj)) for obj in namesakes))
+        kind_hint = f"Add the kind: {choices}." if choices else did_you_mean(reference.kind, known_kinds)
+        raise UsageError(f"{reference.kind!r} is not a supported resource type", hint=kind_hint)
     api_object = world.find(kind.type, reference.name, reference.namespace if kind.namespaced else "")
     if api_object is None:
         namespace_suffix = f" in namespace {reference.namespace}" if kind.namespaced else ""

@@ -146,8 +146,7 @@ class Utilization(Struct, frozen=True):
         requested, allocatable = self.requested.tolist(), self.allocatable.tolist()
         return {
             node.name: {
-                name: ResourceUsage(requested[row][resource_index], allocatable[row][resource_index])
-                for resource_index, name in enumerate(self.resources)
+                name: ResourceUsage(requested[row][i], allocatable[row][i]) for i, name in enumerate(self.resources)
             }
             for row, node in enumerate(self.nodes)
         }

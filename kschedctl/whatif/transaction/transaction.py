@@ -122,18 +122,14 @@ class Transaction:
         """Run the controllers and the scheduler as `simulate` does, and return the result for each pending pod."""
         self._check_open()
         simulator = self._simulator
-        nodes_before = {tracked_pod: tracked_pod.node for tracked_pod in simulator.tasks if tracked_pod.placed}
+        nodes_before = {task: task.node for task in simulator.tasks if task.placed}
         simulator.settle()
         simulator.explain()
-        placement_results = [
-            _placement_result(tracked_pod)
-            for tracked_pod in simulator.tasks
-            if nodes_before.get(tracked_pod, "") != tracked_pod.node
-        ]
-        with simulator.fork() as queueless_simulator:  # `place` must not compete with a scheduling queue
-            queueless_simulator.informer.sync()
-            queueless_simulator.keep()
-        return placement_results
+        results = [_placement_result(task) for task in simulator.tasks if nodes_before.get(task, "") != task.node]
+        with simulator.fork() as fork:  # `place` must not compete with a scheduling queue
+            fork.informer.sync()
+            fork.keep()
+        return results
 
     # Pods
 
@@ -300,12 +296,11 @@ class Transaction:
 
     def set_allocatable(self, name: str, amounts: Mapping[str, str]) -> None:
         """Override some of a node's allocatable resources, for example with `{"cpu": "16"}`."""
-        self.change_node(
-            name,
-            lambda node: replace(
-                node, status=replace(node.status, allocatable={**node.status.allocatable, **amounts})
-            ),
-        )
+
+        def override(node: Node) -> Node:
+            return replace(node, status=replace(node.status, allocatable={**node.status.allocatable, **amounts}))
+
+        self.change_node(name, override)
 
     def add_node(self, node: Node) -> None:
         """Add a node after the others, and schedule its DaemonSet pods.

@@ -70,11 +70,9 @@ class ClusterAutoscalerRules:
         self._autoscaler = discover_autoscaler(api_state)
         self.flags, self._version_facts = self._autoscaler.flags, self._autoscaler.version_rules
         self._nodes_by_group = self._autoscaler.membership.nodes_by_group(api_state.all(Node))
-        self._group_by_node = {
-            node.name: node_group for node_group, nodes in self._nodes_by_group.items() for node in nodes
-        }
+        self._group_by_node = {node.name: group for group, nodes in self._nodes_by_group.items() for node in nodes}
         self._minimum_cluster_limits = [
-            cluster_limit for cluster_limit in cluster_limits(self.flags, api_state.all(Node)) if cluster_limit.minimum
+            limit for limit in cluster_limits(self.flags, api_state.all(Node)) if limit.minimum
         ]
         self._loaded_controller_kinds = {name for name, kind in _CONTROLLERS.items() if api_state.original.all(kind)}
         self._pending_pod_ids: set[int] = set()
@@ -345,12 +343,8 @@ class ClusterAutoscalerRules:
     def _system_pod_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
         timeout = self.flags.blocking_system_pod_distruption_timeout
         condition = f"until it is {timeout} old" if self._version_facts.system_pods_time_out else ""
-        creation_time = parse_start_time(pod.metadata.creation_timestamp)
-        if (
-            not condition
-            or creation_time == NO_START_TIME
-            or self._snapshot_time <= creation_time + parse_duration(timeout)
-        ):
+        created = parse_start_time(pod.metadata.creation_timestamp)
+        if not condition or created == NO_START_TIME or self._snapshot_time <= created + parse_duration(timeout):
             yield ScaleDownBlocker(BlockerCode.SYSTEM_POD, field="--skip-nodes-with-system-pods", condition=condition)
 
     @cached_property

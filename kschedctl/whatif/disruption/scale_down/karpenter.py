@@ -191,8 +191,5 @@ def _is_disrupted(node: Node) -> bool:
     return (
         node.metadata.deletion_timestamp is not None
         or any(taint.key in (DISRUPTED_TAINT.key, NOT_READY_TAINT, UNREACHABLE_TAINT) for taint in node.spec.taints)
-        or any(
-            node_condition.type == "Ready" and node_condition.status != "True"
-            for node_condition in node.status.conditions
-        )
+        or any(condition.type == "Ready" and condition.status != "True" for condition in node.status.conditions)
     )

@@ -39,13 +39,11 @@ class ScaleDownRules:
 
     def __init__(self, api_state: ApiState) -> None:
         assert api_state.session is not None
-        self._api_state, self._pdbs, cluster = (api_state, DisruptionBudgets(api_state), api_state.session.cluster)
+        self._api_state, self._pdbs = api_state, DisruptionBudgets(api_state)
+        cluster = api_state.session.cluster
         self._karpenter = KarpenterRules(api_state, self._pdbs, cluster.looked_at)
-        self._cluster_autoscaler = (
-            ClusterAutoscalerRules(api_state, self._pdbs, cluster)
-            if has_cluster_autoscaler(api_state.autoscaling)
-            else None
-        )
+        is_present = has_cluster_autoscaler(api_state.autoscaling)
+        self._cluster_autoscaler = ClusterAutoscalerRules(api_state, self._pdbs, cluster) if is_present else None
 
     def explain_each(self, nodes: Sequence[Node], max_simulations: int | None = None) -> list[NodeScaleDown]:
         """Check each node on its own.
@@ -63,6 +61,7 @@ class ScaleDownRules:
                     removal, simulation_count = rules.simulate_removal(node), simulation_count + 1
                 elif not blockers:
                     removal = Removal(assumptions=[NOT_SIMULATED])
+                pods = self._api_state.pods_on([node.name])
                 results.append(
                     NodeScaleDown(
                         node.name,
@@ -72,10 +71,7 @@ class ScaleDownRules:
                         [*rules.assumptions(node), *removal.assumptions],
                         removal.replacement,
                         rules.allowed_by(node),
-                        owners={
-                            pod.full_name: str(self._api_state.workload_of(pod))
-                            for pod in self._api_state.pods_on([node.name])
-                        },
+                        owners={pod.full_name: str(self._api_state.workload_of(pod)) for pod in pods},
                     )
                 )
             return self._with_joint_removal(results)
@@ -116,12 +112,9 @@ class ScaleDownRules:
         blockers += merge_blockers_by_reason(
             (pod, blocker) for pod in self._api_state.pods_on([node.name]) for blocker in self._drain_blockers(pod)
         )
-        if (autoscaler_rules := self._rules_for(node)) is not None:
-            blockers += [
-                blocker
-                for blocker in self._blockers(autoscaler_rules, node)
-                if blocker.code not in _ELIGIBILITY_CODES and not blocker.condition
-            ]
+        if (rules := self._rules_for(node)) is not None:
+            rule_blockers = self._blockers(rules, node)
+            blockers += [each for each in rule_blockers if each.code not in _ELIGIBILITY_CODES and not each.condition]
         return sorted(dict.fromkeys(blockers), key=lambda blocker: list(BlockerCode).index(blocker.code))
 
     def is_autoscaled(self, node: Node) -> bool:
