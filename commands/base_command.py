@@ -32,9 +32,7 @@ def context_namespace(options: Mapping[str, Any]) -> str | None:
 
     Files and scenarios give the same result on every machine, so the kubeconfig does not apply to them.
     """
-    has_connection_flags = any(
-        options.get(option_name) for option_name in ("kubeconfig", "kube_context", "as_user", "as_groups")
-    )
+    has_connection_flags = any(options.get(name) for name in ("kubeconfig", "kube_context", "as_user", "as_groups"))
     has_scenario = options.get("scenario") or options.get("scenario_files")
     if "cluster" not in options or has_scenario or (options["cluster"] and not has_connection_flags):
         return None
@@ -181,9 +179,7 @@ class KubectlStyleGroup(TyperGroup):
     def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
         """List the subcommands without truncating their summaries."""
         with formatter.section("Commands"):
-            formatter.write_dl(
-                [(command_name, self.command_summary(ctx, command_name)) for command_name in self.list_commands(ctx)]
-            )
+            formatter.write_dl([(name, self.command_summary(ctx, name)) for name in self.list_commands(ctx)])
 
     def command_summary(self, ctx: Context, command_name: str) -> str:
         """Return the first paragraph of a subcommand's help."""

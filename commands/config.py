@@ -10,7 +10,7 @@ import typer
 from msgspec import Struct
 
 from kschedctl.errors import ConfigurationError
-from kschedctl.scheduler.framework.versions import DEFAULT
+from kschedctl.scheduler.framework.versions import DEFAULT, parse_feature_gates
 from kschedctl.writers.formats import Format
 from kschedctl.writers.report_kinds import REPORT_KINDS
 
@@ -25,6 +25,7 @@ from .options import (
     KubernetesVersion,
     OutputOptions,
     Plugins,
+    SchedulerOptions,
     ViewOutputOptions,
     output_formats,
 )
@@ -147,7 +148,6 @@ def translate(
     Exit codes: 0 fully converted, 1 a setting has no equivalent, 2 the file could not be read.
     """
     from kschedctl.operations.translate_config import translation_of
-    from kschedctl.scheduler.framework.versions import parse_feature_gates
     from kschedctl.writers import configuration as write
 
     from .output import emit
@@ -169,7 +169,6 @@ def translate(
 
 def _load_configuration(file: str | None, options: ConfigurationOptions) -> SchedulerConfiguration:
     from .inputs import read_scheduler_config
-    from .options import SchedulerOptions
 
     scheduler_options = SchedulerOptions(
         scheduler_config=Path(file) if file else None,

@@ -73,9 +73,8 @@ def conformance(
 
     from .output import print_report
 
-    case_files = golden_files(
-        files or [str(BUNDLED_GOLDEN_DIR), str(BUNDLED_KARPENTER_CASES), str(BUNDLED_KUEUE_CASES)]
-    )
+    bundled_paths = [str(BUNDLED_GOLDEN_DIR), str(BUNDLED_KARPENTER_CASES), str(BUNDLED_KUEUE_CASES)]
+    case_files = golden_files(files or bundled_paths)
     if emit:
         _emit_results(case_files)
         return ExitCode.YES

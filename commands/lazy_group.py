@@ -43,10 +43,7 @@ class LazyGroup(KubectlStyleGroup):
 
     def shell_complete(self, ctx: Context, incomplete: str) -> list[CompletionItem]:
         """Complete command names without importing the commands."""
-        self.commands = {
-            command_name: TyperCommand(command_name, short_help=summary_line)
-            for command_name, summary_line in self.summaries.items()
-        }
+        self.commands = {name: TyperCommand(name, short_help=summary) for name, summary in self.summaries.items()}
         return super().shell_complete(ctx, incomplete)
 
     def command_summary(self, ctx: Context, command_name: str) -> str:

@@ -218,10 +218,8 @@ def mark_recursive(paths: Iterable[Path | str], *, recursive: bool) -> list[str]
     """Convert paths to strings, marking directories for recursive reading if requested."""
     from kschedctl.sources.content import RECURSIVE_SUFFIX
 
-    path_texts = [str(path) for path in paths]
     return [
-        path_text.rstrip("/") + RECURSIVE_SUFFIX if recursive and os.path.isdir(path_text) else path_text
-        for path_text in path_texts
+        path.rstrip("/") + RECURSIVE_SUFFIX if recursive and os.path.isdir(path) else path for path in map(str, paths)
     ]
 
 

@@ -115,12 +115,9 @@ class ReportedAnswers:
             print_stderr(text, "error" if verdict_exit_code is ExitCode.FAILED else "warning")
         if any(caveat.code == "kind-missing" for caveat in self._caveats) and unevaluated_messages:
             print_stderr("for a snapshot, `kschedctl snapshot rbac` prints the required permissions", "hint")
-        for text in dict.fromkeys(
-            reported_caveat.message
-            for reported_caveat in self._caveats
-            if options.quiet and reported_caveat.code == "other-version"
-        ):
-            print_stderr(text, "warning")
+        if options.quiet:
+            for text in dict.fromkeys(caveat.message for caveat in self._caveats if caveat.code == "other-version"):
+                print_stderr(text, "warning")
         open_caveats = [caveat for caveat in self._caveats if caveat.is_open]
         if not options.strict_caveats or not open_caveats or is_blocked:
             return verdict_exit_code

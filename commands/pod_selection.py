@@ -87,9 +87,7 @@ class SelectedPods(Struct, frozen=True):
     def evaluate(self, evaluate_pod: Callable[[PodEvaluationRequest], A]) -> Iterable[A]:
         """Evaluate the pods. Pending pods can number thousands, so they are evaluated lazily."""
         requests = [*self.requests, *self.resizes]
-        return (
-            _LazyResults(requests, evaluate_pod) if self.pending else [evaluate_pod(request) for request in requests]
-        )
+        return _LazyResults(requests, evaluate_pod) if self.pending else [evaluate_pod(each) for each in requests]
 
 
 class _LazyResults(Struct, Generic[A], frozen=True):
@@ -233,17 +231,15 @@ def _fallback_namespace(manifest_options: ManifestOptions) -> str:
 
 
 def _pod_requests(
-    loaded_cluster: Cluster,
+    cluster: Cluster,
     manifest_paths: Sequence[str],
     object_references: Sequence[str],
     namespace: str | None,
     stdin: BinaryIO,
     observer: Observer,
 ) -> list[PodEvaluationRequest]:
-    requests = requests_from_manifests(
-        loaded_cluster, manifest_paths, namespace=namespace, stdin=stdin, observer=observer
-    )
-    return requests + [request_for_reference(loaded_cluster, text, namespace) for text in object_references]
+    requests = requests_from_manifests(cluster, manifest_paths, namespace=namespace, stdin=stdin, observer=observer)
+    return requests + [request_for_reference(cluster, text, namespace) for text in object_references]
 
 
 def _split_pod_arguments(
@@ -266,13 +262,10 @@ def _select_by_label(cluster: Cluster, selector: str, manifest_options: Manifest
     namespace = None if manifest_options.all_namespaces else manifest_options.namespace
     label_selector = Selector(parse_selector(selector))
     session = cluster.session
-    not_started = [pod_record for pod_record in session.cluster.pods.records if is_not_started(pod_record.pod)]
-    for pod_records in (session.pending(), not_started, session.cluster.pods.records):
-        if pods := [
-            pod_record
-            for pod_record in pod_records
-            if namespace in (None, pod_record.namespace) and label_selector.matches(pod_record.pod.labels)
-        ]:
+    not_started = [record for record in session.cluster.pods.records if is_not_started(record.pod)]
+    for records in (session.pending(), not_started, session.cluster.pods.records):
+        in_namespace = (record for record in records if namespace in (None, record.namespace))
+        if pods := [record for record in in_namespace if label_selector.matches(record.pod.labels)]:
             return pods
     if namespace is None:
         raise UsageError(f"no pods match {selector!r}")
@@ -282,10 +275,9 @@ def _select_by_label(cluster: Cluster, selector: str, manifest_options: Manifest
 def _selection_for_pods(cluster: Cluster, pods: Sequence[PodRecord]) -> SelectedPods:
     """Explain equivalent pending pods once, and running pods one by one."""
     is_pending = not pods[0].pod.node_name
-    equivalent_pod_groups = group_equivalent_pods(cluster.session, pods) if is_pending else [[pod] for pod in pods]
+    groups = group_equivalent_pods(cluster.session, pods) if is_pending else [[pod] for pod in pods]
     requests = [
-        PodEvaluationRequest(cluster, first_pod, cluster.place, equivalent_pods=equivalent_pods)
-        for first_pod, *equivalent_pods in equivalent_pod_groups
+        PodEvaluationRequest(cluster, first, cluster.place, equivalent_pods=others) for first, *others in groups
     ]
     return SelectedPods(requests, pending=is_pending)
 
@@ -332,9 +324,8 @@ def print_pod_results(
         blocks = [FactList.from_pairs(caveat_facts(selection.caveats))] if selection.caveats else []
         leading_documents = [ReportDocument(title, lead_lines=hints, blocks=blocks)]
     elif stuck is not None and stuck.has_several_causes:
-        if report.output in (Format.WIDE, Format.MARKDOWN, Format.HTML) or (
-            has_details and report.output is Format.TABLE
-        ):
+        is_full_format = report.output in (Format.WIDE, Format.MARKDOWN, Format.HTML)
+        if is_full_format or (has_details and report.output is Format.TABLE):
             leading_documents = [stuck.overview_document(headline, has_details=True)]
         elif not is_default:
             overview_of(selection.requests)  # raises any error before output starts
@@ -367,7 +358,6 @@ def print_pod_results(
             names = format_names([f"{each.namespace}/{each.kind}/{each.name}" for each in held])
             text = f"Kueue holds {len(held)} workloads for the same cause: {names}"
             reports, leading_documents = reports[:1], [ReportDocument(Headline(Tone.NO, text))]
-    emit_chunks(
-        one_screen(write_report, reports, display, shorten, leading_documents, is_long=not shows_reports), report
-    )
+    chunks = one_screen(write_report, reports, display, shorten, leading_documents, is_long=not shows_reports)
+    emit_chunks(chunks, report)
     return finish()

@@ -217,11 +217,8 @@ def convert(
         _check_file_name(output)
     loaded_objects = load_paths(inputs)
     if to is None:
-        to = (
-            ConversionTarget.LIST
-            if loaded_objects.snapshots and redaction.redact is None
-            else ConversionTarget.SNAPSHOT
-        )
+        is_unpacked = loaded_objects.snapshots and redaction.redact is None
+        to = ConversionTarget.LIST if is_unpacked else ConversionTarget.SNAPSHOT
     snapshot = apply_redaction(to_snapshot(loaded_objects, inputs, keep_annotations or ()), redaction)
     write_output(snapshot, to, output)
     for note in snapshot.header.notes:

@@ -147,12 +147,10 @@ def _device_dependencies(
     pod: PodRecord, scheduler: Scheduler, cluster: ClusterState, kinds: Collection[type[TopLevel]]
 ) -> Iterator[Reading]:
     """Yield dependencies of ResourceClaims and of extended resources that a DeviceClass may back."""
-    device_backed_resources = set(_device_backed_resources(pod, scheduler, cluster, DeviceClass in kinds))
-    if not pod.pod.spec.resource_claims and not device_backed_resources:
+    resources = set(_device_backed_resources(pod, scheduler, cluster, DeviceClass in kinds))
+    if not pod.pod.spec.resource_claims and not resources:
         return
-    rejection_sources = frozenset(
-        {DynamicResources.spec.name, *(f"Insufficient {resource_name}" for resource_name in device_backed_resources)}
-    )
+    rejection_sources = frozenset({DynamicResources.spec.name, *(f"Insufficient {name}" for name in resources)})
     for kind in _DEVICE_KINDS:
         yield Reading(kind, True, rejection_sources)
     if any(claim.resource_claim_template_name for claim in pod.pod.spec.resource_claims):
@@ -171,24 +169,19 @@ def _device_backed_resources(
     from kschedctl.scheduler.dra.cluster_devices import ClusterDevices
     from kschedctl.scheduler.dra.device_classes import may_be_device_backed  # loaded only where devices are
 
-    device_class_index = ClusterDevices.for_cluster(cluster).class_index(
-        scheduler.configuration.version.facts.devices.extended
-    )
-    for resource_name in pod_requests(pod.pod.spec):
-        if device_class_index.class_for_resource(resource_name) or (
-            classes_unknown and may_be_device_backed(resource_name)
-        ):
-            yield resource_name
+    devices = ClusterDevices.for_cluster(cluster)
+    class_index = devices.class_index(scheduler.configuration.version.facts.devices.extended)
+    for name in pod_requests(pod.pod.spec):
+        if class_index.class_for_resource(name) or (classes_unknown and may_be_device_backed(name)):
+            yield name
 
 
 def _selects_namespaces(pod: PodRecord, cluster: ClusterState) -> bool:
     """Return whether a namespaceSelector appears in the pod's affinity, or in another pod's term matching it."""
     if any(_has_namespace_selector(term) for term in _all_terms(pod.pod_class.terms)):
         return True
-    other_pod_terms = (
-        term for pod_class in cluster.pods.classes.with_affinity for term in _all_terms(pod_class.terms)
-    )
-    return any(_has_namespace_selector(term) and term.selector.matches(pod.pod.labels) for term in other_pod_terms)
+    other_terms = (term for pod_class in cluster.pods.classes.with_affinity for term in _all_terms(pod_class.terms))
+    return any(_has_namespace_selector(term) and term.selector.matches(pod.pod.labels) for term in other_terms)
 
 
 def _all_terms(terms: AffinityTerms) -> tuple[AffinityTerm, ...]:
@@ -223,10 +216,7 @@ def _default_spread_dependencies(pod: PodRecord, scheduler: Scheduler, cluster: 
         return
     if not spread_args.default_constraints and spread_args.defaulting_type != SYSTEM_DEFAULTING:
         return
-    is_required = any(
-        default_constraint.when_unsatisfiable == "DoNotSchedule"
-        for default_constraint in spread_args.default_constraints
-    )
+    is_required = any(each.when_unsatisfiable == "DoNotSchedule" for each in spread_args.default_constraints)
     rejection_sources = frozenset({PodTopologySpread.spec.name} if is_required else ())
     yield Reading(Service, is_required, rejection_sources)
     owner = pod.pod_class.controller

@@ -53,12 +53,10 @@ def gaps_of(
     """Return the kinds that the headers list as missing or that were skipped for their API version."""
     kind_by_resource = {kind.resource: kind for kind in KINDS}
     gaps = {}
-    for missing_kind in (
-        missing_kind for header in headers for missing_kind in header.missing if missing_kind.weakens
-    ):
-        kind = kind_by_resource.get(missing_kind.resource)
+    for missing in (missing for header in headers for missing in header.missing if missing.weakens):
+        kind = kind_by_resource.get(missing.resource)
         if kind is not None:
-            gaps[kind.type] = UnreadKind(kind, missing_kind.reason, missing_kind.weakens, detail=missing_kind.message)
+            gaps[kind.type] = UnreadKind(kind, missing.reason, missing.weakens, detail=missing.message)
     for kind, gap_message in unread_versions(skipped_counts):
         gaps.setdefault(kind.type, UnreadKind(kind, "", text=gap_message))
     return gaps
@@ -142,21 +140,16 @@ def why_unschedulable(
 def why_filtered(gaps: Gaps, dependencies: Iterable[Reading], nodes: Iterable[NodeResult]) -> str | None:
     """Like `why_unschedulable`, given the kinds that the pod depends on."""
     missing_readings = [dependency for dependency in dependencies if dependency.kind in gaps and dependency.refusals]
-    blamed_rejections = frozenset().union(*(dependency.refusals for dependency in missing_readings))
-    if not blamed_rejections or not any(
-        _is_rejected_only_by(blamed_rejections, node) for node in nodes if not node.feasible
-    ):
+    blamed = frozenset().union(*(dependency.refusals for dependency in missing_readings))
+    if not blamed or not any(_is_rejected_only_by(blamed, node) for node in nodes if not node.feasible):
         return None
     return _describe_cause(gaps, [dependency.kind for dependency in missing_readings])
 
 
-def _is_rejected_only_by(blamed_rejections: frozenset[str], node: NodeResult) -> bool:
+def _is_rejected_only_by(blamed: frozenset[str], node: NodeResult) -> bool:
     """Whether nothing else rejects the node."""
     failures = node.all_failures or ([node.status] if node.status else [])
-    return all(
-        filter_failure.plugin in blamed_rejections or blamed_rejections.issuperset(filter_failure.reasons)
-        for filter_failure in failures
-    )
+    return all(failure.plugin in blamed or blamed.issuperset(failure.reasons) for failure in failures)
 
 
 def why_rejected(gaps: Gaps, pod: Pod) -> str | None:

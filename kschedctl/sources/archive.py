@@ -72,11 +72,9 @@ def read_members(source: Input, is_wanted: Callable[[str], bool]) -> tuple[dict[
 @contextmanager
 def _decompressed(source: Input, archive_bytes: Buffer) -> Iterator[IO[bytes]]:
     stream = cast(IO[bytes], archive_bytes if isinstance(archive_bytes, mmap.mmap) else io.BytesIO(archive_bytes))
-    decompressor_module = next(
-        (name for magic, name in _DECOMPRESSORS.items() if archive_bytes[: len(magic)] == magic), None
-    )
+    module = next((name for magic, name in _DECOMPRESSORS.items() if archive_bytes[: len(magic)] == magic), None)
     try:
-        yield import_module(decompressor_module).open(stream) if decompressor_module else stream
+        yield import_module(module).open(stream) if module else stream
     except InputError:
         raise
     except Exception as error:  # tarfile and the three decompressors share no narrower base class

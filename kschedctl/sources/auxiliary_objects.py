@@ -98,13 +98,11 @@ def auxiliary_problems(obj: TopLevel) -> Iterator[FieldMismatch]:
             yield from _check_required(hpa.scale_target_ref, "scaleTargetRef", "kind", "name")
             yield from _check_at_least("minReplicas", hpa.min_replicas, 0)
             yield from _check_at_least("maxReplicas", hpa.max_replicas, max(hpa.min_replicas, 1))
-        case ScaledObject(spec=scaled_object_spec):
-            yield from _check_required(scaled_object_spec.scale_target_ref, "scaleTargetRef", "name")
-            yield from _check_at_least("minReplicaCount", scaled_object_spec.min_replica_count, 0)
-            yield from _check_at_least(
-                "maxReplicaCount", scaled_object_spec.maximum, scaled_object_spec.min_replica_count
-            )
-            yield from _check_at_least("idleReplicaCount", scaled_object_spec.idle_replica_count or 0, 0)
+        case ScaledObject(spec=scaler):
+            yield from _check_required(scaler.scale_target_ref, "scaleTargetRef", "name")
+            yield from _check_at_least("minReplicaCount", scaler.min_replica_count, 0)
+            yield from _check_at_least("maxReplicaCount", scaler.maximum, scaler.min_replica_count)
+            yield from _check_at_least("idleReplicaCount", scaler.idle_replica_count or 0, 0)
             if not re.fullmatch(r"[0-9]{1,9}", obj.metadata.annotations.get(KEDA_PAUSED_REPLICAS, "0")):
                 yield FieldMismatch(("metadata", "annotations", KEDA_PAUSED_REPLICAS), 'expected a count such as "2"')
         case VerticalPodAutoscaler(spec=vpa):

@@ -109,12 +109,10 @@ def with_parsed_data(config_map: AutoscalerConfigMap, raw_object: Mapping[str, A
 def parse_priorities(priorities_yaml: str) -> tuple[GroupPriority, ...]:
     """Parse the priority expander's configuration. As upstream, treat an invalid one as empty."""
     try:
-        patterns_by_priority = msgspec.convert(
-            _parse_yaml(priorities_yaml), dict[Int32, tuple[str, ...] | None], strict=False
-        )
+        priorities = msgspec.convert(_parse_yaml(priorities_yaml), dict[Int32, tuple[str, ...] | None], strict=False)
     except msgspec.ValidationError:
         return ()
-    return tuple(GroupPriority(priority, patterns or ()) for priority, patterns in patterns_by_priority.items())
+    return tuple(GroupPriority(priority, patterns or ()) for priority, patterns in priorities.items())
 
 
 def _parse_yaml(yaml_text: str) -> Any:
@@ -167,10 +165,8 @@ def with_autoscaler_command(obj: _T, raw_object: Mapping[str, Any] | msgspec.Raw
             continue
         # OpenShift's image has a generic name.
         if _PROGRAM in (container.name, re.split("[:@]", container.image.rpartition("/")[2])[0]):
-            container_data = _container_data(raw_object, index)
-            argument_lists = [
-                container_data[key] for key in ("command", "args") if isinstance(container_data.get(key), list)
-            ]
+            data = _container_data(raw_object, index)
+            argument_lists = [data[key] for key in ("command", "args") if isinstance(data.get(key), list)]
             command_words = [str(word) for word_list in argument_lists for word in word_list]
             return replace(obj, kschedctl_autoscaler=_parse_command(container, command_words))
     return obj

@@ -70,9 +70,8 @@ class CollectedObjects(Struct):
         """Attach the source data to the last object for validation, and check it for unknown fields."""
         self.objects[-1] = with_manifest(self.objects[-1], raw_object)
         self._keep_document(raw_object, field_path, len(self.objects) - 1)
-        self.check_unknown_fields(
-            {**raw_object, "spec": {}} if spec_is_checked else raw_object, field_path, type(self.objects[-1])
-        )
+        checked_fields = {**raw_object, "spec": {}} if spec_is_checked else raw_object
+        self.check_unknown_fields(checked_fields, field_path, type(self.objects[-1]))
 
     def _keep_document(self, raw_object: Any, field_path: FieldPath, first_object_index: int) -> None:
         """Keep a manifest as written, for validation and dry runs."""
@@ -96,12 +95,10 @@ class CollectedObjects(Struct):
     def _check_quantities(self, first_object_index: int) -> None:
         quantity_check = self._quantities
         for i in range(first_object_index, len(self.objects)):
-            for field_path, raw_quantity in quantity_check.find_invalid(self.objects[i]):
+            for path, raw_quantity in quantity_check.find_invalid(self.objects[i]):
                 template_path = embedded_template_path(self.objects[i])
-                source_path = (
-                    field_path if template_path is None else path_in_custom_resource(field_path, template_path)
-                )
-                self.report_problem(self.provenance.paths[i] + source_path, quantity_message(field_path, raw_quantity))
+                source_path = path if template_path is None else path_in_custom_resource(path, template_path)
+                self.report_problem(self.provenance.paths[i] + source_path, quantity_message(path, raw_quantity))
 
     def report_problem(self, field_path: FieldPath, message: str, hint: str | None = None) -> None:
         """Record a problem with the field at `field_path` in the current document."""

@@ -50,9 +50,8 @@ def add_custom_resource(
         collected_objects.report_problem((*object_path, "metadata"), f"expected a mapping, got {describe(metadata)}")
         return True
     if embedded_templates and not isinstance(name, str):
-        collected_objects.report_problem(
-            (*object_path, "metadata", "name"), f"expected a string, got {describe(name)}"
-        )
+        message = f"expected a string, got {describe(name)}"
+        collected_objects.report_problem((*object_path, "metadata", "name"), message)
         return True
     for pod_template in embedded_templates:
         _add_template(collected_objects, pod_template, pod_template.to_workload(raw_object), object_path)
@@ -69,16 +68,14 @@ def _add_template(
         workload: TopLevel = decode(raw_object, ReplicaSet if pod_template.stateful_set_spec is None else StatefulSet)
     except SchemaMismatchError as error:
         for mismatch in error.mismatches:
-            collected_objects.report_problem(
-                (*object_path, *path_in_custom_resource(mismatch.path, pod_template.path)), mismatch.message
-            )
+            path = path_in_custom_resource(mismatch.path, pod_template.path)
+            collected_objects.report_problem((*object_path, *path), mismatch.message)
         return
     for name, spec in pod_template.claims.items():
         metadata = {"name": name, "namespace": workload.metadata.namespace}
         raw_pvc = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
-        if (pvc := decode(raw_pvc, PersistentVolumeClaim)) not in collected_objects.objects[
-            collected_objects.provenance.origins[-1].first_index :
-        ]:
+        pvc = decode(raw_pvc, PersistentVolumeClaim)
+        if pvc not in collected_objects.objects[collected_objects.provenance.origins[-1].first_index :]:
             collected_objects.add_object(pvc, object_path)
     for raw_pdb in pod_template.to_budgets(raw_object):
         collected_objects.add_object(decode(raw_pdb, PodDisruptionBudget), object_path)

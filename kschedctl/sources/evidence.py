@@ -167,9 +167,8 @@ def without_irrelevant_events(objects: Sequence[TopLevel]) -> list[TopLevel]:
         return list(objects)
     owner_kinds = {owner.kind for obj in objects for owner in obj.metadata.owner_references}
     failing_pods = {(obj.namespace, obj.name) for obj in objects if type(obj) is Pod and not _is_healthy(obj)}
-    read_kinds = (
-        {KIND_BY_TYPE[type_].kind for type_ in set(map(type, objects))} | owner_kinds | {"NodeClaim", "ConfigMap"}
-    )
+    read_kinds = {KIND_BY_TYPE[type_].kind for type_ in set(map(type, objects))}
+    read_kinds |= {*owner_kinds, "NodeClaim", "ConfigMap"}
 
     def is_relevant(event: CoreEvent) -> bool:
         involved = event.involved_object

@@ -144,10 +144,8 @@ def syntax_problem(error: Exception, content: Buffer, start_offset: int = 0) -> 
 
 def count_lines(buffer: Buffer, start_offset: int, end_offset: int) -> int:
     """Return the number of newlines in a range of a buffer."""
-    chunk_bytes = 2**24
-    return sum(
-        buffer[i : min(i + chunk_bytes, end_offset)].count(b"\n") for i in range(start_offset, end_offset, chunk_bytes)
-    )
+    step = 2**24
+    return sum(buffer[i : min(i + step, end_offset)].count(b"\n") for i in range(start_offset, end_offset, step))
 
 
 def _skip_space(content: Buffer, start_offset: int) -> int:

@@ -35,11 +35,8 @@ def item_from_json(raw_item: msgspec.Raw, implied_type: TypeMeta | None) -> TopL
     """Decode an item, or return None. `implied_type` is the item type of a typed list such as PodList."""
     try:
         # Decoding the head scans the whole item, so try its start first.
-        type_meta = (
-            _type_meta_at_start(item_prefix[0])
-            if (item_prefix := _START.match(raw_item))
-            else decode_type_meta(raw_item)
-        )
+        start = _START.match(raw_item)
+        type_meta = _type_meta_at_start(start[0]) if start else decode_type_meta(raw_item)
         if implied_type is not None and not type_meta.kind:
             type_meta = implied_type
         decoder = decoder_for(type_meta.api_version, type_meta.kind)

@@ -26,25 +26,21 @@ class ListRecords(Struct):
                 metadata = msgspec.json.decode(metadata)
             except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
                 return [FieldMismatch((), f"invalid JSON: {error}")]
-        metadata_fields = metadata if isinstance(metadata, dict) else {}
-        resource_version, continue_token = (
-            str(metadata_fields.get(key) or "") for key in ("resourceVersion", "continue")
-        )
+        fields = metadata if isinstance(metadata, dict) else {}
+        resource_version, continue_token = (str(fields.get(key) or "") for key in ("resourceVersion", "continue"))
         continue_token = "" if continue_token == "null" else continue_token  # in every list of a Rancher bundle
-        remaining_item_count = metadata_fields.get("remainingItemCount")
-        remaining_item_count = remaining_item_count if isinstance(remaining_item_count, int) else 0
+        remaining = fields.get("remainingItemCount")
+        remaining = remaining if isinstance(remaining, int) else 0
         self.pages.append(
-            ListPage(printable_path(file), kind, item_count, resource_version, continue_token, remaining_item_count)
+            ListPage(printable_path(file), kind, item_count, resource_version, continue_token, remaining)
         )
-        if LIST_HEADER_KEY in metadata_fields:
+        if LIST_HEADER_KEY in fields:
             from kschedctl.sources.snapshot_reader import read_header
 
             try:
-                header = read_header(metadata_fields[LIST_HEADER_KEY])
+                header = read_header(fields[LIST_HEADER_KEY])
             except SchemaMismatchError as error:
-                return [
-                    FieldMismatch((LIST_HEADER_KEY, *mismatch.path), mismatch.message) for mismatch in error.mismatches
-                ]
+                return [FieldMismatch((LIST_HEADER_KEY, *each.path), each.message) for each in error.mismatches]
             if header not in self.headers:  # each file of a converted directory repeats it
                 self.headers.append(header)
         return []

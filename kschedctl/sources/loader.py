@@ -50,8 +50,8 @@ class DuplicateChecker:
             if not name:
                 continue
             kind = KIND_BY_TYPE[type(obj)]
-            object_identity = (type(obj), obj.namespace if kind.namespaced else "", name)
-            earlier_index = self._index_by_identity.setdefault(object_identity, i)
+            identity = (type(obj), obj.namespace if kind.namespaced else "", name)
+            earlier_index = self._index_by_identity.setdefault(identity, i)
             if earlier_index == i:
                 continue
             version, earlier_version = (_resource_version_key(obj), _resource_version_key(objects[earlier_index]))
@@ -59,10 +59,9 @@ class DuplicateChecker:
             if _without_resource_version(obj) == _without_resource_version(objects[earlier_index]):
                 self._kept_by_duplicate[i] = earlier_index
             elif in_dump and obj.metadata.resource_version:
-                self._index_by_identity[object_identity], older_index = (
-                    (i, earlier_index) if version > earlier_version else (earlier_index, i)
-                )
-                self._kept_by_duplicate[older_index] = self._index_by_identity[object_identity]
+                newer_index, older_index = (i, earlier_index) if version > earlier_version else (earlier_index, i)
+                self._index_by_identity[identity] = newer_index
+                self._kept_by_duplicate[older_index] = newer_index
             else:
                 message = (
                     f"{kind.kind} {obj.full_name if kind.namespaced else name} is given twice with different "
@@ -181,7 +180,7 @@ class Loader:
         collector = self.collector
         first_object_index, first_page = len(collector.objects), len(collector.lists.pages)
         try:
-            parsed_input, cleaned_output = self._parse(source)
+            parsed_input, cleaned = self._parse(source)
         except InputError as error:
             self.problems.append(error)
             return
@@ -195,17 +194,15 @@ class Loader:
         collector.ignored["files without objects"] += is_empty
         if is_empty and not may_be_empty:
             problems.append(
-                source.error(EMPTY_INPUT_MESSAGE if cleaned_output is None else "contains messages but no objects")
+                source.error(EMPTY_INPUT_MESSAGE if cleaned is None else "contains messages but no objects")
             )
-        elif cleaned_output is not None:
-            self._notes += cleaned_output.notes
-            self._set_release_namespaces(first_object_index, cleaned_output.releases)
+        elif cleaned is not None:
+            self._notes += cleaned.notes
+            self._set_release_namespaces(first_object_index, cleaned.releases)
         if self._is_cluster:
             problems += self._unnamed_object_errors(first_object_index)
             if pages := collector.lists.pages[first_page:]:
-                header = completeness.cluster_info_header(
-                    pages, has_logs=bool(cleaned_output and cleaned_output.has_logs)
-                )
+                header = completeness.cluster_info_header(pages, has_logs=bool(cleaned and cleaned.has_logs))
                 self._headers += filter(None, [header])
         problems += self._duplicate_checker.check(first_object_index, dump_start)
         for json_part in parsed_input.json:
@@ -252,8 +249,7 @@ class Loader:
 def _looks_like_api_object(document_data: Any) -> bool:
     """Return whether all keys look like API fields; a line such as `Warning: text` also parses as a key."""
     return isinstance(document_data, dict) and all(
-        top_level_key.isalnum() and top_level_key[0].islower() and top_level_key != "error"
-        for top_level_key in document_data
+        key.isalnum() and key[0].islower() and key != "error" for key in document_data
     )
 
 

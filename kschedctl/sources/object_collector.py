@@ -75,9 +75,8 @@ class ObjectCollector(CollectedObjects):
                 self.problems.append(InputError(problem.message, place=json_part.position.at_line(problem.line)))
         elif envelope is not None and envelope.items is not None and envelope.kind.endswith(_LIST):
             self._record_list(envelope.kind, len(envelope.items), envelope.metadata, ())
-            self._add_items(
-                envelope.items, _implied_item_type(envelope.api_version, envelope.kind), (), json_part.text
-            )
+            item_type = _implied_item_type(envelope.api_version, envelope.kind)
+            self._add_items(envelope.items, item_type, (), json_part.text)
         else:
             self._add_raw(json_part.text.view, (), None)
         self._check_quantities(first_object_index)
@@ -114,10 +113,8 @@ class ObjectCollector(CollectedObjects):
             return 0
         problem_count = len(self.problems)
         for i, template in enumerate(snapshot.templates):
-            for quantity_path, raw_quantity in self._quantities.find_invalid(template):
-                self.report_problem(
-                    (*object_path, "podTemplates", i, *quantity_path), quantity_message(quantity_path, raw_quantity)
-                )
+            for path, quantity in self._quantities.find_invalid(template):
+                self.report_problem((*object_path, "podTemplates", i, *path), quantity_message(path, quantity))
         if len(self.problems) > problem_count:
             return 0
         first_object_index = len(self.objects)
@@ -174,9 +171,8 @@ class ObjectCollector(CollectedObjects):
                 if self.check_fields:
                     raw_object = msgspec.json.decode(raw_json)
                     has_repeated_spec = isinstance(obj, Pod) and self._shared_specs.share(obj, raw_object, raw_json)
-                    self._attach_source_data(
-                        raw_object, object_path, spec_is_checked=has_repeated_spec and not self.unknown
-                    )
+                    is_checked = has_repeated_spec and not self.unknown
+                    self._attach_source_data(raw_object, object_path, spec_is_checked=is_checked)
                 return
             if is_snapshot(type_meta.api_version, type_meta.kind):
                 self._add_snapshot(raw_json, object_path)
@@ -311,21 +307,17 @@ class ObjectCollector(CollectedObjects):
         if template_rules(self, type_meta) == ():
             self.ignored[f"{type_meta.kind} ({type_meta.api_version}): creates no pods"] += 1
             return
-        suggested_kind = suggest_kind(type_meta.api_version, type_meta.kind)
-        if suggested_kind is not None or not _KIND_NAME.fullmatch(type_meta.kind):
+        suggestion = suggest_kind(type_meta.api_version, type_meta.kind)
+        if suggestion is not None or not _KIND_NAME.fullmatch(type_meta.kind):
             message = f'no matches for kind "{type_meta.kind}" in version "{type_meta.api_version}"'
-            self.report_problem(
-                (*object_path, "kind"), message, hint=suggested_kind and f"did you mean {suggested_kind}?"
-            )
+            self.report_problem((*object_path, "kind"), message, hint=suggestion and f"did you mean {suggestion}?")
             return
         self.skipped[type_meta.api_version, type_meta.kind] += 1
         if self.check_fields:
-            position = self.provenance.origins[-1].position
+            place = self.provenance.origins[-1].position.place_of_object(object_path)
             fields = ("metadata", "spec") if bundle_kind(type_meta.api_version, type_meta.kind) else ("metadata",)
             data = {name: raw_object.get(name) for name in fields}
-            self.skipped_objects.append(
-                SkippedObject(type_meta.api_version, type_meta.kind, position.place_of_object(object_path), data)
-            )
+            self.skipped_objects.append(SkippedObject(type_meta.api_version, type_meta.kind, place, data))
 
     def _with_digest(self, obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> TopLevel:
         """Add what only the source data shows. A manifest keeps its source; a snapshot already has it all."""

@@ -143,10 +143,7 @@ def _group_by_dump(
         return lambda path: open_file((dump_root + path).removeprefix(prefix))
 
     layout_by_root = find_dumps([prefix + path for path in paths]) if is_cluster else {}
-    dump_by_root = {
-        dump_root: Dump(layout, dump_root, [], file_opener_for(dump_root))
-        for dump_root, layout in layout_by_root.items()
-    }
+    dump_by_root = {root: Dump(layout, root, [], file_opener_for(root)) for root, layout in layout_by_root.items()}
     files = []
     for path in paths:
         dump_root = full_path = prefix + path

@@ -92,10 +92,8 @@ class LazyListLines:
         if self._last_item_line_map is None or self._last_item_line_map[0] != start_offset:
             list_start = self._layout.start
             with paused_gc():
-                self._last_item_line_map = (
-                    start_offset,
-                    yaml_line_map(self._text[start_offset - list_start : end_offset - list_start], first_line),
-                )
+                text = self._text[start_offset - list_start : end_offset - list_start]
+                self._last_item_line_map = start_offset, yaml_line_map(text, first_line)
         return self._last_item_line_map[1].line_of(path)
 
     @cached_property

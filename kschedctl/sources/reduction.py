@@ -172,13 +172,9 @@ def _reduce_pod_status(status: PodStatus, spec: PodSpec) -> PodStatus:
         )
     if not status.conditions:
         return status
-    kept = [
-        condition for condition in status.conditions if condition.type in _POD_CONDITIONS or _is_unready(condition)
-    ]
-    unscheduled = [
-        condition for condition in kept if condition.type == _SCHEDULER_MESSAGE and condition.status == "False"
-    ]
-    others = [_without_message(condition) for condition in kept if condition.type != _SCHEDULER_MESSAGE]
+    kept = [each for each in status.conditions if each.type in _POD_CONDITIONS or _is_unready(each)]
+    unscheduled = [each for each in kept if each.type == _SCHEDULER_MESSAGE and each.status == "False"]
+    others = [_without_message(each) for each in kept if each.type != _SCHEDULER_MESSAGE]
     return replace(status, conditions=(*others, *unscheduled))
 
 

@@ -117,9 +117,8 @@ class Repository:
         if path not in self._documents_by_path:
             self._documents_by_path[path] = []
             with suppress(InputError, InputErrors):  # templates are not YAML
-                self._documents_by_path[path] = [
-                    doc for doc in load_documents(path, None) if isinstance(doc.data, dict)
-                ]
+                documents = load_documents(path, None)
+                self._documents_by_path[path] = [doc for doc in documents if isinstance(doc.data, dict)]
         return self._documents_by_path[path]
 
 

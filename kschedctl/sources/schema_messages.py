@@ -151,10 +151,8 @@ def _describe_value(actual_value: object) -> str:
 
 def _quoting_hint(error: ValidationError) -> str:
     """Suggest adding or removing quotes if that would fix a scalar."""
-    schema, actual_value = _schema_and_value(error)
-    if schema.get("type") == "integer" and isinstance(actual_value, str) and actual_value.isdecimal():
+    schema, value = _schema_and_value(error)
+    if schema.get("type") == "integer" and isinstance(value, str) and value.isdecimal():
         return "; write it without quotes"
-    needs_quotes = (
-        isinstance(actual_value, int | float) and not isinstance(actual_value, bool) and schema.get("type") == "string"
-    )
-    return "; put quotes around it" if needs_quotes and re.search(schema.get("pattern", ""), str(actual_value)) else ""
+    needs_quotes = isinstance(value, int | float) and not isinstance(value, bool) and schema.get("type") == "string"
+    return "; put quotes around it" if needs_quotes and re.search(schema.get("pattern", ""), str(value)) else ""

@@ -23,13 +23,9 @@ def unstored_kinds(header: Header, present_types: Collection[type[TopLevel]] = (
     if version_match is None:
         return frozenset()
     version = tuple(map(int, version_match.groups()))
-    mentioned_resources = {*header.resource_versions, *(missing_kind.resource for missing_kind in header.missing)}
-    evidenced_releases = [
-        kind.stored_since
-        for kind in STORED_KINDS
-        if kind.resource in mentioned_resources or kind.type in present_types
-    ]
-    writer_release = max((release for release in evidenced_releases if release[:3] == version), default=version)
+    mentioned = {*header.resource_versions, *(missing_kind.resource for missing_kind in header.missing)}
+    releases = [kind.stored_since for kind in STORED_KINDS if kind.resource in mentioned or kind.type in present_types]
+    writer_release = max((release for release in releases if release[:3] == version), default=version)
     return frozenset(kind.type for kind in STORED_KINDS if kind.stored_since > writer_release)
 
 

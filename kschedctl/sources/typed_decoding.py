@@ -105,8 +105,8 @@ class _TypeChecker:
         if not isinstance(raw_value, Mapping):
             return self._record_mismatch(field_path, f"expected a mapping, got {describe(raw_value)}")
         return {
-            key: self._check_element(raw_element, type_.value_type, (*field_path, key))
-            for key, raw_element in raw_value.items()
+            key: self._check_element(element, type_.value_type, (*field_path, key))
+            for key, element in raw_value.items()
         }
 
     def _check_list(
@@ -115,18 +115,13 @@ class _TypeChecker:
         if not isinstance(raw_value, list):
             list_syntax_hint = '; start each item with "- "' if isinstance(raw_value, Mapping) else ""
             return self._record_mismatch(field_path, f"expected a list, got {describe(raw_value)}{list_syntax_hint}")
-        return [
-            self._check_element(raw_element, type_.item_type, (*field_path, i))
-            for i, raw_element in enumerate(raw_value)
-        ]
+        return [self._check_element(element, type_.item_type, (*field_path, i)) for i, element in enumerate(raw_value)]
 
     def _check_element(self, raw_value: Any, type_: inspect.Type, field_path: FieldPath) -> Any:
         return _zero_value(type_) if raw_value is None else self.value(raw_value, type_, field_path)
 
     def _check_union(self, raw_value: Any, type_: inspect.UnionType, field_path: FieldPath) -> Any:
-        allowed_types = tuple(
-            candidate_type for candidate_type in type_.types if not isinstance(candidate_type, inspect.NoneType)
-        )
+        allowed_types = tuple(each for each in type_.types if not isinstance(each, inspect.NoneType))
         if len(allowed_types) == 1:
             return self.value(raw_value, allowed_types[0], field_path)
         return self._check_scalar(raw_value, allowed_types, field_path)
@@ -156,10 +151,8 @@ def describe(raw_value: Any) -> str:
         case int() | float():
             return f"the number {raw_value}"
         case str():
-            truncated_text = (
-                raw_value if len(raw_value) <= _MAX_QUOTED_LENGTH else raw_value[:_MAX_QUOTED_LENGTH] + "…"
-            )
-            return f'the string "{truncated_text}"'
+            text = raw_value if len(raw_value) <= _MAX_QUOTED_LENGTH else raw_value[:_MAX_QUOTED_LENGTH] + "…"
+            return f'the string "{text}"'
         case Mapping():
             return "a mapping"
         case _:

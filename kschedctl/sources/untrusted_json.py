@@ -31,10 +31,8 @@ def _replace_surrogates(json_value: Any) -> Any:
         case str():
             return _SURROGATE.sub("\ufffd", json_value)
         case dict():
-            return {
-                _replace_surrogates(key): _replace_surrogates(nested_value) for key, nested_value in json_value.items()
-            }
+            return {_replace_surrogates(key): _replace_surrogates(nested) for key, nested in json_value.items()}
         case list():
-            return [_replace_surrogates(nested_value) for nested_value in json_value]
+            return [_replace_surrogates(nested) for nested in json_value]
         case _:
             return json_value

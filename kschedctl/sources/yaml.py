@@ -124,9 +124,8 @@ def _parse_documents(document_bytes: bytes, first_line: int, scalar_caches: Scal
             if document.data is not None or document.problems:
                 yield document
     except YAMLError as error:
-        yield YamlDocument(
-            document_bytes, first_line, first_line, problems=[_syntax_problem(error, document_bytes, first_line)]
-        )
+        problem = _syntax_problem(error, document_bytes, first_line)
+        yield YamlDocument(document_bytes, first_line, first_line, problems=[problem])
 
 
 def _syntax_problem(error: YAMLError, document_bytes: bytes, first_line: int) -> YamlProblem:
@@ -143,9 +142,8 @@ def _syntax_problem(error: YAMLError, document_bytes: bytes, first_line: int) ->
         return YamlProblem(first_line + offset, TOO_DEEP_MESSAGE)
     context = f"{error.context}: " if error.context else ""
     context_line = error.context_mark.line if error.context_mark is not None else offset
-    start_line_hint = (
-        f" (it starts on line {first_line + context_line})" if context_line < offset and "block" not in context else ""
-    )
+    starts_earlier = context_line < offset and "block" not in context
+    start_line_hint = f" (it starts on line {first_line + context_line})" if starts_earlier else ""
     return YamlProblem(first_line + offset, f"not YAML: {context}{error.problem}{start_line_hint}")
 
 

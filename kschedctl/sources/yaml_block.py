@@ -152,9 +152,8 @@ class BlockReader:
         """Reread the last value of a container, which turned out to continue on the current line."""
         if not container:
             raise UnsupportedYaml
-        container[-1 if depth & 1 else next(reversed(container))] = self._read_multiline_scalar(
-            lines, remaining_lines, 2, depth
-        )
+        value = self._read_multiline_scalar(lines, remaining_lines, 2, depth)
+        container[-1 if depth & 1 else next(reversed(container))] = value
 
     def _read_multiline_scalar(
         self, lines: list[str], remaining_lines: Iterator[str], consumed_line_count: int, depth: int

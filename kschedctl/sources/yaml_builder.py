@@ -153,32 +153,28 @@ class YamlBuilder:
         anchor: str | None = None  # the innermost container's anchor
         yaml_node_count = container_start_count = 0  # YAML nodes read so far, and before the innermost container
         open_containers: list[tuple[Any, Any, str | None, int]] = []
-        yaml_event = None
+        event = None
         try:
             while True:
-                yaml_event = get_event()
-                event_type = yaml_event.__class__
+                event = get_event()
+                event_type = event.__class__
                 yaml_node_count += 1
                 if event_type is ScalarEvent:
                     if mapping_key is None:
-                        mapping_key = (
-                            key_cache[yaml_event.value] if yaml_event.implicit[0] else _quoted_key(yaml_event)
-                        )
-                        if yaml_event.anchor is not None:
-                            self._anchors[yaml_event.anchor] = (mapping_key, 1)
+                        mapping_key = key_cache[event.value] if event.implicit[0] else _quoted_key(event)
+                        if event.anchor is not None:
+                            self._anchors[event.anchor] = (mapping_key, 1)
                         if mapping_key in container:
-                            self._on_duplicate_key(container, mapping_key, yaml_event)
+                            self._on_duplicate_key(container, mapping_key, event)
                         continue
-                    parsed_value = (
-                        value_cache[yaml_event.value] if yaml_event.implicit[0] else _quoted_value(yaml_event)
-                    )
-                    if yaml_event.anchor is not None:
-                        self._anchors[yaml_event.anchor] = (parsed_value, 1)
+                    parsed_value = value_cache[event.value] if event.implicit[0] else _quoted_value(event)
+                    if event.anchor is not None:
+                        self._anchors[event.anchor] = (parsed_value, 1)
                 elif event_type is MappingStartEvent or event_type is SequenceStartEvent:
-                    self._check_start(yaml_event, mapping_key, len(open_containers))
+                    self._check_start(event, mapping_key, len(open_containers))
                     open_containers.append((container, mapping_key, anchor, container_start_count))
                     container, mapping_key = ({}, None) if event_type is MappingStartEvent else ([], _ITEM)
-                    anchor, container_start_count = yaml_event.anchor, yaml_node_count
+                    anchor, container_start_count = event.anchor, yaml_node_count
                     continue
                 elif event_type is MappingEndEvent or event_type is SequenceEndEvent:
                     parsed_value = container
@@ -186,12 +182,12 @@ class YamlBuilder:
                         self._close_anchor(anchor, parsed_value, yaml_node_count - container_start_count)
                     container, mapping_key, anchor, container_start_count = open_containers.pop()
                 elif event_type is AliasEvent:
-                    parsed_value, aliased_node_count = self._resolve_alias(yaml_event)
+                    parsed_value, aliased_node_count = self._resolve_alias(event)
                     yaml_node_count += aliased_node_count - 1
                     if mapping_key is None:
                         mapping_key = _alias_key(parsed_value)
                         if mapping_key in container:
-                            self._on_duplicate_key(container, mapping_key, yaml_event)
+                            self._on_duplicate_key(container, mapping_key, event)
                         continue
                 else:  # the end of the document
                     return container[0]
@@ -204,7 +200,7 @@ class YamlBuilder:
                     container[mapping_key] = parsed_value
                     mapping_key = None
         except ValueError as error:
-            raise FatalYamlError(self._event_line(yaml_event), str(error)) from None
+            raise FatalYamlError(self._event_line(event), str(error)) from None
 
     def _event_line(self, yaml_event: Any) -> int:
         return self._document.first_line + int(yaml_event.start_mark.line)
@@ -216,10 +212,8 @@ class YamlBuilder:
             merged_keys.keys.discard(mapping_key)
         else:
             hint = "Separate objects with a line that contains only ---." if mapping_key == "apiVersion" else None
-            problem = YamlProblem(
-                self._event_line(yaml_event), f'the key "{mapping_key}" is given twice in one mapping', hint
-            )
-            self._document.problems.append(problem)
+            message = f'the key "{mapping_key}" is given twice in one mapping'
+            self._document.problems.append(YamlProblem(self._event_line(yaml_event), message, hint))
 
     def _check_start(self, yaml_event: Any, mapping_key: Any, depth: int) -> None:
         if mapping_key is None:
@@ -278,10 +272,8 @@ def _quoted_value(yaml_event: Any) -> JsonScalar:
     return resolve_tagged(yaml_event.value, yaml_event.tag)
 
 
-def _quoted_key(yaml_event: Any) -> str:
-    return (
-        str(yaml_event.value) if yaml_event.implicit[1] or yaml_event.tag == STRING_TAG else key_text(yaml_event.value)
-    )
+def _quoted_key(event: Any) -> str:
+    return str(event.value) if event.implicit[1] or event.tag == STRING_TAG else key_text(event.value)
 
 
 def _alias_key(parsed_value: Any) -> str:

@@ -46,22 +46,20 @@ def _read_list_documents(
 ) -> Iterator[YamlDocument]:
     """Yield the Lists between two separators. There are several if outputs were appended with `>>`."""
     while start_offset < end_offset:
-        list_header_match = _HEAD.match(content, start_offset, end_offset)
-        if list_header_match is None:
+        head = _HEAD.match(content, start_offset, end_offset)
+        if head is None:
             raise UnsupportedYaml
-        item_start_offsets = _item_offsets(content, list_header_match.end(), end_offset)
-        list_trailer_match = _TAIL.match(content, item_start_offsets[-1], end_offset)
-        assert list_trailer_match is not None
-        envelope = _only_document(list_header_match[0] + list_trailer_match[0])
+        offsets = _item_offsets(content, head.end(), end_offset)
+        tail = _TAIL.match(content, offsets[-1], end_offset)
+        assert tail is not None
+        envelope = _only_document(head[0] + tail[0])
         if not str(envelope.data.get("kind")).endswith("List"):
             raise UnsupportedYaml
-        layout = ListLayout(
-            start_offset, list_trailer_match.end(), item_start_offsets, [line + list_header_match[0].count(b"\n")]
-        )
+        layout = ListLayout(start_offset, tail.end(), offsets, [line + head[0].count(b"\n")])
         release_pages(content, start_offset, end_offset)
         raw_object = envelope.data | {"items": list(_decode_items(content, layout, decode_item))}
         yield YamlDocument(b"", line, line + envelope.line - 1, data=raw_object, layout=layout)
-        start_offset, line = layout.end, layout.item_lines[-1] + list_trailer_match[0].count(b"\n")
+        start_offset, line = layout.end, layout.item_lines[-1] + tail[0].count(b"\n")
 
 
 def _item_offsets(content: Buffer, start_offset: int, end_offset: int) -> list[int]:

@@ -36,10 +36,8 @@ _Evidence = Iterator[tuple[str, str]]
 @runs_on(ClusterInput)
 def features_of_cluster(cluster: ClusterInput) -> list[Finding]:
     """Report the enabled feature gates, and the features that objects use. For existing pods, nodes declare them."""
-    enabled_feature_uses = (
-        (feature_name, "its feature gate is enabled") for feature_name in cluster.scheduler.gates.on & _NOT_SIMULATED
-    )
-    return [*_feature_findings(enabled_feature_uses), *_object_findings(cluster.objects)]
+    gate_uses = ((name, "its feature gate is enabled") for name in cluster.scheduler.gates.on & _NOT_SIMULATED)
+    return [*_feature_findings(gate_uses), *_object_findings(cluster.objects)]
 
 
 @runs_on(AppliedObjects)

@@ -82,10 +82,8 @@ def missing_pods_or_nodes(cluster: ClusterInput) -> Iterator[Finding]:
     if Pod in cluster.absent and cluster_state.nodes.count:
         yield NO_PODS.finding("no Pod in the cluster input (kubectl get pods -A): assuming all nodes are empty")
     pods = cluster_state.pods
-    named_nodes = {
-        record.pod.node_name for record in pods.records if record.pod.node_name and pods.node[record.id] < 0
-    }
-    if unknown_node_names := sorted(named_nodes):
+    named_pods = (record for record in pods.records if record.pod.node_name)
+    if unknown_node_names := sorted({record.pod.node_name for record in named_pods if pods.node[record.id] < 0}):
         yield PODS_ON_UNKNOWN_NODES.finding(
             f"ignored pods bound to nodes that are not in the input ({format_names(unknown_node_names, 3)})",
             weight=unknown_if(not cluster_state.nodes.count),  # otherwise those nodes were probably just deleted

@@ -54,10 +54,9 @@ def dormant_workloads(settled: SettledCluster) -> Iterator[Finding]:
     """Start each dormant workload of the manifests in a fork, and report what stops its pods."""
     from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
 
-    api_state, simulator = settled.result.api_state, settled.result.simulator
-    keys = [
-        workload_key(obj) for obj in settled.result.spec.manifests if isinstance(obj, Deployment | StatefulSet | Job)
-    ]
+    result = settled.result
+    api_state, simulator = result.api_state, result.simulator
+    keys = [workload_key(obj) for obj in result.spec.manifests if isinstance(obj, Deployment | StatefulSet | Job)]
     bounds_by_workload = replica_bounds_by_workload(api_state) if keys else {}
     for key in dict.fromkeys(keys):
         workload = api_state.ownership.workload(key)

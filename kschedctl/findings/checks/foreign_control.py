@@ -221,9 +221,8 @@ def owners_of_pending_pods(settled: SettledCluster) -> Iterator[Finding]:
         yield OPERATOR_OWNED.finding(f"{message} were tried", [owner])
     applied = {*map(user_facing_key, settled.result.spec.manifests), *guessed}
     tasks = (task for task in settled.result.unscheduled if not task.was_pending and task.workload not in applied)
-    yield from _operator_note(
-        {task.workload: task.record.pod for task in tasks if task.record}.values(), settled.result.session
-    )
+    pod_by_workload = {task.workload: task.record.pod for task in tasks if task.record}
+    yield from _operator_note(pod_by_workload.values(), settled.result.session)
 
 
 def _operator_note(pods: Iterable[AdmittedPod], session: Session) -> Iterator[Finding]:

@@ -55,10 +55,8 @@ def _lost_pods(simulation_result: SimulationResult) -> _JobCounts:
 @runs_on(SinglePod)
 def preempted_jobs(single_pod: SinglePod) -> Iterator[Finding]:
     """Check a pod's victims. The pod itself gets its node whatever becomes of them."""
-    victims_by_job = _count_pods_by_job(
-        pod_record.pod for pod_record in single_pod.victims or () if not pod_record.pod.is_terminating
-    )
-    return _job_failure_findings(single_pod.cluster.session.cluster, victims_by_job, Weight.UNKNOWN)
+    victims = (record.pod for record in single_pod.victims or () if not record.pod.is_terminating)
+    return _job_failure_findings(single_pod.cluster.session.cluster, _count_pods_by_job(victims), Weight.UNKNOWN)
 
 
 @runs_on(Disruptions)

@@ -84,9 +84,8 @@ def _affects_verdict_by_kind(dependencies: Iterable[Reading]) -> dict[type[TopLe
 @runs_on(CreatedPods)
 def absent_kinds(created: CreatedPods) -> Iterator[Finding]:
     """Report the kinds that plain files have no objects of. Unlike a snapshot, they cannot say if there are any."""
-    affects_verdict = _affects_verdict_by_kind(
-        _dependencies(created, _SILENT_IF_ABSENT.intersection(created.cluster.absent))
-    )
+    absent_types = _SILENT_IF_ABSENT.intersection(created.cluster.absent)
+    affects_verdict = _affects_verdict_by_kind(_dependencies(created, absent_types))
     for kind in KINDS:
         if kind.type in affects_verdict:
             message = f"no {kind.kind} in the input (kubectl get {kind.plural} -A): {kind.if_missing}"
@@ -97,9 +96,8 @@ def absent_kinds(created: CreatedPods) -> Iterator[Finding]:
 def unreadable_kinds(created: CreatedPods) -> Iterator[Finding]:
     """Report the kinds that could not be read, and the pods that cannot be evaluated without them."""
     gaps = created.cluster.gaps
-    yield from gap_findings(
-        gaps, [*_dependencies(created, gaps), *_blocking_kinds(created)], changes=created.effects.changes
-    )
+    readings = [*_dependencies(created, gaps), *_blocking_kinds(created)]
+    yield from gap_findings(gaps, readings, changes=created.effects.changes)
     yield from unevaluated_findings(created.unevaluated)
     if not (created.simulator or created.is_trial) and created.cluster.lacks_nodes(created.session):
         yield NOT_JUDGED.finding(f"no pod can be evaluated: {NO_NODES}")
@@ -115,9 +113,8 @@ def _blocking_kinds(created: CreatedPods) -> Iterator[Reading]:
 
 def gap_findings(gaps: Gaps, dependencies: Iterable[Reading], *, changes: bool = False) -> Iterator[Finding]:
     """Yield one finding per reason. All workload kinds matter if existing workloads or their pods `changes`."""
-    affects_verdict = _affects_verdict_by_kind(
-        [*dependencies, *(Reading(kind, True) for kind in WORKLOAD_TYPES if changes)]
-    )
+    workload_readings = (Reading(kind, True) for kind in WORKLOAD_TYPES if changes)
+    affects_verdict = _affects_verdict_by_kind([*dependencies, *workload_readings])
     relevant_gaps = [gaps[kind.type] for kind in KINDS if kind.type in affects_verdict and kind.type in gaps]
     for reason in dict.fromkeys(gap.reason for gap in relevant_gaps if not gap.text):
         same_reason_gaps = [gap for gap in relevant_gaps if gap.reason == reason and not gap.text]

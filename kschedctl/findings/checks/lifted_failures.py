@@ -128,10 +128,8 @@ def _is_cause_removed(record: Record, pod: PodRecord, session: Session, loaded: 
     """Return whether a pod no longer uses what a refusal names, or a new quota supplies what it lacked."""
     if _LACKS_QUOTA in record.message and "PriorityClass" in record.message:
         old_quotas = [quota for quota in loaded.all(ResourceQuota) if quota.namespace == pod.namespace]
-        had_quota, has_quota = (
-            any(selects_priority(quota, pod.pod) for quota in quotas)
-            for quotas in (old_quotas, session.quotas.quotas_in(pod.namespace))
-        )
+        had_quota = any(selects_priority(quota, pod.pod) for quota in old_quotas)
+        has_quota = any(selects_priority(quota, pod.pod) for quota in session.quotas.quotas_in(pod.namespace))
         if has_quota and not had_quota:
             return True
     if (controller := loaded.ownership.workload(record.subject)) is None:

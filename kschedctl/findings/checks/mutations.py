@@ -92,9 +92,8 @@ def applied_mutators(manifests: AppliedObjects) -> Iterator[Finding]:
     for document in release.raw_input.documents if release.raw_input else ():
         manifest = Field("", document.data)
         row, spec = podless_kind(manifest["apiVersion"].text, manifest["kind"].text), manifest["spec"]
-        mutates = (
-            row and row.mutation_key and any(rule[row.mutation_key].value for rule in (spec, *spec["rules"].items))
-        )
+        key = row and row.mutation_key
+        mutates = key and any(rule[key].value for rule in (spec, *spec["rules"].items))
         if mutates and any(obj.place == document.place and not obj.is_unchanged for obj in release.skipped_objects):
             title = f"{manifest['kind'].text} {manifest.at('metadata.name').text}"
             yield MUTATION_UNKNOWN.finding(f"{title} in the release may change new pods", place=document.place)

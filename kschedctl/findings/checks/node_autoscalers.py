@@ -98,17 +98,14 @@ def _unmodeled_findings(scale_up_result: ScaleUp, *, counts_new_nodes: bool = Tr
 @runs_on(SettledCluster)
 def autoscalers_of_simulation(settled_cluster: SettledCluster) -> Iterator[Finding]:
     """Report the settings that the simulation ignored, and NodePools that might have helped."""
-    simulation_result = settled_cluster.result
-    yield from _unmodeled_findings(simulation_result.api_state.scale_up)
+    result = settled_cluster.result
+    yield from _unmodeled_findings(result.api_state.scale_up)
     from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 
-    if (
-        simulation_result.api_state.autoscaling.enabled
-        and ScaleUpOutcome.from_simulation(simulation_result).is_unknown
-    ):
+    if result.api_state.autoscaling.enabled and ScaleUpOutcome.from_simulation(result).is_unknown:
         yield _MAY_SCALE_UP
-    if simulation_result.pending:
-        yield from _missing_node_pools(simulation_result.session, settled_cluster.cluster.gaps)
+    if result.pending:
+        yield from _missing_node_pools(result.session, settled_cluster.cluster.gaps)
 
 
 @runs_on(SettledCluster)

@@ -93,11 +93,8 @@ def limited_priorities(created: CreatedPods) -> Iterator[Finding]:
 def selects_priority(quota: ResourceQuota, pod: AdmittedPod) -> bool:
     """Follow UncoveredQuotaScopes: the quota must match the pod, and have a PriorityClass scope."""
     expressions = quota.spec.scope_selector.get("matchExpressions")
-    scopes = [
-        *quota.spec.scopes,
-        *(e.get("scopeName") for e in (expressions if isinstance(expressions, list) else ())),
-    ]
-    return "PriorityClass" in scopes and matches_scopes(quota, pod)
+    selected_scopes = [each.get("scopeName") for each in expressions] if isinstance(expressions, list) else []
+    return "PriorityClass" in (*quota.spec.scopes, *selected_scopes) and matches_scopes(quota, pod)
 
 
 @runs_on(CreatedPods)
@@ -170,9 +167,8 @@ def load_balancer_pods(created: CreatedPods) -> Iterator[Finding]:
             rows = [cluster.nodes.row_of[node] for node in nodes if node in cluster.nodes.row_of]
             if not rows:
                 continue
-            taken_ports = (
-                port for port in records[0].pod_class.ports if Rows(cluster).port_conflicts(port)[rows].all()
-            )
+            ports = records[0].pod_class.ports
+            taken_ports = (port for port in ports if Rows(cluster).port_conflicts(port)[rows].all())
             if taken := sorted(f"{port[2]}/{port[1]}" for port in taken_ports):
                 pod = records[0].pod
                 yield LOAD_BALANCER_PORT.finding(

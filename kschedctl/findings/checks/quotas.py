@@ -39,9 +39,8 @@ _SET_FIELDS_STEP = "Set those fields on every container, or add a LimitRange wit
 @runs_on(SinglePod)
 def quota_of_pod(single_pod: SinglePod) -> Iterable[Finding]:
     """Check a pod that the scheduler evaluated."""
-    return (
-        () if single_pod.decision is None else exceeded_quotas([single_pod.decision.pod], single_pod.decision.cluster)
-    )
+    decision = single_pod.decision
+    return () if decision is None else exceeded_quotas([decision.pod], decision.cluster)
 
 
 @runs_on(SinglePod)

@@ -150,17 +150,15 @@ def failures_of_pod(single_pod: SinglePod) -> Iterator[Finding]:
         return
     nodes = [decision.node_names[row] for row in decision.ties] or [*filter(None, [decision.selected_node])]
     if nodes or decision.nominated_by_preemption:
-        yield from _pod_findings(
-            single_pod.cluster, session, [(decision.pod, nodes)], is_update=single_pod.may_replace_pods
-        )
+        pods = [(decision.pod, nodes)]
+        yield from _pod_findings(single_pod.cluster, session, pods, is_update=single_pod.may_replace_pods)
 
 
 @runs_on(SettledCluster)
 def failures_of_simulation(settled: SettledCluster) -> Iterator[Finding]:
     """Check the pods that a simulation placed, and the nodes that it added."""
-    return _simulation_findings(
-        settled.cluster, settled.result, settled.release.skipped_objects if settled.release else ()
-    )
+    skipped_objects = settled.release.skipped_objects if settled.release else ()
+    return _simulation_findings(settled.cluster, settled.result, skipped_objects)
 
 
 @runs_on(PlannedNodes)

@@ -103,11 +103,8 @@ def _can_produce_reason(profile: Profile, pod: Pod, reason: str, *, has_extender
         return False
     plugin_args = profile.args(plugin)
     if reason.startswith(REASON_ENFORCED):
-        added_affinity = plugin_args.added_affinity if isinstance(plugin_args, NodeAffinityArgs) else None
-        return (
-            added_affinity is not None
-            and added_affinity.required_during_scheduling_ignored_during_execution is not None
-        )
+        affinity = plugin_args.added_affinity if isinstance(plugin_args, NodeAffinityArgs) else None
+        return affinity is not None and affinity.required_during_scheduling_ignored_during_execution is not None
     if isinstance(plugin_args, PodTopologySpreadArgs):
         constraints = pod.spec.topology_spread_constraints or plugin_args.default_constraints or ()
         return any(constraint.when_unsatisfiable == "DoNotSchedule" for constraint in constraints)

@@ -147,10 +147,11 @@ def missing_classes(created: CreatedPods) -> Iterator[Finding]:
         yield from _missing_classes(created, RUNTIME_CLASS_MISSING, "RuntimeClass", names, context.runtime_classes)
     names = [(pod.spec.priority_class_name, pod) for pod in created.rejected]
     # Every cluster has the system classes, so an input without them is not the whole list.
-    system_classes = (
-        obj for obj in cluster.objects if isinstance(obj, PriorityClass) and obj.name.startswith("system-")
-    )
-    if names and PriorityClass not in cluster.gaps and any(system_classes):
+    if (
+        names
+        and PriorityClass not in cluster.gaps
+        and any(isinstance(obj, PriorityClass) and obj.name.startswith("system-") for obj in cluster.objects)
+    ):
         yield from _missing_classes(created, PRIORITY_CLASS_MISSING, "PriorityClass", names, context.priority_classes)
 
 

@@ -334,10 +334,8 @@ class _ManifestValidator:
     def keeps_rolling_update(self, applied: StatefulSet) -> bool:
         live = self._live_store.find(StatefulSet, applied.name, applied.namespace)
         strategy = Field("", self._documents.get(id(applied))).at("spec.updateStrategy")
-        has_live_settings = live and live.spec.update_strategy and live.spec.update_strategy.rolling_update
-        return (
-            bool(has_live_settings) and strategy["type"].text == "OnDelete" and "rollingUpdate" not in strategy.value
-        )
+        has_settings = live and live.spec.update_strategy and live.spec.update_strategy.rolling_update
+        return bool(has_settings) and strategy["type"].text == "OnDelete" and "rollingUpdate" not in strategy.value
 
     def in_terminating_namespaces(self) -> dict[str, list[TopLevel]]:
         objects_by_namespace: dict[str, list[TopLevel]] = {}
@@ -351,7 +349,7 @@ class _ManifestValidator:
     def has_all_namespaces(self) -> bool:
         """Whether the Namespaces come from a full list with real names. A full list always has the built-in ones."""
         return not self._is_input_partial and any(
-            self._live_store.find(Namespace, namespace_name) for namespace_name in _BUILT_IN_NAMESPACES
+            self._live_store.find(Namespace, name) for name in _BUILT_IN_NAMESPACES
         )
 
     def _update_problems(self, live: TopLevel, applied: TopLevel) -> Iterator[FieldProblem]:
@@ -390,8 +388,8 @@ class _ManifestValidator:
         for api_object in self._live_store if quotas_by_namespace else ():
             live_by_namespace.setdefault(api_object.namespace, []).append(api_object)
         return {
-            namespace_name: (quotas, ObjectUsage(live_by_namespace.get(namespace_name, ())))
-            for namespace_name, quotas in quotas_by_namespace.items()
+            name: (quotas, ObjectUsage(live_by_namespace.get(name, ())))
+            for name, quotas in quotas_by_namespace.items()
         }
 
     def is_missing(self, namespace_name: str) -> bool:

@@ -95,10 +95,8 @@ def dropped_annotations(cluster: ClusterInput) -> Iterator[Finding]:
 
 
 def _custom_plugins(configuration: SchedulerConfiguration) -> Iterator[PluginSpec]:
-    for plugin_name, plugin in configuration.registry.items():
-        if plugin is not IN_TREE.get(plugin_name) and any(
-            profile.enabled_points(plugin_name) for profile in configuration.profiles
-        ):
+    for name, plugin in configuration.registry.items():
+        if plugin is not IN_TREE.get(name) and any(profile.enabled_points(name) for profile in configuration.profiles):
             yield plugin.spec
 
 
@@ -133,16 +131,13 @@ def scheduler_names(created: CreatedPods) -> Iterator[Finding]:
 
 def _default_scheduler_verdict(pod_record: PodRecord, session: Session) -> str:
     cluster, configuration = session.cluster, session.scheduler.configuration
-    default_configuration = load_configuration(
-        None, configuration.version, configuration.gates, configuration.registry
-    )
+    defaults = load_configuration(None, configuration.version, configuration.gates, configuration.registry)
     undo_mark = cluster.mark()
     try:
         cluster.drop_nomination(pod_record.id)
-        trial_pod = cluster.add_pod(
-            replace(pod_record.pod, spec=replace(pod_record.pod.spec, scheduler_name=DEFAULT_SCHEDULER))
-        )
-        decision = Scheduler(default_configuration, SchedulingOptions(preemption=False)).decide(trial_pod, cluster)
+        trial_spec = replace(pod_record.pod.spec, scheduler_name=DEFAULT_SCHEDULER)
+        trial_pod = cluster.add_pod(replace(pod_record.pod, spec=trial_spec))
+        decision = Scheduler(defaults, SchedulingOptions(preemption=False)).decide(trial_pod, cluster)
         if decision.feasible is None or not len(decision.feasible):
             return f"would be unschedulable ({(decision.event or decision.message).rstrip('. ')})"
         return f"would fit on {format_names([cluster.nodes.names[row] for row in decision.feasible.tolist()])}"

@@ -102,9 +102,8 @@ class _RenderedObjects:
     def _add(self, signs: Mapping[str, Any], namespace: object, skipped: SkippedObject | None) -> None:
         for key, value in signs.items():
             if isinstance(value, str):
-                self._by_sign.setdefault((key, "".join(value.partition(":")[:2])), []).append(
-                    (signs, namespace, skipped)
-                )
+                sign = key, "".join(value.partition(":")[:2])
+                self._by_sign.setdefault(sign, []).append((signs, namespace, skipped))
 
     def include(self, bundle: _Bundle) -> bool:
         """Return whether some object comes from a bundle."""

@@ -103,15 +103,15 @@ def shared_volume_of_pod(single_pod: SinglePod) -> Iterator[Finding]:
     decision = single_pod.decision
     if decision is None or (node_row := decision.selected) is None:
         return
-    cluster_state, pod_record = decision.cluster, decision.pod
+    cluster, record = decision.cluster, decision.pod
     # An extender can select a node that does not exist.
-    has_claims = node_row < cluster_state.nodes.count and any(
-        volume.persistent_volume_claim for volume in pod_record.pod.spec.volumes
+    has_claims = node_row < cluster.nodes.count and any(
+        volume.persistent_volume_claim for volume in record.pod.spec.volumes
     )
-    if has_claims and (attach_conflict := ClaimUsers(cluster_state).attached_elsewhere(pod_record, node_row)):
+    if has_claims and (conflict := ClaimUsers(cluster).attached_elsewhere(record, node_row)):
         # The pod of a manifest may replace the other one, and kube-scheduler may take another of the tied nodes.
-        may_resolve = single_pod.may_replace_pods or cluster_state.pods.node[attach_conflict[1].id] in decision.ties
-        yield multi_attach(pod_record, node_row, cluster_state, *attach_conflict, may_resolve=may_resolve)
+        may_resolve = single_pod.may_replace_pods or cluster.pods.node[conflict[1].id] in decision.ties
+        yield multi_attach(record, node_row, cluster, *conflict, may_resolve=may_resolve)
 
 
 def multi_attach(
@@ -189,9 +189,8 @@ def exceeded_attach_limits(settled_cluster: SettledCluster) -> Iterator[Finding]
         driver_by_volume: dict[str, str] = {}
         for pod_id in () if row is None else cluster.usage.pods[row]:
             with suppress(AttachmentError):
-                driver_by_volume |= attachable_volumes(
-                    cluster.pods.records[pod_id].pod, catalog, COUNTED_PLUGINS, strict=False
-                )
+                pod = cluster.pods.records[pod_id].pod
+                driver_by_volume |= attachable_volumes(pod, catalog, COUNTED_PLUGINS, strict=False)
         for name, count in sorted(Counter(driver_by_volume.values()).items()):
             if count > limits.get(name, count):
                 yield VOLUME_LIMITS_UNKNOWN.finding(

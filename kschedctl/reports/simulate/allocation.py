@@ -33,17 +33,14 @@ def allocation_samples(tracked_pods: Sequence[TrackedPod], final_utilization: Ut
     """Sample the allocation evenly over the arrivals. The last sample equals the final utilization."""
     if len(tracked_pods) < _MIN_PODS:
         return []
-    requests_per_pod = [
-        {} if pod.record is None else {**pod.record.pod_class.requests, PODS: 1} for pod in tracked_pods
-    ]
+    requests = [{} if pod.record is None else {**pod.record.pod_class.requests, PODS: 1} for pod in tracked_pods]
     is_placed_by_pod = [pod.placed for pod in tracked_pods]
     final_usage = final_utilization.total()
     stride = -(-len(tracked_pods) // _MAX_SAMPLES)
-    samples = [
-        AllocationSample(arrived, {}, {}) for arrived in (*range(0, len(tracked_pods), stride), len(tracked_pods))
-    ]
+    arrival_counts = (*range(0, len(tracked_pods), stride), len(tracked_pods))
+    samples = [AllocationSample(arrived, {}, {}) for arrived in arrival_counts]
     for resource_name in final_utilization.resources:
-        if not any(requested_amounts := [request.get(resource_name, 0) for request in requests_per_pod]):
+        if not any(requested_amounts := [request.get(resource_name, 0) for request in requests]):
             continue
         scheduled_amounts = list(map(mul, requested_amounts, is_placed_by_pod))
         initial_requested = max(0, final_usage[resource_name].requested - sum(scheduled_amounts))

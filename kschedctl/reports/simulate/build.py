@@ -187,10 +187,10 @@ def workload_placements(
     pods_by_group: dict[WorkloadKey, list[TrackedPod]] = {}
     for tracked_pod in tracked_pods:
         pods_by_group.setdefault(tracked_pod.workload, []).append(tracked_pod)
-    pods_by_group |= {workload_key: [] for workload_key in extra_reasons if workload_key not in pods_by_group}
+    pods_by_group |= {key: [] for key in extra_reasons if key not in pods_by_group}
     return [
-        _workload_placement(workload_key, group_pods, locations.get(workload_key), extra_reasons.get(workload_key))
-        for workload_key, group_pods in pods_by_group.items()
+        _workload_placement(key, pods, locations.get(key), extra_reasons.get(key))
+        for key, pods in pods_by_group.items()
     ]
 
 
@@ -201,10 +201,8 @@ def with_blockers(workloads: list[WorkloadPlacement], cluster: ClusterSummary) -
     blocker_by_workload = {title: caveat for caveat in blockers for title in caveat.workloads}
 
     def with_earliest_blocker(workload: WorkloadPlacement) -> WorkloadPlacement:
-        caveat, own_blocker = blocker_by_workload.get(workload.title), workload.blocked_by
-        if caveat is None or (
-            own_blocker is not None and stage_order.index(own_blocker.stage) <= stage_order.index(caveat.stage)
-        ):
+        caveat, own = blocker_by_workload.get(workload.title), workload.blocked_by
+        if caveat is None or (own is not None and stage_order.index(own.stage) <= stage_order.index(caveat.stage)):
             return workload
         return replace(workload, blocked_by=blocked_by_caveat(caveat))
 
@@ -338,14 +336,17 @@ def node_name_notes(tracked_pods: Iterable[TrackedPod]) -> list[str]:
 
 def pod_placement(tracked_pod: TrackedPod, *, detail: bool = False) -> PodPlacement:
     """Convert one pod's result."""
-    outcome = "NotCreated" if tracked_pod.not_created else "Refused" if tracked_pod.kubelet_rejection else None
     return PodPlacement(
         namespace=tracked_pod.pod.namespace,
         name=tracked_pod.pod.name,
         workload=str(tracked_pod.workload),
         origin=tracked_pod.origin.value,
         priority=None if tracked_pod.record is None else tracked_pod.record.priority,
-        outcome=outcome or _outcome_name(tracked_pod),
+        outcome="NotCreated"
+        if tracked_pod.not_created
+        else "Refused"
+        if tracked_pod.kubelet_rejection
+        else _outcome_name(tracked_pod),
         node=tracked_pod.node,
         came_from=tracked_pod.running_on or None,
         message=tracked_pod.unbound_reason,

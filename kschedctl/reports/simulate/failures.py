@@ -42,9 +42,8 @@ def _brief_reasons_table(title: str, groups: Sequence[PendingGroup]) -> ReasonsT
     if len(groups) > _MAX_SEPARATE_GROUPS:
         by_name = {group.workload: group for group in reversed(groups)}
         groups = [by_name[first.name] for first, *_ in by_cause(pending_problems(groups)) if first.name in by_name]
-    return ReasonsTable(
-        title, [_reasons_row(group, eligible_first(group.reasons)) for group in groups if group.reasons]
-    )
+    rows = [_reasons_row(group, eligible_first(group.reasons)) for group in groups if group.reasons]
+    return ReasonsTable(title, rows)
 
 
 def _reasons_row(group: PendingGroup, reasons: Sequence[ReasonGroup]) -> ReasonsForPods:

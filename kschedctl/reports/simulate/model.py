@@ -397,9 +397,7 @@ class Simulation(DiagnosedReport, frozen=True, kw_only=True):
     def only_already_pending(self) -> bool:
         """Whether the simulation fails only because of pods that were pending before any change."""
         already_pending_count = sum(group.count for group in self.pending if group.already_pending)
-        return 0 < already_pending_count == self.left and not any(
-            rollout_update.stuck for rollout_update in self.rollouts
-        )
+        return 0 < already_pending_count == self.left and not any(rollout.stuck for rollout in self.rollouts)
 
     def brief(self) -> Simulation:
         """Return a copy without per-node data."""

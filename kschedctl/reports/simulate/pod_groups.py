@@ -49,8 +49,7 @@ def pod_group_reports(
         if group is not None:
             pods_by_group.setdefault((tracked_pod.pod.namespace, group.pod_group_name), []).append(tracked_pod)
     return [
-        _pod_group_report(group_key, member_pods, cluster, message_by_group.get(group_key, ""))
-        for group_key, member_pods in pods_by_group.items()
+        _pod_group_report(key, pods, cluster, message_by_group.get(key, "")) for key, pods in pods_by_group.items()
     ]
 
 

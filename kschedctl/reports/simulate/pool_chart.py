@@ -82,8 +82,7 @@ def _share_change(resource: str, change: LoadChange | None) -> ShareChange | Non
     sides = [load if load and load.allocatable else None for load in (change.before, change.after)] if change else []
     if not any(sides):
         return None
-    free_texts = format_distinct_amounts(
-        resource, [max(load.allocatable - load.requested, 0) if load else 0 for load in sides]
-    )
+    free_amounts = [max(load.allocatable - load.requested, 0) if load else 0 for load in sides]
+    free_texts = format_distinct_amounts(resource, free_amounts)
     before, after = (load.share if load else None for load in sides)
     return ShareChange(before, after, f"{' → '.join(dict.fromkeys(free_texts))} free")

@@ -88,10 +88,7 @@ def queue_rows(report: QueueReport) -> list[tuple[str, str]]:
     for pod in report.waiting:
         pods_by_queue_state.setdefault((pod.queue, *pod.wakes), []).append(pod)
     peak_text = f"at most {report.most_backing_off} in backoff and {report.most_unschedulable} unschedulable at once"
-    return [
-        ("queue", peak_text),
-        *(("waiting", _waiting_text(queued_pods, report)) for queued_pods in pods_by_queue_state.values()),
-    ]
+    return [("queue", peak_text), *(("waiting", _waiting_text(pods, report)) for pods in pods_by_queue_state.values())]
 
 
 def _waiting_text(pods: Sequence[QueuedPodReport], report: QueueReport) -> str:

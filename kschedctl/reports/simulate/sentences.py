@@ -193,10 +193,9 @@ def excluded_nodes_text(nodes: Sequence[ClosedNode]) -> str:
 
 
 def _node_counts_by_reason(reasons: Iterable[str | None]) -> str:
-    reason_count_pairs = sorted(Counter(reason for reason in reasons if reason is not None).items())
+    counts = sorted(Counter(reason for reason in reasons if reason is not None).items())
     return " and ".join(
-        plural(node_count, "NotReady node" if reason == "not ready" else f"{reason} node")
-        for reason, node_count in reason_count_pairs
+        plural(count, "NotReady node" if reason == "not ready" else f"{reason} node") for reason, count in counts
     )
 
 

@@ -47,14 +47,11 @@ def timeline_charts(events: Sequence[TimelineEvent], seconds: float) -> list[Tim
         return []
     omitted_count = len(lanes) - len(delayed_lanes[:_MAX_LANES])
     omitted_note = f"{plural(omitted_count, 'more pod')} in the event log below" if omitted_count else ""
-    charts: list[TimelineChart | CurveChart] = [
-        TimelineChart(
-            "Timeline of pending and preempted pods", seconds, _STATES, delayed_lanes[:_MAX_LANES], omitted_note
-        )
-    ]
+    title = "Timeline of pending and preempted pods"
+    timeline = TimelineChart(title, seconds, _STATES, delayed_lanes[:_MAX_LANES], omitted_note)
     states = (_UNSCHEDULABLE, _IN_BACKOFF, _GATED)
     points_by_queue = {_STATES[state][0]: _count_in_state(lanes.values(), state) for state in states}
-    return [*charts, *_queue_charts(points_by_queue, seconds)]
+    return [timeline, *_queue_charts(points_by_queue, seconds)]
 
 
 def queue_length_charts(report: QueueReport) -> list[CurveChart]:

@@ -80,11 +80,9 @@ def _totals_table(resource_loads: Sequence[ResourceLoad], notes: Sequence[str], 
 def _groups_table(
     title: str, resources: Sequence[str], changes_per_resource: Sequence[Mapping[str, LoadChange]]
 ) -> Table:
-    group_names = dict.fromkeys(group for changes in changes_per_resource for group in changes)
+    groups = dict.fromkeys(group for changes in changes_per_resource for group in changes)
     columns = [Column(title, CellKind.NAME_CUT), *(Column(resource, CellKind.NAME) for resource in resources)]
-    rows = [
-        Row([group, *(_change_text(changes.get(group)) for changes in changes_per_resource)]) for group in group_names
-    ]
+    rows = [Row([group, *(_change_text(changes.get(group)) for changes in changes_per_resource)]) for group in groups]
     return Table(columns, rows, limits=UNLIMITED)
 
 
@@ -114,6 +112,5 @@ def _fullest_nodes_table(
 
 
 def _share_cell(load: Load | None, *, draw_bars: bool = True) -> FractionCell:
-    return FractionCell(
-        load.share if load is not None else None, sentences.percent_text(load), draw_bars and load is not None
-    )
+    share = None if load is None else load.share
+    return FractionCell(share, sentences.percent_text(load), draw_bars and load is not None)

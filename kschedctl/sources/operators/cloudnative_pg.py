@@ -105,11 +105,12 @@ def _affinity(affinity_config: CustomField, labels: Mapping[str, str]) -> dict[s
             "preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": affinity_term}]
         },
     }
-    generated_anti_affinity = {}
-    if affinity_config["enablePodAntiAffinity"].flag(default=True):
-        generated_anti_affinity = anti_affinity_by_type.get(
-            affinity_config["podAntiAffinityType"].text("preferred"), {}
-        )
+    is_anti_affinity_enabled = affinity_config["enablePodAntiAffinity"].flag(default=True)
+    generated_anti_affinity = (
+        anti_affinity_by_type.get(affinity_config["podAntiAffinityType"].text("preferred"), {})
+        if is_anti_affinity_enabled
+        else {}
+    )
     return affinity_config.pick("nodeAffinity") | {
         "podAffinity": affinity_config["additionalPodAffinity"].mapping(),
         "podAntiAffinity": deep_merge(affinity_config["additionalPodAntiAffinity"], generated_anti_affinity),

@@ -36,9 +36,8 @@ def ray_job(resource: CustomField) -> Iterator[EmbeddedTemplate]:
     spec = resource["spec"]
     submission_mode = spec["submissionMode"].text("K8sJobMode")
     if not spec["clusterSelector"].mapping():
-        yield from _cluster_templates(
-            resource, spec["rayClusterSpec"], [_SUBMITTER] if submission_mode == "SidecarMode" else []
-        )
+        sidecars = [_SUBMITTER] if submission_mode == "SidecarMode" else []
+        yield from _cluster_templates(resource, spec["rayClusterSpec"], sidecars)
     if submission_mode == "K8sJobMode" and spec["submitterPodTemplate"]:
         yield template_at(spec["submitterPodTemplate"], 1, "submitter")
     elif submission_mode == "K8sJobMode":

@@ -116,11 +116,9 @@ def _role_pod_template(spec: CustomField, spark_role: str, replica_count: int) -
     )
 
 
-def _conf_with_prefix(spark_conf: CustomField, name: str) -> dict[str, str]:
+def _conf_with_prefix(conf: CustomField, name: str) -> dict[str, str]:
     prefix = f"spark.kubernetes.{name}."
-    return {
-        key.removeprefix(prefix): spark_conf[key].text() for key in spark_conf.mapping() if str(key).startswith(prefix)
-    }
+    return {key.removeprefix(prefix): conf[key].text() for key in conf.mapping() if str(key).startswith(prefix)}
 
 
 def _role_resources(spec: CustomField, spark_role: str) -> dict[str, Any]:
@@ -146,9 +144,8 @@ def _memory_mebibytes(spec: CustomField, spark_role: str) -> int:
     heap_mib = _mebibytes(role_spec["memory"] or spark_conf[f"spark.{spark_role}.memory"], 1024)
     min_overhead_mib = _mebibytes(spark_conf[f"spark.{spark_role}.minMemoryOverhead"], _MIN_OVERHEAD)
     overhead = max(math.floor(heap_mib * _overhead_factor(spec, spark_role)), min_overhead_mib)
-    total_mib = heap_mib + _mebibytes(
-        role_spec["memoryOverhead"] or spark_conf[f"spark.{spark_role}.memoryOverhead"], overhead
-    )
+    explicit_overhead = role_spec["memoryOverhead"] or spark_conf[f"spark.{spark_role}.memoryOverhead"]
+    total_mib = heap_mib + _mebibytes(explicit_overhead, overhead)
     if spark_role == "executor" and _is_true(spark_conf["spark.memory.offHeap.enabled"]):
         total_mib += _mebibytes(spark_conf["spark.memory.offHeap.size"], 0, unit="b")
     if spark_role == "executor" and spec["type"].text() == "Python":

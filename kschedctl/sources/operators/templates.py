@@ -37,10 +37,8 @@ def deep_merge(base_field: CustomField, added_fields: Any) -> Any:
 
 def with_labels(pod_template: EmbeddedTemplate, labels: Mapping[str, str]) -> EmbeddedTemplate:
     """Add the labels that an operator gives its pods, which affinity terms and PDBs may select."""
-    return replace(
-        pod_template,
-        data=deep_merge(CustomField(pod_template.data, pod_template.path), {"metadata": {"labels": labels}}),
-    )
+    data = deep_merge(CustomField(pod_template.data, pod_template.path), {"metadata": {"labels": labels}})
+    return replace(pod_template, data=data)
 
 
 def with_spec(pod_template: EmbeddedTemplate, **added_fields: Any) -> EmbeddedTemplate:

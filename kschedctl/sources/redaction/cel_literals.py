@@ -43,9 +43,8 @@ def only_compares_strings(expression: str) -> bool:
         next_token = tokens[i + 1][1] if i + 1 < len(tokens) else ""
         if token_kind == "string" and _PLAIN_STRING.fullmatch(token_text) is None:
             return False
-        if (
-            token_kind == "name" and next_token == "(" and token_text not in _SAFE_FUNCTIONS and token_text != "in"
-        ) or token_text == "+":
+        is_call = token_kind == "name" and next_token == "(" and token_text != "in"
+        if (is_call and token_text not in _SAFE_FUNCTIONS) or token_text == "+":
             return False
     return True
 

@@ -50,8 +50,9 @@ def _redact_flag_value(flag_name: str, flag_value: str, redaction_scope: Redacti
         case "namespace":
             return redaction_scope.names.namespace(flag_value)
         case "status-config-map-name" | "scheduler-config-file" | "allowed-scheduler-names":
+            names = flag_value.split(",")
             return ",".join(
-                v if v == "default-scheduler" else redaction_scope.names.text(v) for v in flag_value.split(",")
+                name if name == "default-scheduler" else redaction_scope.names.text(name) for name in names
             )
         case "gpu-total":
             gpu_type, _, gpu_bounds = flag_value.partition(":")

@@ -252,10 +252,9 @@ class NameReplacer:
 
     def _assign_addresses(self, addresses: set[str]) -> dict[str, str]:
         """Assign addresses from the benchmarking range 198.18.0.0/15."""
-        sorted_originals = sorted(addresses - _KEPT_ADDRESSES)
+        originals = sorted(addresses - _KEPT_ADDRESSES)
         replacements = {
-            address: f"198.{18 + (i >> 16)}.{i >> 8 & 255}.{i & 255}"
-            for i, address in enumerate(sorted_originals, start=1)
+            address: f"198.{18 + (i >> 16)}.{i >> 8 & 255}.{i & 255}" for i, address in enumerate(originals, start=1)
         }
         self.originals |= {replacement: name for name, replacement in replacements.items()}
         return replacements
@@ -272,11 +271,9 @@ class NameReplacer:
         """Number the names in their sort order when followed by `sort_suffix`."""
         sorted_originals = sorted(set(original_names) - {""}, key=lambda name: name + sort_suffix)
         digit_count = max(_MIN_DIGITS, len(str(len(sorted_originals))))
-        replacement_by_name = {
-            name: f"{prefix}{i:0{digit_count}d}" for i, name in enumerate(sorted_originals, start=1)
-        }
-        self.originals |= {replacement: name for name, replacement in replacement_by_name.items()}
-        return replacement_by_name
+        replacements = {name: f"{prefix}{i:0{digit_count}d}" for i, name in enumerate(sorted_originals, start=1)}
+        self.originals |= {replacement: name for name, replacement in replacements.items()}
+        return replacements
 
     def _number_namespaces(self, namespaces: set[str]) -> dict[str, str]:
         """Return replacements that preserve the namespaces' sort order, including relative to unredacted ones."""

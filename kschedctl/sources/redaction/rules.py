@@ -61,9 +61,8 @@ def rewrite_object(obj: m.TopLevel, redaction_scope: RedactionScope) -> m.TopLev
     metadata, kind = obj.metadata, KIND_BY_TYPE[type(obj)]
     namespace = redaction_scope.names.namespace(metadata.namespace) if metadata.namespace else ""
     name = object_name(kind, metadata.name, redaction_scope)
-    return replace(
-        obj, metadata=replace(metadata, name=name, namespace=namespace, uid=uid(metadata.uid, redaction_scope))
-    )
+    metadata = replace(metadata, name=name, namespace=namespace, uid=uid(metadata.uid, redaction_scope))
+    return replace(obj, metadata=metadata)
 
 
 def _redact_metadata(metadata: m.ObjectMeta, redaction_scope: RedactionScope) -> m.ObjectMeta:
@@ -115,10 +114,8 @@ def _node_selector_term(term: m.NodeSelectorTerm, redaction_scope: RedactionScop
             redaction_scope.names.record_numeric_label(expression.key)
     expressions = tuple(_label_requirement(expression, redaction_scope) for expression in term.match_expressions)
     match_fields = tuple(
-        replace(
-            field_requirement, values=tuple(node_name(value, redaction_scope) for value in field_requirement.values)
-        )
-        for field_requirement in term.match_fields
+        replace(field, values=tuple(node_name(value, redaction_scope) for value in field.values))
+        for field in term.match_fields
     )
     return replace(term, match_expressions=expressions, match_fields=match_fields)
 
@@ -147,10 +144,8 @@ def _redact_ephemeral_volume(
         claim = decode(source.volume_claim_template, storage.PersistentVolumeClaim)
     except SchemaMismatchError:
         return pod_volumes.EphemeralVolumeSource()
-    redacted_claim_json = msgspec.json.encode(
-        _clear_template_identity(rewrite(claim, redaction_scope, RULES), redaction_scope)
-    )
-    return replace(source, volume_claim_template=msgspec.json.decode(redacted_claim_json))
+    redacted_claim = _clear_template_identity(rewrite(claim, redaction_scope, RULES), redaction_scope)
+    return replace(source, volume_claim_template=msgspec.json.decode(msgspec.json.encode(redacted_claim)))
 
 
 def _claim_reference(reference: storage.ObjectReference, redaction_scope: RedactionScope) -> storage.ObjectReference:

@@ -114,11 +114,9 @@ def node_name(name: str, redaction_scope: RedactionScope) -> str:
 def annotation_value(key: str, value: str, redaction_scope: RedactionScope) -> str:
     """Replace the names in the value of a kept annotation."""
     if key in NODE_SELECTOR_ANNOTATIONS:
-        selector_terms = (term.partition("=") for term in value.split(",") if "=" in term)
-        selector = labels(
-            {label.strip(): label_text.strip() for label, _, label_text in selector_terms}, redaction_scope
-        )
-        return ",".join(f"{label}={label_text}" for label, label_text in selector.items())
+        terms = (term.partition("=") for term in value.split(",") if "=" in term)
+        selector = labels({label.strip(): text.strip() for label, _, text in terms}, redaction_scope)
+        return ",".join(f"{label}={text}" for label, text in selector.items())
     if key == SAFE_LOCAL_VOLUMES:
         return ",".join(map(redaction_scope.names.text, value.split(",")))
     if key in (_POD_CLAIM_ANNOTATION, NODE_GROUP_ANNOTATION, *GANG_ANNOTATION_KEYS):

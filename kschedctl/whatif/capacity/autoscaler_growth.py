@@ -63,13 +63,10 @@ class ClusterGrowth:
         if self._target_sets is not None:
             additional_sets = min(self._target_sets - fill_result.sets, -(-_MAX_PODS // self._pods_per_set))
         else:
-            additional_pod_count = min(max(_FIRST_BATCH, 3 * pods_gained), _MAX_PODS - pods_gained)
-            additional_sets = (
-                -(-additional_pod_count // self._pods_per_set) if len(self._scale_up.nodes) < _MAX_NODES else 0
-            )
-        launched_nodes = self._launch_nodes_for_sets(
-            max(min(additional_sets, max_sets - fill_result.sets), 1), fill_result
-        )
+            pod_count = min(max(_FIRST_BATCH, 3 * pods_gained), _MAX_PODS - pods_gained)
+            additional_sets = -(-pod_count // self._pods_per_set) if len(self._scale_up.nodes) < _MAX_NODES else 0
+        set_count = max(min(additional_sets, max_sets - fill_result.sets), 1)
+        launched_nodes = self._launch_nodes_for_sets(set_count, fill_result)
         if launched_nodes and (additional_sets <= 0 or len(self._scale_up.nodes) >= MAX_NEW_NODES):
             fill_result.clear_blocker()
             return False

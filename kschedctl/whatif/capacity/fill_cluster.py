@@ -171,10 +171,8 @@ class CapacityCounter:
             trial_count += 1
             return last_result.fill_result.sets
 
-        search_result = fewest_nodes(count_sets_with, target_sets, current_sets, len(node_types))
-        return MissingNodes(
-            search_result.nodes, search_result.max_tried, last_result if search_result.nodes is None else None
-        )
+        search = fewest_nodes(count_sets_with, target_sets, current_sets, len(node_types))
+        return MissingNodes(search.nodes, search.max_tried, last_result if search.nodes is None else None)
 
     def _fill(
         self, request: FillRequest, batch_size: int, on_settled: Callable[[SimulationResult], None] | None
@@ -221,7 +219,7 @@ class CapacityCounter:
         set_limit = request.max_sets if request.past_room or can_autoscale else _max_sets(session, request)
         required_sets = request.target_sets or 1
         required_pods = [
-            (each.template_pod or each.records[0].pod, each.pods_per_set * required_sets) for each in supplies
+            (supply.template_pod or supply.records[0].pod, supply.pods_per_set * required_sets) for supply in supplies
         ]
         # One pod stands for all its copies, but has only its own PVCs.
         exceeded_quotas = session.quotas.exceeded_limits(required_pods, counts_objects=False)

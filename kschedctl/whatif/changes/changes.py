@@ -356,9 +356,8 @@ class Patch(Change):
             patched = with_changed_template(patched)
         if isinstance(patched, Deployment) and "containers" in mapping_at(self.patch, "spec", "template", "spec"):
             patched = with_autoscaler_command(msgspec.structs.replace(patched, kschedctl_autoscaler=None), self.patch)
-        if isinstance(patched, PodDisruptionBudget | ResourceQuota) or (
-            isinstance(patched, Pod) and patched.spec.node_name
-        ):
+        is_bound_pod = isinstance(patched, Pod) and patched.spec.node_name
+        if is_bound_pod or isinstance(patched, PodDisruptionBudget | ResourceQuota):
             world.put(patched)
         elif isinstance(patched, PersistentVolumeClaim) and not patched.spec.volume_name:
             world.sync_claim(patched)  # unlike an apply, a patch can remove what controllers wrote

@@ -21,15 +21,12 @@ def largest_pods(cluster: ClusterState, max_pods: int) -> list[list[str]]:
     node_rows = pod_table.node[bound_pods]
     pod_requests = pod_table.classes.requests[pod_table.pod_class[bound_pods]]
     allocatable = cluster.nodes.allocatable[node_rows]
-    dominant_share = np.divide(pod_requests, allocatable, out=np.zeros(pod_requests.shape), where=allocatable > 0).max(
-        axis=1
-    )
+    shares = np.divide(pod_requests, allocatable, out=np.zeros(pod_requests.shape), where=allocatable > 0)
+    dominant_share = shares.max(axis=1)
     sort_order = np.lexsort((bound_pods, -dominant_share, node_rows))
     sorted_nodes = node_rows[sort_order]
     rank_on_node = np.arange(len(sort_order)) - np.searchsorted(sorted_nodes, sorted_nodes)
-    largest_pod_indexes = sort_order[(rank_on_node < max_pods) & (dominant_share[sort_order] > 0)]
-    for node_row, pod in zip(
-        node_rows[largest_pod_indexes].tolist(), bound_pods[largest_pod_indexes].tolist(), strict=True
-    ):
+    largest = sort_order[(rank_on_node < max_pods) & (dominant_share[sort_order] > 0)]
+    for node_row, pod in zip(node_rows[largest].tolist(), bound_pods[largest].tolist(), strict=True):
         pods_by_row[node_row].append(pod_table.records[pod].full_name)
     return pods_by_row

@@ -186,9 +186,8 @@ def _with_patch(release: ManifestSet, index: int, patch: JsonPatch, pod_template
     objects = list(release.objects)
     if release.raw_input is None:  # the objects were not read from files
         obj = objects[index]
-        objects[index] = with_dry_run_of(
-            obj, msgspec.convert(patch.patched(to_document(obj), is_complete=False), type(obj))
-        )
+        patched = msgspec.convert(patch.patched(to_document(obj), is_complete=False), type(obj))
+        objects[index] = with_dry_run_of(obj, patched)
         return replace(release, objects=tuple(objects))
     documents = list(release.raw_input.documents)
     position, document = next(pair for pair in enumerate(documents) if index in pair[1].object_indexes)
@@ -201,9 +200,7 @@ def _with_patch(release: ManifestSet, index: int, patch: JsonPatch, pod_template
     for each, obj in zip(indexes, new_objects, strict=True):
         old = objects[each].metadata  # its name may be generated
         marks = {key: old.annotations[key] for key in (BUNDLE_DEPTH, BUNDLE_OPTIONS) if key in old.annotations}
-        named = replace(
-            obj, metadata=replace(obj.metadata, name=old.name, annotations=obj.metadata.annotations | marks)
-        )
-        objects[each] = with_dry_run_of(objects[each], named)
+        metadata = replace(obj.metadata, name=old.name, annotations=obj.metadata.annotations | marks)
+        objects[each] = with_dry_run_of(objects[each], replace(obj, metadata=metadata))
     documents[position] = replace(document, data=data)
     return replace(release, objects=tuple(objects), raw_input=replace(release.raw_input, documents=tuple(documents)))

@@ -38,6 +38,8 @@ def most_common_sizes(pods: Iterable[PodRecord], max_sizes: int) -> list[PodSize
     pod_count_by_size: Counter[tuple[tuple[str, int], ...]] = Counter()
     for demand, pod_count in Counter([pod_record.pod_class.demand for pod_record in pods]).items():
         pod_count_by_size[tuple(sorted(request for request in demand.requests.items() if request[1] > 0))] += pod_count
-    return [PodSize(dict(requests), count) for requests, count in pod_count_by_size.most_common() if requests][
-        :max_sizes
-    ]
+    return [
+        PodSize(dict(request_items), pod_count)
+        for request_items, pod_count in pod_count_by_size.most_common()
+        if request_items
+    ][:max_sizes]

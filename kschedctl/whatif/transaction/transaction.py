@@ -60,9 +60,8 @@ class Transaction:
         self._open_transactions: list[Transaction] = [] if inside is None else inside._open_transactions
         self._removed_pods: dict[Key, Pod] = {} if inside is None else inside._removed_pods
         self._exit_stack = ExitStack()
-        self._simulator: Simulator = self._exit_stack.enter_context(
-            (inside._simulator if inside else Simulator.attach(session)).fork()
-        )
+        parent = inside._simulator if inside else Simulator.attach(session)
+        self._simulator: Simulator = self._exit_stack.enter_context(parent.fork())
         if inside is None:
             self._simulator.enqueue_pending()
         self._simulator.informer.sync()
@@ -171,9 +170,8 @@ class Transaction:
         node_by_placed_pod, stopped_by = dict[str, str](), None
         while len(node_by_placed_pod) < most and stopped_by is None:
             pod_copy = replace(template, metadata=replace(template.metadata, name=next(unused_names), uid=""))
-            if (
-                placement := self._place_tracked_pod(allowed_rows, self._get_or_create_pending(pod_copy))
-            ).node is None:
+            placement = self._place_tracked_pod(allowed_rows, self._get_or_create_pending(pod_copy))
+            if placement.node is None:
                 stopped_by = placement
             else:
                 node_by_placed_pod[placement.pod] = placement.node
@@ -186,11 +184,9 @@ class Transaction:
             InputError: The manifest is not a valid pod.
             UsageError: As for `place`, or the API server would reject the pod.
         """
-        with self.fork(diagnose=True) as trial_transaction:
+        with self.fork(diagnose=True) as trial:
             allowed_nodes = None if nodes is None else tuple(nodes)
-            return diagnosis_from_decision(
-                trial_transaction.decide(pod, nodes=allowed_nodes), trial_transaction._node_rows(allowed_nodes)
-            )
+            return diagnosis_from_decision(trial.decide(pod, nodes=allowed_nodes), trial._node_rows(allowed_nodes))
 
     def decide(self, pod: PodLike, *, nodes: Iterable[str] | None = None, preempt: bool = False) -> Decision:
         """Return the scheduler's raw decision without binding the pod. It is valid until the next change.
@@ -200,19 +196,15 @@ class Transaction:
             UsageError: As for `place`, or the API server would reject the pod.
         """
         self._check_open()
-        allowed_rows, tracked_pod = self._node_rows(nodes), self._get_or_create_pending(pod)
-        if (
-            tracked_pod.record is None
-            and tracked_pod.blocked is not None
-            and tracked_pod.outcome is not Outcome.INVALID
-        ):
-            raise UsageError(f"{tracked_pod.name} does not reach the scheduler: {tracked_pod.unbound_reason}")
-        if tracked_pod.record is None:
-            raise UsageError(f"the API server would reject {tracked_pod.name}: {tracked_pod.message}")
-        if tracked_pod.placed:  # by its spec.nodeName
-            self.remove(tracked_pod.name)
+        allowed_rows, task = self._node_rows(nodes), self._get_or_create_pending(pod)
+        if task.record is None and task.blocked is not None and task.outcome is not Outcome.INVALID:
+            raise UsageError(f"{task.name} does not reach the scheduler: {task.unbound_reason}")
+        if task.record is None:
+            raise UsageError(f"the API server would reject {task.name}: {task.message}")
+        if task.placed:  # by its spec.nodeName
+            self.remove(task.name)
         scheduler = self._session.scheduler_for(every_failure=self._should_diagnose)
-        return decide(scheduler, self._session.cluster, tracked_pod.record, allowed_rows, preempt=preempt)
+        return decide(scheduler, self._session.cluster, task.record, allowed_rows, preempt=preempt)
 
     def remove(self, pod: str | PlacementAnswer) -> Removed:
         """Delete a pod without a replacement, and release the devices that only it used.
@@ -420,18 +412,16 @@ class Transaction:
                 diagnoses.append(diagnosis_from_decision(decision, allowed_rows))
 
         undo_mark, scheduler = (cluster.mark(), self._session.scheduler_for(every_failure=self._should_diagnose))
-        cycle_result = run_cycle(
-            scheduler, cluster, tracked_pod.record, allowed_rows, preempt=preempt, on_decision=diagnose
-        )
-        if cycle_result.node is None:
-            tracked_pod.record_failure(cycle_result.decision)
+        cycle = run_cycle(scheduler, cluster, tracked_pod.record, allowed_rows, preempt=preempt, on_decision=diagnose)
+        if cycle.node is None:
+            tracked_pod.record_failure(cycle.decision)
             cluster.undo_to(undo_mark)  # the victims stay if the pod still does not fit
         else:
-            victims = () if cycle_result.preempted is None else cycle_result.preempted.unique_victims
+            victims = () if cycle.preempted is None else cycle.preempted.unique_victims
             tracked_pod.victims = [cluster.pods.records[victim].full_name for victim in victims]
             for victim in filter(None, map(self._find_pod, tracked_pod.victims)):
                 self._delete_pod(victim)
-            record_cycle(api_state, tracked_pod, CycleResult(cycle_result.decision))
+            record_cycle(api_state, tracked_pod, CycleResult(cycle.decision))
             self._simulator.informer.sync()
         return _placement_result(tracked_pod, *diagnoses)
 

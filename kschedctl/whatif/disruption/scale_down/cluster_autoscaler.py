@@ -141,10 +141,8 @@ class ClusterAutoscalerRules:
             group_size = len(self._nodes_by_group[group.name]) + group.instances_without_node
             group_size -= sum(self._group_by_node.get(name) == group.name for name in removed_node_names)
             if group_size <= group.min_size:
-                minimum_text = plural(group.min_size, "node")
-                yield ScaleDownBlocker(
-                    BlockerCode.MINIMUM_SIZE, f"node group {group.name}", "minSize", str(group_size), minimum_text
-                )
+                subject, minimum_text = f"node group {group.name}", plural(group.min_size, "node")
+                yield ScaleDownBlocker(BlockerCode.MINIMUM_SIZE, subject, "minSize", str(group_size), minimum_text)
         for limit in self._minimum_cluster_limits:
             removed_nodes = filter(None, (self._api_state.find(Node, name) for name in removed_node_names))
             remaining_total = limit.used - sum(map(limit.node_amount, removed_nodes))
@@ -181,19 +179,18 @@ class ClusterAutoscalerRules:
             )
 
     def _utilization(self, node: Node, resource: str) -> float:
-        cluster, autoscaler_flags = self._cluster, self.flags
+        cluster, flags = self._cluster, self.flags
         requested, allocatable = 0, node_allocatable(node).get(resource, 0)
         for pod_index in cluster.usage.pods[cluster.nodes.row_of[node.name]]:
-            pod_record = cluster.pods.records[pod_index]
-            if is_expendable(pod_record.pod, autoscaler_flags):
+            record = cluster.pods.records[pod_index]
+            if is_expendable(record.pod, flags):
                 continue
-            request_amount = pod_record.pod_class.requests.get(resource, 0)
-            if (autoscaler_flags.ignore_daemonsets_utilization and counts_as_daemon_set_pod(pod_record.pod)) or (
-                autoscaler_flags.ignore_mirror_pods_utilization and is_static_pod(pod_record.pod)
-            ):
-                allocatable -= request_amount
-            elif not self._is_long_terminating(pod_record.pod):
-                requested += request_amount
+            amount = record.pod_class.requests.get(resource, 0)
+            is_ignored_daemon = flags.ignore_daemonsets_utilization and counts_as_daemon_set_pod(record.pod)
+            if is_ignored_daemon or (flags.ignore_mirror_pods_utilization and is_static_pod(record.pod)):
+                allocatable -= amount
+            elif not self._is_long_terminating(record.pod):
+                requested += amount
         return requested / allocatable if allocatable > 0 else 0.0
 
     def _is_long_terminating(self, pod: Pod | AdmittedPod) -> bool:
@@ -255,11 +252,9 @@ class ClusterAutoscalerRules:
             for pod in pods_to_move:
                 if not trial.place_anywhere(pod, except_row=row):
                     pod_names_by_cause.setdefault(self._commonest_rejection(pod, row), []).append(pod.full_name)
+        causes = pod_names_by_cause.items()
         return Removal(
-            [
-                ScaleDownBlocker(BlockerCode.NO_OTHER_NODE, cause, pods=tuple(sorted(pod_names)))
-                for cause, pod_names in pod_names_by_cause.items()
-            ]
+            [ScaleDownBlocker(BlockerCode.NO_OTHER_NODE, cause, pods=tuple(sorted(names))) for cause, names in causes]
         )
 
     def _commonest_rejection(self, pod: PodRecord, own_row: int) -> str:

@@ -70,17 +70,13 @@ class KarpenterRules:
         if (node_pool := self._node_pools_by_name.get(self.node_pool_name(node) or "")) is None:
             return
         is_empty = self._is_empty(node)
-        node_pool_title, disruption = f"NodePool {node_pool.name}", node_pool.spec.disruption
+        title, disruption = f"NodePool {node_pool.name}", node_pool.spec.disruption
         if node_pool.spec.replicas is not None:
-            yield ScaleDownBlocker(
-                BlockerCode.DISABLED, node_pool_title, "spec.replicas", str(node_pool.spec.replicas)
-            )
+            yield ScaleDownBlocker(BlockerCode.DISABLED, title, "spec.replicas", str(node_pool.spec.replicas))
         elif disruption.consolidate_after == "Never":
-            yield ScaleDownBlocker(BlockerCode.DISABLED, node_pool_title, "spec.disruption.consolidateAfter", "Never")
+            yield ScaleDownBlocker(BlockerCode.DISABLED, title, "spec.disruption.consolidateAfter", "Never")
         elif disruption.consolidation_policy == "WhenEmpty" and not is_empty:
-            yield ScaleDownBlocker(
-                BlockerCode.DISABLED, node_pool_title, "spec.disruption.consolidationPolicy", "WhenEmpty"
-            )
+            yield ScaleDownBlocker(BlockerCode.DISABLED, title, "spec.disruption.consolidationPolicy", "WhenEmpty")
         yield from self.budget_blockers(node_pool, "Empty" if is_empty else "Underutilized")
 
     def _is_empty(self, node: Node) -> bool:
@@ -155,17 +151,15 @@ class KarpenterRules:
                 ", ".join(condition_phrases),
             )
 
-    def _is_inactive(self, disruption_budget: NodePoolBudget) -> bool:
+    def _is_inactive(self, budget: NodePoolBudget) -> bool:
         """Return whether the snapshot time is known to be outside a budget's schedule."""
-        if not disruption_budget.schedule or self._now is None:
+        if not budget.schedule or self._now is None:
             return False
         from cronsim import CronSim, CronSimError
 
-        schedule = _CRON_ALIASES.get(disruption_budget.schedule, disruption_budget.schedule).replace("?", "*")
+        schedule = _CRON_ALIASES.get(budget.schedule, budget.schedule).replace("?", "*")
         try:
-            window_start = datetime.fromtimestamp(
-                (self._now - parse_duration(disruption_budget.duration)) // 10**9, UTC
-            )
+            window_start = datetime.fromtimestamp((self._now - parse_duration(budget.duration)) // 10**9, UTC)
             return next(CronSim(schedule, window_start)).timestamp() > self._now // 10**9
         except (CronSimError, ValueError, OverflowError, OSError, StopIteration):
             return False  # Karpenter also blocks on a schedule that it cannot evaluate
@@ -173,11 +167,9 @@ class KarpenterRules:
     def pod_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
         """Check a pod's annotation and PDBs."""
         if not pod.is_terminating and has_do_not_disrupt(pod, self._now):
-            annotation_value = pod.metadata.annotations[DO_NOT_DISRUPT]
-            condition = "" if annotation_value == "true" else "counted from the pod's start"
-            yield ScaleDownBlocker(
-                BlockerCode.POD_ANNOTATION, "", DO_NOT_DISRUPT, annotation_value, condition=condition
-            )
+            value = pod.metadata.annotations[DO_NOT_DISRUPT]
+            condition = "" if value == "true" else "counted from the pod's start"
+            yield ScaleDownBlocker(BlockerCode.POD_ANNOTATION, "", DO_NOT_DISRUPT, value, condition=condition)
         if is_static_pod(pod) or any(tolerates(toleration, DISRUPTED_TAINT) for toleration in pod.spec.tolerations):
             return
         if len(pdbs := self._pdbs.of(pod)) == 1:

@@ -140,9 +140,8 @@ class ScaleDownRules:
 
     def _blockers(self, rules: AutoscalerRules, node: Node) -> Iterator[ScaleDownBlocker]:
         yield from rules.node_blockers(node)
-        yield from merge_blockers_by_reason(
-            (pod, blocker) for pod in self._api_state.pods_on([node.name]) for blocker in rules.pod_blockers(pod)
-        )
+        pods = self._api_state.pods_on([node.name])
+        yield from merge_blockers_by_reason((pod, blocker) for pod in pods for blocker in rules.pod_blockers(pod))
 
     def _drain_blockers(self, pod: Pod) -> Iterator[ScaleDownBlocker]:
         pod_drain_action = drain_action(pod, force=False)
