@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.reasons import SHORTAGES, ReasonGroup, main_reason
 from kschedctl.findings.checks.failures import spread_step
+from kschedctl.findings.checks.jobs import JOB_FAILS
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -244,6 +245,8 @@ def is_expected(impact: Impact[Obstacle], pods: Sequence[Pod], store: Store) -> 
     event, obstacle = impact.disruption.event, impact.obstacle
     if obstacle is None:
         return not pods[1:] or pods[0].spec.restart_policy in ("Never", "OnFailure")
+    if obstacle.cause.code == JOB_FAILS.id:  # its owner chose not to have it retried
+        return True
     if not obstacle.confined_by or event not in (RiskEvent.NODE_LOSS, RiskEvent.DRAIN, RiskEvent.ZONE_LOSS):
         return False
     nodes = (store.find(Node, pod.spec.node_name) for pod in pods)

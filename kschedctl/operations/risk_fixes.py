@@ -21,6 +21,7 @@ from kschedctl.operations.apply_changes import with_changes_applied
 from kschedctl.operations.fix_reports import ReportedFix, reported_fix
 from kschedctl.operations.fixes import Advice
 from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.pod_fixes import fixes_for_all
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.operations.risk_causes import Diagnoser
 from kschedctl.operations.risks import ClusterRisks, FoundRisk, Selects
@@ -50,6 +51,8 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Rep
     if not group[0].obstacle.is_fixable or group[0].obstacle.cycles * MIN_RUNS > MAX_CYCLES:
         return []
     cluster, keys = risks.cluster, {risk.workload for risk in group}
+    if event is RiskEvent.NOW and not group[0].obstacle.cycles:  # the cluster has recorded a refusal
+        return fixes_for_all(cluster, (), sorted(keys))
     prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
 
     @cache

@@ -131,6 +131,12 @@ def test_designs_are_expected(tmp_path):
     }
 
 
+def test_job_that_is_not_retried_is_expected(tmp_path):
+    job = m.workload("Job", "export", m.pod_spec(500, restartPolicy="Never"), backoffLimit=0) | {"apiVersion": "batch/v1"}
+    report = checked(tmp_path, *nodes(), *running(job, "a1"))
+    assert (risks(report), report.risks[0].cause.code) == (set(), "job-fails")
+
+
 def test_single_replica_that_finds_no_node_is_not_expected(tmp_path):
     report = checked(
         tmp_path,

@@ -41,6 +41,8 @@ _LINES_FOR_CAUSES: Final = {"no": 27, "yes": 11}
 """What one screen has left beside the headline, a caveat and the pools."""
 _TEXT_WIDTH: Final = 58
 _HEAT: Final = dict(zip(RiskEffect, (1.0, 1.0, 0.6, 0.4, 0.2), strict=True))
+_GROUPS_BESIDE_CHART: Final = 3
+_HTML: Final = frozenset({OutputMedium.HTML})
 _NON_HTML_DETAIL: Final = frozenset({OutputMedium.WIDE, OutputMedium.MARKDOWN})
 
 
@@ -73,7 +75,9 @@ def _blocks(report: Check) -> Iterator[Block]:
     groups = grouped((risk for risk in report.risks if risk.is_open), lambda risk: risk.group)
     shown = list(_fitting_groups(report, groups))
     yield from (default_only(FactList(facts, is_separate=True)) for facts in shown)
-    yield from (wide_only(FactList(_group_facts(report, each), is_separate=True)) for each in groups)
+    all_facts = [FactList(_group_facts(report, each), is_separate=True) for each in groups]
+    yield from (_only_in(_NON_HTML_DETAIL, each) for each in all_facts)
+    yield from (_only_in(_HTML, _page_summary(report, each)) for each in groups[:_GROUPS_BESIDE_CHART])
     yield FactList([], is_separate=True)
     if omitted := groups[len(shown) :]:
         titles = list(dict.fromkeys(risk.title for group in omitted for risk in group))
@@ -86,13 +90,29 @@ def _blocks(report: Check) -> Iterator[Block]:
     if untried := [sentences.EVENT_LABELS[event] for event in RiskEvent if event not in report.events]:
         unit = "zone" if RiskEvent.NODE_LOSS in report.events else "node"
         yield FactList.from_pairs([("not tried", f"{format_names(untried)}, as the cluster has no second {unit}")])
-    yield wide_only(FactList.from_pairs([("assuming", report.fail_mode.assumption)]))
+    yield wide_only(FactList.from_pairs([("lost nodes", report.fail_mode.assumption)]))
     yield from caveat_blocks(report.cluster.caveats)
-    yield MediaSpecificBlock(frozenset({OutputMedium.HTML}), lambda: _matrix(report))
+    yield MediaSpecificBlock(_HTML, lambda: _matrix(report))
+    for number, facts in enumerate(all_facts if groups[_GROUPS_BESIDE_CHART:] else (), 1):
+        yield _only_in(_HTML, replace(facts, title=f"cause {number} of {len(groups)}"))
     if report.pools:
         yield _pool_table(report)
     if report.risks:
         yield MediaSpecificBlock(_NON_HTML_DETAIL, lambda: _risk_table(report))
+
+
+def _only_in(media: frozenset[OutputMedium], block: Block) -> Block:
+    return MediaSpecificBlock(media, lambda: block)
+
+
+def _page_summary(report: Check, risks: Sequence[WorkloadRisk]) -> FactList:
+    """A page lists its causes before its steps, so each must name its workload."""
+    worst, group = risks[0], report.groups[risks[0].group]
+    state = f"{sentences.EFFECT_LABELS[worst.effect]} {sentences.risk_text(worst)}"
+    problem = Problem(group.facts[:1], worst.title, state=state, hint=group.next_step, cause=group.diagnosis)
+    (label, step), *rest = list(step_rows([problem], group.remedies[:1])) or [("", "")]
+    steps = [(label, step if worst.title in step else f"{worst.title}: {step}"), *rest] if step else []
+    return FactList([*cause_facts([problem]), *FactList.from_pairs(steps).facts])
 
 
 def _fitting_groups(report: Check, groups: Iterable[Sequence[WorkloadRisk]]) -> Iterator[list[Fact]]:
@@ -186,7 +206,7 @@ def _pool_charts(report: Check) -> list[PoolChart]:
         if pool is None:
             return None
         text = sentences.free_text(pool.resource, pool.after.requested, pool.after.allocatable)
-        return ShareChange(pool.now.share, pool.after.share if pool.after.allocatable else None, text)
+        return ShareChange(pool.now.share, pool.after.share if pool.after.allocatable else None, f"headroom: {text}")
 
     resources, pools = _by_pool(report)
     rows = [
