@@ -31,9 +31,10 @@ class Counts:
     same_effect: int
 
 
-def pairs(cluster: dict, report: dict) -> list[Pair]:
-    """Pair each trial with its prediction. Expected and accepted risks count like any other."""
-    return [Pair(trial, _reported_effect(trial, report["risks"])) for trial in truth.trials(cluster)]
+def pairs(cluster: dict, report: dict, *, with_possible: bool = False) -> list[Pair]:
+    """Pair each trial with its prediction. Expected risks count, but by default not those called only possible."""
+    risks = [risk for risk in report["risks"] if with_possible or risk.get("likelihood") != "possible"]
+    return [Pair(trial, _reported_effect(trial, risks)) for trial in truth.trials(cluster)]
 
 
 def count(scored: list[Pair]) -> Counts:

@@ -132,7 +132,9 @@ def test_designs_are_expected(tmp_path):
 
 
 def test_job_that_is_not_retried_is_expected(tmp_path):
-    job = m.workload("Job", "export", m.pod_spec(500, restartPolicy="Never"), backoffLimit=0) | {"apiVersion": "batch/v1"}
+    job = m.workload("Job", "export", m.pod_spec(500, restartPolicy="Never"), backoffLimit=0) | {
+        "apiVersion": "batch/v1"
+    }
     report = checked(tmp_path, *nodes(), *running(job, "a1"))
     assert (risks(report), report.risks[0].cause.code) == (set(), "job-fails")
 

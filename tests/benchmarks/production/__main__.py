@@ -26,6 +26,7 @@ ROWS = {
     "tight": f"simulate -c cluster.json --fail-domain {ZONE}={LOST_ZONE} --fail-mode gone",
     "survives": "gate survives.json -c cluster.json",
     "drainable": "gate drainable.json -c cluster.json",
+    "check": "check -c cluster.json",
     "shrink": "plan --shrink -c cluster.json",
     "displaced": "simulate -c two-zones.json -c displaced.json -q",
 }
