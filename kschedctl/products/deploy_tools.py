@@ -205,8 +205,9 @@ KUSTOMIZATION: Final = OrderedBundle(
     options={("force", True): Option.FORCE, ("prune", False): Option.KEEP},
 )
 
+CHART_LABEL: Final = ("app.kubernetes.io/managed-by", "Helm")
 RELEASE_LABEL: Final = "app.kubernetes.io/instance"
-"""By convention, it has the name of a chart's release. Source: helm.sh/docs/chart_best_practices/labels."""
+"""Helm requires the first, and charts name their release in the second."""
 BUNDLE_DEPTH: Final = "kschedctl.dev/bundle-depth"
 BUNDLE_OPTIONS: Final = "kschedctl.dev/bundle-options"
 """On a loaded manifest: how many bundles its own waits for in a row, and the names of the options that it sets."""

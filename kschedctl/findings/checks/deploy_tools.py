@@ -4,19 +4,28 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.findings.checks.rejections import APPLY_REJECTED
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.missing_references import ClusterNames
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
+from kschedctl.objects.apps import Deployment, Job
+from kschedctl.objects.core import ResourceQuota
+from kschedctl.objects.kinds import object_key
+from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
-from kschedctl.products.deploy_tools import FLUX, Option
-from kschedctl.simulation.controllers.release import ReleaseController
+from kschedctl.objects.references import ObjectNames
+from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.products.deploy_tools import CHART_LABEL, FLUX, HELM, Option
+from kschedctl.simulation.controllers.release import ReleaseController, waits_for_consumer
 from kschedctl.simulation.stages import Stage
-from kschedctl.whatif.manifests import ManifestSet
-from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
-from kschedctl.workloads.release import Release
-from kschedctl.workloads.workload import user_facing_key
+from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.whatif.manifests import ManifestSet, names_of
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
+from kschedctl.workloads.release import Release, is_hook
+from kschedctl.workloads.workload import pod_template, user_facing_key
 
 HOOKS_NOT_PHASED = register(
     "hooks-not-phased",
@@ -29,9 +38,27 @@ WAVE_DEADLOCK = register(
     "wave-deadlock",
     Stage.APPLY,
     Weight.BLOCKER,
-    "The deploy tool waits for a PVC that no pod uses by then, a suspended or failed Job, or a paused Deployment.",
+    "The deploy tool waits for something that never happens: for a PVC to bind before its first pod or to be deleted "
+    "while in use, for a suspended or failed Job, or for a paused Deployment.",
     "the release waits forever for {}",
     "Move the PVC to the sync wave or Kustomization of the first pod that uses it",
+)
+WAIT_TIMES_OUT = register(
+    "helm-wait-times-out",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "A chart has a PVC that binds only once a pod uses it, and no pod does. That fails only with `helm --wait`.",
+    "helm --wait would time out on {}",
+    "Remove the PVC until a pod uses it. If you deploy without --wait, accept this finding",
+)
+OBJECT_EXISTS = register(
+    "object-exists",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "Helm refuses an object that exists, depending on its version and flags: a hook's previous run, or one that it "
+    "does not manage.",
+    "Helm may refuse {}, which already exists",
+    "Add before-hook-creation to its helm.sh/hook-delete-policy",
 )
 PRUNE_UNCONFIRMED = register(
     "prune-unconfirmed",
@@ -119,3 +146,111 @@ def forced_server_side_applies(settled: SettledCluster) -> Iterator[Finding]:
             text = f"Argo CD 3.5 refuses {user_facing_key(obj)}: --force cannot be used with --server-side"
             step = "Remove Force=true or ServerSideApply=true from its sync-options"
             yield APPLY_REJECTED.finding(text, [user_facing_key(obj)], weight=Weight.UNKNOWN, next_step=step)
+
+
+@runs_on(SettledCluster)
+def leftover_strategies(settled: SettledCluster) -> Iterator[Finding]:
+    """Report each Deployment that changes to Recreate. A server-side apply keeps the defaults of rollingUpdate."""
+    release = settled.cached(_release)
+    for obj in release.resources if release.managers else ():
+        live = release.live_object(obj)
+        if not (isinstance(obj, Deployment) and isinstance(live, Deployment)) or release.may_recreate(obj):
+            continue
+        limits = live.spec.strategy and live.spec.strategy.rolling_update
+        has_defaults = limits and "25%" in (limits.max_surge, limits.max_unavailable)
+        may_be_server_side = not release.tool.has_waves or release.has_option(obj, Option.SERVER_SIDE)
+        if has_defaults and may_be_server_side and obj.spec.strategy and obj.spec.strategy.type == "Recreate":
+            yield APPLY_REJECTED.finding(
+                f"a server-side apply, as in Helm 4 and Flux, cannot change {workload_key(obj)} to Recreate",
+                [workload_key(obj)],
+                weight=Weight.UNKNOWN,
+                place=_manifests(settled).locate_field(workload_key(obj), ("spec", "strategy")),
+                next_step="Set maxSurge and maxUnavailable in an earlier release, so that this one removes them",
+            )
+
+
+@runs_on(SettledCluster)
+def late_quotas(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the objects that need a raised quota. Flux makes a dry run of all objects before it applies any."""
+    release = settled.cached(_release)
+    for step in release.steps if release.managers == [FLUX] else ():
+        for quota in (release.live_object(obj) for obj in step.objects if isinstance(obj, ResourceQuota)):
+            if not isinstance(quota, ResourceQuota):
+                continue
+            usage = ObjectUsage(obj for obj in settled.cluster.objects if obj.namespace == quota.namespace)
+            for obj in (obj for obj in step.objects if object_key(obj)[0] == quota.namespace):
+                if not isinstance(obj, Pod) and (message := usage.exceeded_quota_message([quota], [obj])):
+                    text = f"Flux tries {workload_key(obj)} before it applies the quota: exceeded {message}"
+                    yield APPLY_REJECTED.finding(text, [workload_key(obj)], next_step="Raise the quota first")
+
+
+@runs_on(SettledCluster)
+def helm_resources(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the objects of a chart that Helm does not adopt, or waits for in vain."""
+    release, api_state = settled.cached(_release), settled.result.api_state
+    if release.tool is not HELM or release.managers == [FLUX]:
+        return
+    for obj in (obj for obj in release.resources if CHART_LABEL in obj.metadata.labels.items()):
+        key, live = WorkloadKey(obj.kind, *object_key(obj)), release.live_object(obj)
+        is_foreign = live and live.metadata.uid and HELM.markers[0] not in live.metadata.annotations
+        # One with the label may come from `helm template | kubectl apply`, if no other object shows Helm.
+        if live and is_foreign and (release.managers == [HELM] or CHART_LABEL not in live.metadata.labels.items()):
+            step = "Give it another name. If you deploy with --take-ownership, accept this finding"
+            yield OBJECT_EXISTS.finding(f"{key} exists, and lacks {HELM.markers[0]}", [key], next_step=step)
+        if isinstance(obj, PersistentVolumeClaim) and settled.result.succeeds:
+            api_state.commit_claims()
+            is_used = any(_uses(pod, obj) for pod in api_state.pods_in(obj.namespace))
+            if not is_used and waits_for_consumer(api_state, key):
+                text = f"no pod uses {key}, so it stays Pending (WaitForFirstConsumer)"
+                yield WAIT_TIMES_OUT.finding(text, [key], place=_manifests(settled).locate_field(key))
+
+
+@runs_on(SettledCluster)
+def helm_hooks(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the hooks that Helm cannot create because they exist, and the PVCs among them that it cannot delete."""
+    manifests, cluster = _manifests(settled), settled.cluster
+    records = [each for each in names_of(manifests.skipped_objects) if is_hook(each)]
+    release = Release([*manifests.objects, *records], cluster.objects) if records else settled.cached(_release)
+    hooks = [*release.pre_hooks, *release.post_hooks] if release.tool is HELM else []
+    for index, hook in enumerate(hooks):
+        key, exists = user_facing_key(hook), release.live_object(hook) is not None
+        if isinstance(hook, ObjectNames):
+            namespace = hook.metadata.namespace or manifests.namespace
+            key = WorkloadKey(hook.names[0].partition("/")[0], namespace, hook.name)
+            exists = hook.names[0] in cluster.cached(ClusterNames).listed(namespace)
+        if any(each is hook for each in hooks[:index]):  # its second phase
+            exists = not release.has_option(hook, Option.DELETE_SUCCEEDED)
+        if exists and not release.deletes_first(hook):
+            text = f"hook {key} exists from an earlier run; Helm 3 fails, and Helm 4 does not run it again"
+            yield OBJECT_EXISTS.finding(text, [key], place=manifests.locate_field(key))
+        elif isinstance(hook, PersistentVolumeClaim):
+            # Even a completed pod keeps the PVC's protection finalizer, unless a TTL deletes its Job.
+            gone = {workload_key(each) for each in hooks[:index] if release.deletes_first(each)}
+            users = [obj for obj in cluster.objects if exists and _uses(obj, hook) and _is_holder(obj, gone)]
+            if release.has_option(hook, Option.DELETE_SUCCEEDED):
+                users += (o for o in hooks if _uses(o, hook) and not release.has_option(o, Option.DELETE_SUCCEEDED))
+            specs = (mapping_at(document, "spec") for document in manifests.documents_by_id().values())
+            for user in users[:1]:
+                yield WAVE_DEADLOCK.finding(
+                    f"Helm waits until hook {key} is deleted, but {workload_key(user)} still uses it",
+                    [key],
+                    weight=blocker_if(not any("ttlSecondsAfterFinished" in spec for spec in specs)),
+                    place=manifests.locate_field(key),
+                    next_step="Give the hooks that use it the delete policy hook-succeeded, and delete their old runs",
+                )
+
+
+def _is_holder(obj: TopLevel, gone: set[WorkloadKey]) -> bool:
+    owner = obj.metadata.controller if isinstance(obj, Pod) else None
+    has_run = obj.status.succeeded if isinstance(obj, Job) else isinstance(obj, Pod) and obj.spec.node_name
+    key = WorkloadKey(owner.kind, obj.namespace, owner.name) if owner else workload_key(obj)
+    return bool(has_run) and key not in gone
+
+
+def _uses(obj: TopLevel, claim: TopLevel) -> bool:
+    if not isinstance(obj, Pod | Job) or obj.namespace != claim.namespace:
+        return False
+    volumes = (obj if isinstance(obj, Pod) else pod_template(obj)).spec.volumes
+    return any(
+        each.persistent_volume_claim.claim_name == claim.name for each in volumes if each.persistent_volume_claim
+    )

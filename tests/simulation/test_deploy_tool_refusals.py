@@ -1,0 +1,71 @@
+"""Helm and Flux fail on some manifests that kubectl could apply. Each failure has a healthy twin."""
+
+import pytest
+
+from tests.simulation.files import caveats
+from tests.simulation.test_deploy_options import STRICT, WITH_DISK, member, with_live, with_spec
+from tests.simulation.test_deploy_tools import CHART, CLAIM, COMPLETE, VOLUMES, annotated, deployment, labeled
+from tests.simulation.test_helm_hooks import CLUSTER, RUNNING, SIMULATE, hook, web
+
+POLICY = "helm.sh/hook-delete-policy"
+MANAGED = {"meta.helm.sh/release-name": "shop"}
+
+
+@pytest.fixture
+def findings(ask):
+    def run(cluster, chart):
+        codes = caveats(ask(SIMULATE, cluster=cluster, chart=chart)[1])
+        assert codes or ask(STRICT)[0] == 0
+        return codes
+
+    return run
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize(("policy", "expected"), [("before-hook-creation", []), ("hook-failed", ["object-exists"])])
+def test_previous_run_of_a_hook_is_in_the_way(findings, policy, expected):
+    job = annotated(hook("pre-upgrade", "1"), {POLICY: policy})
+    assert findings([*RUNNING, job | COMPLETE], [web(), job]) == expected
+    assert findings(RUNNING, [web(), job]) == []
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize(("annotations", "expected"), [(MANAGED, []), ({}, ["object-exists"])])
+def test_helm_adopts_only_its_own_objects(findings, annotations, expected):
+    live = annotated(deployment("api", 0), annotations)
+    live["metadata"]["uid"] = "1"
+    assert findings([*CLUSTER, live], [labeled(deployment("api", 0), CHART)]) == expected
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize(
+    ("labels", "volumes", "expected"), [(CHART, VOLUMES, []), ({}, [], []), (CHART, [], ["helm-wait-times-out"])]
+)
+def test_helm_waits_for_an_unused_pvc(findings, labels, volumes, expected):
+    assert findings(WITH_DISK, [labeled(CLAIM, labels), deployment("db", 1, volumes=volumes)]) == expected
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize(("policy", "expected"), [("hook-succeeded", []), ("before-hook-creation", ["wave-deadlock"])])
+def test_completed_hook_pod_protects_its_pvc(findings, policy, expected):
+    claim = annotated(CLAIM, {"helm.sh/hook": "pre-install", POLICY: "hook-succeeded"})
+    job = annotated(hook("pre-install", volumes=VOLUMES), {POLICY: policy})
+    assert findings(WITH_DISK, [web(), claim, job]) == expected
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize(("limit", "expected"), [(1, []), ("25%", ["apply-rejected"])])
+def test_server_side_apply_keeps_the_defaults_of_a_rolling_update(findings, limit, expected):
+    strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": limit, "maxUnavailable": limit}}
+    cluster = with_live(RUNNING, lambda obj, entries: with_spec(annotated(obj, entries), strategy=strategy), MANAGED)
+    assert findings(cluster, [with_spec(web(), strategy={"type": "Recreate"})]) == expected
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize(("old_limit", "expected"), [("2", []), ("1", ["apply-rejected"])])
+def test_flux_tries_new_objects_against_the_old_quota(findings, old_limit, expected):
+    def quota(limit):
+        spec = {"hard": {"count/deployments.apps": limit}}
+        return member({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "q"}, "spec": spec}, "apps")
+
+    assert findings([*RUNNING, quota(old_limit)], [quota("3"), web(), deployment("api", 1)]) == expected
