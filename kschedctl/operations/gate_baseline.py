@@ -21,6 +21,7 @@ from kschedctl.operations.simulate import (
     simulation_spec,
 )
 from kschedctl.parallel import Workers
+from kschedctl.products.deploy_tools import HELM
 from kschedctl.reports.model import Caveat
 from kschedctl.whatif.base_revision import change_alone, unchanged_keys
 from kschedctl.whatif.changes.object_changes import cluster_changes
@@ -34,6 +35,7 @@ from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.release import Release, is_hook
 from kschedctl.workloads.workload import user_facing_key
 
 _DISRUPTION_RULES: Final = ("survives", "drainable", "upgradable")
@@ -120,7 +122,22 @@ class Baseline(Struct, frozen=True, dict=True):
             own_caveats = self._caveats_of_change
             return own_caveats is None or not claims.isdisjoint(_claims(*own_caveats, *(premises if changed else ())))
 
-        return [caveat for caveat in caveats if is_in_base(caveat) and (caveat.blocks or not is_about_change(caveat))]
+        def is_excused(caveat: Caveat) -> bool:
+            if (caveat.blocks or caveat.code == "object-exists") and caveat.stage == "apply" and stops_change(caveat):
+                return False
+            # The simulation has shown a failure of later pods, so it is excused as one of today's pods would be.
+            is_failure = caveat.blocks or (caveat.code == "later-pods-pending" and _identity(caveat) in identities)
+            return is_in_base(caveat) and (is_failure or not is_about_change(caveat))
+
+        def stops_change(caveat: Caveat) -> bool:
+            """Helm fails a release as a whole, so one object that it cannot apply keeps out the changed ones."""
+            release = Release(self.release.objects, self.cluster.objects)
+            is_helm = HELM in release.managers or (release.tool is HELM and any(map(is_hook, self.release.objects)))
+            namespaces = {key.namespace for key in changed}
+            is_near = any(each.namespace in (None, *namespaces) for each in caveat.objects)
+            return is_helm and bool(changed) and (is_near or not caveat.objects)
+
+        return list(filter(is_excused, caveats))
 
     @cached_property
     def _caveats_of_change(self) -> list[Caveat] | None:

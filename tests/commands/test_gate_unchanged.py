@@ -128,6 +128,28 @@ def test_harmless_change_passes_whatever_the_rest_is(check, seed):
     assert done.code == 0, done.out
 
 
+@pytest.mark.slow
+def test_later_pods_that_fail_alike_in_the_base_are_excused(check):
+    target = {"kind": "Deployment", "name": "burst"}
+    scaler = resource("keda.sh/v1alpha1", "ScaledObject", "burst", scaleTargetRef=target, maxReplicaCount=2)
+
+    def revision(image, **fields):
+        return [app("web"), app("burst", 0, 10, image=image, **fields), scaler]
+
+    absent_pool = {"nodeSelector": {"pool": "burst"}}
+    assert check(revision("app:1", **absent_pool), revision("app:2", **absent_pool)).code == 0
+    assert check(revision("app:1"), revision("app:2", **absent_pool)).code == 2
+
+
+@pytest.mark.slow
+def test_object_that_helm_cannot_apply_stops_the_rest_of_its_release(check):
+    rejected = [with_container("old", env={"MODE": "fast"})]
+    hook = job("migrate", m.pod_spec(10), **{"helm.sh/hook": "pre-upgrade"})
+    assert check([app("web"), hook, *rejected], [app("web", image="app:2"), hook, *rejected]).code == 1
+    assert check([app("web"), hook, *rejected], [app("web"), hook, *rejected]).code == 0
+    assert check([app("web"), hook], [app("web", image="app:2"), hook]).code == 0
+
+
 def test_changed_secret_changes_the_release_that_names_it(check):
     secret, release = helm_release("db")
 

@@ -226,6 +226,15 @@ def test_application_that_cannot_be_rendered_blocks_only_changes_to_it(follow):
     assert [follow("Argo CD", files(1, 1), head) for head in (files(2, 1), files(1, 2))] == [0, 2]
 
 
+def test_inline_value_that_names_a_directory_is_no_reference(follow):
+    def files(cpu):
+        source = {"path": "other", "plugin": {}, "helm": {"valuesObject": {"tier": "docs"}}}
+        other = {"argocd/other.yaml": [application(source, name="other")], "other/settings.yaml": [{}]}
+        return argo(helm()) | other | {"docs/example.yaml": [{"cpu": cpu}]}
+
+    assert follow("Argo CD", files(1), files(2)) == 0
+
+
 def test_repair_is_compared_with_the_last_commit_that_renders(follow):
     widget = m.manifest("example.com/v1", "Widget", "a")
     working = argo({"path": "apps/a"}) | PLAIN | {"apps/a/web.yaml": [app("web"), widget]}

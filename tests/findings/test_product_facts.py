@@ -11,7 +11,6 @@ import pytest
 from kschedctl import products
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
-from kschedctl.products.deploy_tools import DEPLOY_TOOLS
 from kschedctl.products.fact import ProductFact
 from kschedctl.products.platforms import PLATFORMS
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings, upgrade_pools
@@ -45,7 +44,7 @@ def test_every_row_has_a_source():
     assert len(facts) > 50
     assert {getattr(fact, "name", fact) for fact in facts if not fact.source} <= {"auto", "generic"}
     vague_sources = {fact.source for fact in facts if fact.source and not SOURCE.match(fact.source)}
-    assert vague_sources <= {tool.source for tool in DEPLOY_TOOLS}
+    assert not vague_sources
     assert [platform.name for platform in PLATFORMS.values() if not platform.source] == ["auto", "none"]
 
 

@@ -12,7 +12,7 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.apps import CronJob, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.kinds import is_upstream_group
-from kschedctl.objects.phrases import format_names
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.units import format_quantity
 from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.products.pod_controllers import is_simulated_key
@@ -183,4 +183,5 @@ def _trial(simulator: Simulator, started: Deployment | StatefulSet | Job) -> str
         if not (failed := fork.newly_unscheduled):
             return ""
         fork.explain(failed[:1])
-        return f"{failed[0].name} would not run: {failed[0].cause.rstrip('.')}"
+        # Without generated names, a gate can tell that the base revision has the same failure.
+        return f"{plural(len(failed), 'pod')} of {failed[0].workload} would not run: {failed[0].cause.rstrip('.')}"
