@@ -255,11 +255,14 @@ def _run_scenario(
     # With noUnread, unknown fields are violations of that expectation.
     caveats = [each for each in summary.caveats if not (expectations.no_unread and each.code == "unknown-fields")]
     excused_caveats = baseline.excused(caveats)
+    skipped = [skipped_document(problem, cluster.allowed_caveats) for problem in revisions.shared_problems]
+    caveats = [*caveats, *skipped]
+    excused_caveats += (caveat for caveat in skipped if not baseline.stops_change(caveat))
     summary = replace(summary, caveats=[caveat for caveat in caveats if caveat not in excused_caveats])
     gate_result = replace(
         scenario_result(scenario, check_results, replace(run.report, cluster=summary), release),
         has_base=base is not None,
-        excused_caveats=[*excused_caveats, *map(skipped_document, revisions.shared_problems)],
+        excused_caveats=excused_caveats,
         impact=impact and change_impact(impact, _margins(impact, expectations, check_results, observer), release),
     )
     sources = repository_sources(gate_result, scenario, release, stdin_stream.reopen)

@@ -106,8 +106,7 @@ class Baseline(Struct, frozen=True, dict=True):
         premises = [*self.cluster.summary.caveats, *self.cluster.caveats(scenario)]
         base_caveats = [*premises, *self.cluster.caveats(SettledCluster(cluster_input, result, self.base))]
         identities, base_claims = set(map(_identity, base_caveats)), _claims(*base_caveats)
-        unchanged = unchanged_keys(self.base, self.release)
-        changed = {*map(user_facing_key, (*self.release.objects, *self.question.pruned))} - unchanged
+        unchanged, changed = unchanged_keys(self.base, self.release), self._changed_keys
 
         def is_in_base(caveat: Caveat) -> bool:
             # A message may list lines or other objects, which the change moves or removes.
@@ -123,21 +122,30 @@ class Baseline(Struct, frozen=True, dict=True):
             return own_caveats is None or not claims.isdisjoint(_claims(*own_caveats, *(premises if changed else ())))
 
         def is_excused(caveat: Caveat) -> bool:
-            if (caveat.blocks or caveat.code == "object-exists") and caveat.stage == "apply" and stops_change(caveat):
+            if (
+                (caveat.blocks or caveat.code == "object-exists")
+                and caveat.stage == "apply"
+                and self.stops_change(caveat)
+            ):
                 return False
             # The simulation has shown a failure of later pods, so it is excused as one of today's pods would be.
             is_failure = caveat.blocks or (caveat.code == "later-pods-pending" and _identity(caveat) in identities)
             return is_in_base(caveat) and (is_failure or not is_about_change(caveat))
 
-        def stops_change(caveat: Caveat) -> bool:
-            """Helm fails a release as a whole, so one object that it cannot apply keeps out the changed ones."""
-            release = Release(self.release.objects, self.cluster.objects)
-            is_helm = HELM in release.managers or (release.tool is HELM and any(map(is_hook, self.release.objects)))
-            namespaces = {key.namespace for key in changed}
-            is_near = any(each.namespace in (None, *namespaces) for each in caveat.objects)
-            return is_helm and bool(changed) and (is_near or not caveat.objects)
-
         return list(filter(is_excused, caveats))
+
+    def stops_change(self, caveat: Caveat) -> bool:
+        """Return whether an object that cannot be applied keeps out changed ones. Helm fails a release as a whole."""
+        release, changed = Release(self.release.objects, self.cluster.objects), self._changed_keys
+        is_helm = HELM in release.managers or (release.tool is HELM and any(map(is_hook, self.release.objects)))
+        namespaces = {None, *(key.namespace for key in changed)}
+        is_near = not caveat.objects or any(each.namespace in namespaces for each in caveat.objects)
+        return is_helm and bool(changed) and is_near
+
+    @cached_property
+    def _changed_keys(self) -> set[WorkloadKey]:
+        unchanged = unchanged_keys(self.base, self.release) if self.base else set()
+        return {*map(user_facing_key, (*self.release.objects, *self.question.pruned))} - unchanged
 
     @cached_property
     def _caveats_of_change(self) -> list[Caveat] | None:

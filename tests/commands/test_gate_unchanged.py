@@ -147,6 +147,8 @@ def test_object_that_helm_cannot_apply_stops_the_rest_of_its_release(check):
     hook = job("migrate", m.pod_spec(10), **{"helm.sh/hook": "pre-upgrade"})
     assert check([app("web"), hook, *rejected], [app("web", image="app:2"), hook, *rejected]).code == 1
     assert check([app("web"), hook, *rejected], [app("web"), hook, *rejected]).code == 0
+    invalid = TROUBLES["invalid-workload"]("old")
+    assert check([app("web"), hook, *invalid], [app("web", image="app:2"), hook, *invalid]).code == 2
     assert check([app("web"), hook], [app("web", image="app:2"), hook]).code == 0
 
 

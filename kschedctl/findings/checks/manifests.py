@@ -27,7 +27,7 @@ DOCUMENT_INVALID = register(
     "document-invalid",
     Stage.APPLY,
     Weight.UNKNOWN,
-    "A gate skipped an invalid document, which is the same in the base revision. It is always excused.",
+    "A gate skipped an invalid document, which is the same in the base revision. It is excused unless Helm deploys.",
     "an invalid document was skipped",
 )
 UNKNOWN_FIELDS = register(

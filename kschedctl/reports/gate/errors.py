@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from typing import Final
 
 from kschedctl.errors import KschedError
@@ -27,6 +28,6 @@ def error_text(error: KschedError) -> str:
     return str(KschedError(message, place=error.place))
 
 
-def skipped_document(error: KschedError) -> Caveat:
+def skipped_document(error: KschedError, allowed_caveats: Collection[str]) -> Caveat:
     """Report an invalid document that the base revision has too."""
-    return caveat_of(DOCUMENT_INVALID.finding(error_text(error)))
+    return caveat_of(DOCUMENT_INVALID.finding(error_text(error)), allowed_caveats)
