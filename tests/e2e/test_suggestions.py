@@ -402,3 +402,17 @@ def test_raising_karpenter_node_pool_limit_schedules_the_pods(cluster):
         assert simulate().passed
     finally:
         cluster.kubectl("delete", "crd", name)
+
+
+def test_spread_fix_of_check_separates_the_replicas(cluster):
+    cluster.add_nodes("a1")
+    cluster.apply(m.deployment("web", 2, m.pod_spec(500)))
+    cluster.expect(web=Pods(running=2))
+    cluster.add_nodes("a2", "a3")
+    report = cluster.snapshot().predict("check", "-n", cluster.namespace).report
+    (change,) = report["groups"][0]["remedies"][0]["changes"]
+    assert change["kind"] == "spread-add"
+    for command in change["commands"]:
+        cluster.shell(command)
+    cluster.settle(lambda: len(set(cluster.nodes_of("web"))) == len(cluster.pods("web")) == 2)
+    cluster.expect(web=Pods(running=2))

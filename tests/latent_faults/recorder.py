@@ -120,7 +120,7 @@ def _experiment(cluster, observed, saved, role, seed, victim):
     zones = {node["metadata"]["name"]: node["metadata"]["labels"].get(ZONE) for node in cluster.items("Node")}
     chosen = experiments.choose(rng, observed["workloads"], zones, victim, _RANDOM_EXPERIMENTS[role])
     if role == "healthy":
-        chosen = rng.sample(chosen, _TWIN_EXPERIMENTS)
+        chosen = rng.sample(chosen, min(_TWIN_EXPERIMENTS, len(chosen)))
     for experiment in chosen:
         experiment["outcome"] = run(experiment)
     if role == "tight":
