@@ -49,13 +49,13 @@ def check(
     report: Annotated[ReportOptions, output_formats(WRITERS)],
     namespace: Annotated[
         str | None,
-        typer.Option("--namespace", "-n", metavar="NS", parser=parse_namespace, help="Check only this namespace."),
+        typer.Option("--namespace", "-n", metavar="NAME", parser=parse_namespace, help="Check only this namespace."),
     ] = None,
     all_namespaces: Annotated[
-        bool, typer.Option("--all-namespaces", "-A", help="Check all namespaces, which is the default.")
+        bool, typer.Option("--all-namespaces", "-A", help="Select pods in all namespaces, even if a namespace is set.")
     ] = False,
     selector: Annotated[
-        str, typer.Option("--selector", "-l", metavar="LABELS", help="Check only the workloads with these labels.")
+        str, typer.Option("--selector", "-l", metavar="SELECTOR", help="Check only the workloads with these labels.")
     ] = "",
     fail_on: Annotated[
         RiskEffect,

@@ -40,7 +40,7 @@ def with_unchanged_resources(base: ManifestSet, release: ManifestSet) -> Manifes
         key for key in before.keys() | after.keys() if _content(before.get(key)) != _content(after.get(key))
     }
     changed_names = {(kind, name) for kind, *_, name in changed_keys}
-    # Documents that share a line, as in a List in JSON, cannot be told apart.
+    # Documents that share a line, as in a List in JSON, cannot be distinguished.
     changed_places = {
         document.place
         for key, document in after.items()
