@@ -45,7 +45,7 @@ from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
 from kschedctl.whatif.risks.pool_headroom import pool_usages
-from kschedctl.whatif.risks.search import Impact
+from kschedctl.whatif.risks.search import RiskImpact
 from kschedctl.whatif.simulate import simulate
 from kschedctl.workloads import WorkloadKey
 
@@ -155,7 +155,7 @@ def _shortfall_risks(reports: Iterable[Explanation], found: Iterable[FoundRisk])
             hint = steps[0][1].removesuffix(" (not verified)") if steps else ""
             cause, is_refused = report.blocked_workloads[0].cause, reason.stage == "create"
             obstacle = Obstacle(cause, shortfall_facts(shortfall), hint=hint, is_fixable=is_refused)
-            impact = Impact(key, Disruption(RiskEvent.NOW), RiskEffect.STUCK, shortfall.ready, obstacle)
+            impact = RiskImpact(key, Disruption(RiskEvent.NOW), RiskEffect.STUCK, shortfall.ready, obstacle)
             yield FoundRisk([impact], obstacle, reason.code in _QUEUED_CODES, reason.message)
 
 

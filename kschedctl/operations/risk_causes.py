@@ -40,7 +40,7 @@ from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
 from kschedctl.whatif.disruption.drain import DrainSimulation, return_setting
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
-from kschedctl.whatif.risks.search import Impact
+from kschedctl.whatif.risks.search import RiskImpact
 from kschedctl.whatif.scenarios.baseline import by_workload
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
@@ -240,7 +240,7 @@ def placement_obstacle(pods: Sequence[Pod]) -> Obstacle:
     return replace(obstacle, is_fixable=False)
 
 
-def is_expected(impact: Impact[Obstacle], pods: Sequence[Pod], store: Store) -> bool:
+def is_expected(impact: RiskImpact[Obstacle], pods: Sequence[Pod], store: Store) -> bool:
     """Return whether a workload with these running `pods` was designed to take an impact."""
     event, obstacle = impact.disruption.event, impact.obstacle
     if obstacle is None:

@@ -26,7 +26,7 @@ from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.risks.disruption import has_rollouts
 from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
-from kschedctl.whatif.risks.search import Impact, RiskSearch, pods_by_workload
+from kschedctl.whatif.risks.search import RiskImpact, RiskSearch, pods_by_workload
 from kschedctl.whatif.scenarios.values import DrainableExpectation
 from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.whatif.simulate import SimulationResult
@@ -46,7 +46,7 @@ class FoundRisk(Struct, frozen=True):
         group: Equal for the risks that one fix can remove.
     """
 
-    impacts: Sequence[Impact[Obstacle]]
+    impacts: Sequence[RiskImpact[Obstacle]]
     obstacle: Obstacle
     is_expected: bool
     group: Hashable = None
@@ -167,11 +167,11 @@ class ClusterRisks:
                 earlier.setdefault(risk.workload, []).append(risk)
                 yield risk
 
-    def _is_expected(self, impact: Impact[Obstacle]) -> bool:
+    def _is_expected(self, impact: RiskImpact[Obstacle]) -> bool:
         return is_expected(impact, self.search.running[impact.workload], self._store)
 
 
-def _severity(impact: Impact[Obstacle]) -> tuple[int, int, int]:
+def _severity(impact: RiskImpact[Obstacle]) -> tuple[int, int, int]:
     return get_args(Likelihood).index(impact.likelihood), impact.effect.rank, impact.running
 
 

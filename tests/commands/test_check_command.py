@@ -131,7 +131,7 @@ def test_exporter_runs_with_read_only_rights_and_valid_flags(run):
 def test_promtool_accepts_the_metrics_and_the_rules(run):
     metrics = run("check", *CLUSTER, "-o", "prometheus").out
     subprocess.run(["promtool", "check", "metrics"], input=metrics, text=True, check=True)
-    subprocess.run(["promtool", "check", "rules", FIXTURES / "alerts.yaml"], check=True)
+    subprocess.run(["promtool", "check", "rules", FIXTURES / "alerts.yml"], check=True)
     subprocess.run(["promtool", "test", "rules", Path(__file__).with_name("check_alerts.yaml")], check=True)
 
 
@@ -148,7 +148,7 @@ def test_prometheus_scrapes_the_exporter_and_raises_an_alert(tmp_path):
         assert target.startswith("127.0.0.1:")
         config = {
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
-            "rule_files": [str(FIXTURES / "alerts.yaml")],
+            "rule_files": [str(FIXTURES / "alerts.yml")],
             "scrape_configs": [{"job_name": "kschedctl", "static_configs": [{"targets": [target]}]}],
         }
         (tmp_path / "config.yaml").write_text(json.dumps(config))

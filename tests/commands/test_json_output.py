@@ -49,6 +49,7 @@ RUNS = {
         *("--kubernetes-version", "1.36,1.37"),
     ),
     "drain": ("Drain", "drain", "topology.kubernetes.io/zone=b", "-c", "fixtures/zone-drain/cluster.yaml"),
+    "check": ("Check", "check", "-c", "fixtures/check/cluster.yaml"),
     "capacity": (
         *("Capacity", "capacity", f"{QUICKSTART}/pod.yaml", *CLUSTER),
         *("--target", "20", "--shape", "like=worker-1"),

@@ -14,7 +14,7 @@ from kschedctl.whatif.changes.utilization import ResourceUsage, Utilization, is_
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
 
-class PoolUsage(Struct, frozen=True):
+class PoolResource(Struct, frozen=True):
     """One resource of one pool.
 
     Attributes:
@@ -34,7 +34,7 @@ class PoolUsage(Struct, frozen=True):
     after: ResourceUsage
 
 
-def pool_usages(cluster: ClusterState) -> Iterator[PoolUsage]:
+def pool_usages(cluster: ClusterState) -> Iterator[PoolResource]:
     """Yield cpu, memory and the extended resources of each pool that takes ordinary pods."""
     usage, rows_by_pool = Utilization.from_cluster(cluster), defaultdict[str, list[int]](list)
     for row, node in enumerate(usage.nodes):
@@ -49,7 +49,7 @@ def pool_usages(cluster: ClusterState) -> Iterator[PoolUsage]:
                 own = own_requests[rows, cluster.resources.names.index(resource)]
                 worst = int(np.argmax(sizes - own))
                 after = ResourceUsage(now.requested - int(own[worst]), now.allocatable - int(sizes[worst]))
-                yield PoolUsage(pool, len(rows), resource, now, usage.nodes[rows[worst]].name, after)
+                yield PoolResource(pool, len(rows), resource, now, usage.nodes[rows[worst]].name, after)
 
 
 def _requests_of_node_pods(cluster: ClusterState) -> np.typing.NDArray[np.int64]:

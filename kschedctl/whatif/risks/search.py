@@ -38,7 +38,7 @@ _CYCLES_FOR_REPEATS: Final = 3000
 """For each kind of event. Work is counted and not timed, so that the result is the same on every machine."""
 
 
-class Impact(Struct, Generic[T], frozen=True):
+class RiskImpact(Struct, Generic[T], frozen=True):
     """What one disruption does to one workload.
 
     Attributes:
@@ -105,7 +105,7 @@ class RiskSearch(Generic[T]):
         simulator.sync()
         self._spare_nodes = SpareNodes(simulator)
 
-    def impacts(self, event: RiskEvent, observer: Observer = SILENT) -> Iterator[Impact[T]]:
+    def impacts(self, event: RiskEvent, observer: Observer = SILENT) -> Iterator[RiskImpact[T]]:
         """Yield the impacts of all disruptions of one kind."""
         self._spare_cycles = _CYCLES_FOR_REPEATS
         if event is RiskEvent.NOW:
@@ -141,7 +141,7 @@ class RiskSearch(Generic[T]):
     def _may_preempt(self) -> bool:
         return len({record.priority for record in self._simulator.session.loaded_pods}) > 1
 
-    def _node_event(self, disruption: Disruption, nodes: Sequence[str]) -> Iterator[Impact[T]]:
+    def _node_event(self, disruption: Disruption, nodes: Sequence[str]) -> Iterator[RiskImpact[T]]:
         hosted = {key for node in nodes for key in self._workloads_by_node[node]}
         is_drain = disruption.event is RiskEvent.DRAIN
         is_safe = self._spare_nodes.covers_drain if is_drain else self._spare_nodes.covers_failure
@@ -154,9 +154,9 @@ class RiskSearch(Generic[T]):
         ):
             if all(pod.spec.node_name in lost_nodes for pod in self.running[key]):
                 is_replaced = self.running[key][0].metadata.controller is not None
-                yield Impact(key, disruption, RiskEffect.INTERRUPTED if is_replaced else RiskEffect.DOWN, 0)
+                yield RiskImpact(key, disruption, RiskEffect.INTERRUPTED if is_replaced else RiskEffect.DOWN, 0)
 
-    def _pod_deletions(self, key: WorkloadKey) -> list[Impact[T]]:
+    def _pod_deletions(self, key: WorkloadKey) -> list[RiskImpact[T]]:
         """Delete all pods at once. If they all come back, so does each. If none does, the workload goes down."""
         pods, all_pods = self.running[key], Disruption(RiskEvent.POD_DELETION, workload=key)
         is_safe = key not in self._refusals and self._spare_nodes.covers_deletion(pods)
@@ -172,7 +172,7 @@ class RiskSearch(Generic[T]):
             return [replace(down, disruption=deletion) for deletion in deletions]
         return impacts
 
-    def _rollout(self, key: WorkloadKey) -> list[Impact[T]]:
+    def _rollout(self, key: WorkloadKey) -> list[RiskImpact[T]]:
         workload = self._simulator.api_state.ownership.workload(key)
         if not has_rollouts(workload) or not (self.running[key] or key.kind == "CronJob"):
             return []
@@ -192,7 +192,7 @@ class RiskSearch(Generic[T]):
                     return []
         return self._trial(rollout)
 
-    def _repeated_trial(self, disruption: Disruption) -> list[Impact[T]]:
+    def _repeated_trial(self, disruption: Disruption) -> list[RiskImpact[T]]:
         """Run a trial, and if it is tight, repeat it in other orders of events."""
         with self._simulator.fork() as fork:
             if can_repeat := self._orders != 1 and bool(self._orders or self._spare_cycles > 0):
@@ -207,7 +207,7 @@ class RiskSearch(Generic[T]):
             runs.append(self._trial(disruption, seed))
         return _merged_orders(runs)
 
-    def _trial(self, disruption: Disruption, seed: int = 0) -> list[Impact[T]]:
+    def _trial(self, disruption: Disruption, seed: int = 0) -> list[RiskImpact[T]]:
         with self._simulator.fork() as fork:
             fork.api_state.order = EventOrder(seed)
             return self._impacts_of(disruption, self._simulate(disruption, fork))
@@ -217,7 +217,7 @@ class RiskSearch(Generic[T]):
             fork.informer.pod_creation.hooks.add(Refusals(self._refusals))
         return disruption.simulate(fork)
 
-    def _impacts_of(self, disruption: Disruption, result: SimulationResult) -> list[Impact[T]]:
+    def _impacts_of(self, disruption: Disruption, result: SimulationResult) -> list[RiskImpact[T]]:
         api_state, event = result.api_state, disruption.event
         running = {
             key: sum(map(api_state.is_available, api_state.descendant_pods(key)))
@@ -229,7 +229,7 @@ class RiskSearch(Generic[T]):
         keys = [key for key, count in running.items() if is_counted or count < len(self.running[key])]
         obstacles = self._diagnose(disruption, result, keys) if keys else {}
         return [
-            Impact(key, disruption, _effect(event, running[key]), running[key], obstacle)
+            RiskImpact(key, disruption, _effect(event, running[key]), running[key], obstacle)
             for key, obstacle in obstacles.items()
         ]
 
@@ -242,17 +242,17 @@ def _effect(event: RiskEvent, running: int) -> RiskEffect:
     return RiskEffect.DEGRADED if running else RiskEffect.DOWN
 
 
-def _merged_orders(runs: Sequence[Sequence[Impact[T]]]) -> list[Impact[T]]:
+def _merged_orders(runs: Sequence[Sequence[RiskImpact[T]]]) -> list[RiskImpact[T]]:
     """Return the worst case of each workload and effect, with how often it or something worse happens."""
     ranks_by_run = [{each.workload: each.effect.rank for each in run} for run in runs]
 
-    def frequency(impact: Impact[T]) -> int:
+    def frequency(impact: RiskImpact[T]) -> int:
         return sum(ranks.get(impact.workload, inf) <= impact.effect.rank for ranks in ranks_by_run)
 
     impacts = sorted((each for run in runs for each in run), key=lambda each: -each.running)
     worst_cases = {(each.workload, each.effect): each for each in impacts}.values()
     unavoidable_rank = max(min(ranks.values(), default=inf) for ranks in ranks_by_run)
-    merged: list[Impact[T]] = []
+    merged: list[RiskImpact[T]] = []
     for impact in sorted(worst_cases, key=lambda each: -frequency(each)):
         # If every order takes some workload down, the most frequent victim stands for the others.
         is_likely = 2 * frequency(impact) > len(runs) or impact.effect.rank == unavoidable_rank
