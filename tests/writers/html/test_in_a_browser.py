@@ -105,7 +105,7 @@ def test_many_causes_leave_the_fix_and_the_pools_on_the_first_screen(browser, pa
         ("simulate", "-f", "pod.json", "--queue", "replay"),
         ("drain", "n1", "--timeline"),
         ("capacity", "pod.json"),
-        ("check",),
+        ("check", "--no-fixes"),  # no patch can address a name with a slash
         ("plan", "pod.json", "--catalogue", "catalogue.json"),
         ("compare", "pod.json", "--to-cluster", "pod.json"),
         ("gate", "scenario.json"),
