@@ -78,7 +78,7 @@ def read_revisions(
         base, base_problems = _Files(base_paths, open_stdin, is_base=True).read(
             lambda paths: read_manifests(plain_cluster, paths, namespace=scenario.namespace, observer=SILENT)
         )
-        if base_problems and _is_blank(base) and not any(b"kind" in text for text, _ in base_problems):
+        if base_problems and _is_blank(base) and not any(_has_kind(text) for text, _ in base_problems):
             raise base_problems[0][1]  # not a revision with a mistake, but the wrong file
     except KschedError as error:
         base, base_error = None, _problems_of(error)[0]
@@ -150,6 +150,12 @@ def _without_duplicate_keys(text: bytes) -> bytes | None:
 
 def _problems_of(error: KschedError) -> Sequence[KschedError]:
     return error.problems if isinstance(error, InputErrors) else (error,)
+
+
+def _has_kind(text: bytes) -> bool:
+    with suppress(KschedError):
+        return any(isinstance(document.data, dict) and "kind" in document.data for document in read_yaml(text))
+    return False
 
 
 def _is_blank(manifests: ManifestSet) -> bool:
