@@ -33,7 +33,7 @@ from kschedctl.operations.risks import ClusterRisks, FoundRisk
 from kschedctl.operations.shortfalls import StuckWorkloads
 from kschedctl.reports.check.model import Check, CheckedWorkload, PoolReserve, RiskGroup, WorkloadRisk
 from kschedctl.reports.explain.model import Explanation
-from kschedctl.reports.explain.shortfalls import CONSEQUENCES, shortfall_facts, shortfall_steps
+from kschedctl.reports.explain.shortfalls import CONSEQUENCES, shortfall_advice, shortfall_facts
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.model import Load
@@ -151,8 +151,7 @@ def _shortfall_risks(reports: Iterable[Explanation], found: Iterable[FoundRisk])
     ):
         if (shortfall := report.shortfall) and report.verdict == "no" and (key := _workload(report)) not in stuck:
             stuck.add(key)
-            reason, steps = shortfall.blocked_by, shortfall_steps(report, replace(shortfall, remedies=[]), max_fixes=1)
-            hint = steps[0][1].removesuffix(" (not verified)") if steps else ""
+            reason, hint = shortfall.blocked_by, shortfall_advice(report, shortfall)
             cause, is_refused = report.blocked_workloads[0].cause, reason.stage == "create"
             obstacle = Obstacle(cause, shortfall_facts(shortfall), hint=hint, is_fixable=is_refused)
             impact = RiskImpact(key, Disruption(RiskEvent.NOW), RiskEffect.STUCK, shortfall.ready, obstacle)

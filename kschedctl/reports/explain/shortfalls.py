@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from shlex import quote
 from typing import TYPE_CHECKING, Final
 
@@ -175,12 +175,19 @@ def shortfall_steps(
     report: Explanation, shortfall: ShortfallReport, max_fixes: int | None = None
 ) -> list[tuple[str, str]]:
     """Return the verified fixes, or else what to change or where to look."""
+    step = shortfall_advice(report, shortfall, format_change=not_verified)
+    return list(remedy_rows(shortfall.remedies[:max_fixes])) or [("next step", step)]
+
+
+def shortfall_advice(
+    report: Explanation, shortfall: ShortfallReport, format_change: Callable[[str], str] = str
+) -> str:
+    """Return what to change or where to look if there is no verified fix."""
     reason, increases = shortfall.blocked_by, shortfall.quota_increases
     hint = refusal_hint(reason, report.pod.namespace, increases, in_rollout=is_surge(shortfall))
     if resource := shortfall.too_large:
         hint = f"Lower the {resource} request. If it is right, the pod needs a larger node and a higher quota"
-    step = kueue_next_step(reason.code) or not_verified(hint) or _inspection_step(report, shortfall)
-    return list(remedy_rows(shortfall.remedies[:max_fixes])) or [("next step", step)]
+    return kueue_next_step(reason.code) or format_change(hint) or _inspection_step(report, shortfall)
 
 
 def _inspection_step(report: Explanation, shortfall: ShortfallReport) -> str:
