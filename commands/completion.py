@@ -8,7 +8,7 @@ from typing import Annotated, Final
 
 import typer
 
-from .base_command import HELP_SETTINGS, PROGRAM, KubectlStyleCommand
+from .base_command import HELP_SETTINGS, PROGRAM, KubectlStyleCommand, KubectlStyleGroup
 from .errors import ExitCode
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
@@ -61,3 +61,13 @@ def register_shells() -> None:
     completion_init()
     # Shells expect each description on one line, so prevent wrapping.
     os.environ["COLUMNS"] = "10000"
+
+
+def complete_for_kubectl(root: KubectlStyleGroup, words: list[str]) -> None:
+    """Answer kubectl, which runs `kubectl_complete-whatif` with the words up to the cursor."""
+    from typer._completion_classes import FishComplete
+
+    *typed, incomplete = words or [""]
+    for item in FishComplete(root, {}, PROGRAM, COMPLETION_VARIABLE).get_completions(typed, incomplete):
+        print(f"{item.value}\t{item.help}" if item.help else item.value)
+    print(":0")  # Cobra's default directive: complete file names if nothing was offered

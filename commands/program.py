@@ -85,6 +85,8 @@ def run(arguments: Sequence[str] | None = None) -> None:
     if arguments is None:
         _configure_process()
     argv = list(sys.argv[1:] if arguments is None else arguments)
+    if os.path.basename(sys.argv[0]).startswith("kubectl_complete-"):
+        sys.exit(import_module(f"{__package__}.completion").complete_for_kubectl(root_command(), argv))
     if "_KSCHEDCTL_COMPLETE" in os.environ:
         import_module(f"{__package__}.completion").register_shells()
     name = program_name(sys.argv[0])
