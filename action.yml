@@ -7,7 +7,7 @@ inputs:
     required: true
   render:
     description: >-
-      Arguments of fixtures/ci/render.py, such as `--base ../base clusters/prod`. Its results replace manifests and base.
+      Arguments of fixtures/ci/render, such as `--base ../base clusters/prod`. Its results replace manifests and base.
   manifests:
     description: Rendered files or directories, one per line. Directories are read recursively.
   base:
@@ -70,7 +70,7 @@ runs:
         GATE_RENDER: ${{ inputs.render }}
       run: |
         PATH="$RUNNER_TEMP/kschedctl/bin:$PATH"
-        python -I "$GITHUB_ACTION_PATH/fixtures/ci/render.py" --output "$RUNNER_TEMP/rendered" @<(printenv GATE_RENDER)
+        python -I "$GITHUB_ACTION_PATH/fixtures/ci/render" --output "$RUNNER_TEMP/rendered" @<(printenv GATE_RENDER)
     - id: gate
       name: Run the gate
       shell: bash

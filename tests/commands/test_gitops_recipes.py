@@ -169,7 +169,7 @@ def charts(tmp_path_factory):
 def follow(in_tmp_path):
     """Return a function that commits some revisions, and follows a recipe for the last two."""
     deploy([], [*NODES, *SYSTEM])
-    shutil.copy(ROOT / "fixtures/ci/render.py", ".")
+    shutil.copytree(ROOT / "fixtures/ci/render", "render")
     environment = os.environ | {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", "no_proxy": "*"}
 
     def shell(script):
