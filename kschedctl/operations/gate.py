@@ -233,7 +233,7 @@ def _run_scenario(
     release, base = revisions.release, revisions.base
     base_error = "" if revisions.base_error is None else error_text(revisions.base_error)
     if base is not None:
-        release = with_unchanged_resources(base, release)
+        release = with_unchanged_resources(base, release, cluster.objects)
         question = replace(question, pruned=pruned_objects(base, release))
     expectations = scenario.expectations
     question = replace(question, retries_refused=expectations.counts_own_pending)

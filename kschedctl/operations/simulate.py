@@ -178,7 +178,7 @@ def simulation_spec(
         InputError: The arrivals file is invalid.
     """
     return question.plan(
-        manifest_set.objects,
+        (*manifest_set.objects, *manifest_set.restarted),
         pruned=question.pruned,
         retries_refused=question.retries_refused,
         replay=_replay_settings(question, stdin),

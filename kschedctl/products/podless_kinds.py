@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from fnmatch import fnmatchcase
 from typing import Final
 
 from kschedctl.products.fact import ProductFact
@@ -12,7 +13,7 @@ class PodlessKinds(ProductFact, frozen=True):
 
     Attributes:
         groups: Their API groups, separated by spaces.
-        kinds: Their names, separated by spaces. Empty covers the whole groups.
+        kinds: Their names or shell-style patterns, separated by spaces. Empty covers the whole groups.
         mutation_key: The key in a manifest that makes it change other objects, if one does.
     """
 
@@ -22,17 +23,10 @@ class PodlessKinds(ProductFact, frozen=True):
 
 
 PODLESS_KINDS: Final = (
+    PodlessKinds("argocd-image-updater.argoproj.io", source="argoproj-labs/argocd-image-updater de2cfec67: config/"),
     PodlessKinds("argoproj.io", "AppProject", source="argoproj/argo-cd v3.5.1: manifests/crds/"),
-    PodlessKinds(
-        "argoproj.io",
-        "AnalysisTemplate ClusterAnalysisTemplate",
-        source="argoproj/argo-rollouts v1.9.1: manifests/crds/",
-    ),
-    PodlessKinds(
-        "argoproj.io",
-        "WorkflowTemplate ClusterWorkflowTemplate",
-        source="argoproj/argo-workflows v4.1.2: manifests/base/crds/minimal/",
-    ),
+    PodlessKinds("argoproj.io", "*AnalysisTemplate", source="argoproj/argo-rollouts v1.9.1: manifests/crds/"),
+    PodlessKinds("argoproj.io", "*WorkflowTemplate", source="argoproj/argo-workflows v4.1.2: manifests/base/crds/"),
     PodlessKinds(
         "bitnami.com", "SealedSecret", source="bitnami-labs/sealed-secrets v0.36.6: helm/sealed-secrets/crds/"
     ),
@@ -41,6 +35,7 @@ PODLESS_KINDS: Final = (
     PodlessKinds(
         "cloud.google.com", "BackendConfig", source="kubernetes/ingress-gce acbcf5d66: pkg/apis/backendconfig/"
     ),
+    PodlessKinds("configuration.konghq.com", source="Kong/kubernetes-configuration b6e8d4f7c: config/crd/"),
     PodlessKinds(
         "crd.projectcalico.org projectcalico.org",
         source="projectcalico/calico 118f5f4f07: api/pkg/apis/projectcalico/v3/register.go",
@@ -56,21 +51,17 @@ PODLESS_KINDS: Final = (
         mutation_key="location",
         source="open-policy-agent/gatekeeper v3.23.0: apis/mutations/v1/",
     ),
-    PodlessKinds(
-        "grafana.integreatly.org",
-        "GrafanaDashboard GrafanaDatasource GrafanaFolder",
-        source="grafana/grafana-operator v5.24.0: config/crd/bases/",
-    ),
+    PodlessKinds("gateway.envoyproxy.io", "Backend *Filter *Policy", source="envoyproxy/gateway fbc86faa0: charts/"),
+    PodlessKinds("gateway.nginx.org", "*Filter *Policy", source="nginx/nginx-gateway-fabric fc76091de: config/crd/"),
+    PodlessKinds("generators.external-secrets.io", source="external-secrets/external-secrets 6b48ad07e: config/crds/"),
+    PodlessKinds("grafana.integreatly.org", "Grafana?*", source="grafana/grafana-operator v5.24.0: config/crd/bases/"),
+    PodlessKinds("isindir.github.com", source="isindir/sops-secrets-operator 2cfc1e0a6: config/crd/"),
     PodlessKinds(
         "kafka.strimzi.io",
         "KafkaConnector KafkaRebalance KafkaTopic KafkaUser",
         source="strimzi/strimzi-kafka-operator 1.2.0: install/cluster-operator",
     ),
-    PodlessKinds(
-        "keda.sh",
-        "TriggerAuthentication ClusterTriggerAuthentication",
-        source="kedacore/keda v2.20.2: config/crd/bases/",
-    ),
+    PodlessKinds("keda.sh", "*TriggerAuthentication", source="kedacore/keda v2.20.2: config/crd/bases/"),
     PodlessKinds(
         "kyverno.io",
         "CleanupPolicy ClusterCleanupPolicy ClusterPolicy Policy PolicyException",
@@ -79,6 +70,7 @@ PODLESS_KINDS: Final = (
     ),
     PodlessKinds("linkerd.io", "ServiceProfile", source="linkerd/linkerd2 b24cd4059: charts/linkerd-crds"),
     PodlessKinds("policy.linkerd.io", source="linkerd/linkerd2 b24cd4059: charts/linkerd-crds"),
+    PodlessKinds("metallb.io", "B* Community IPAddressPool L2*", source="metallb/metallb 7938d3f89: config/crd/"),
     PodlessKinds(
         "monitoring.coreos.com",
         "AlertmanagerConfig PodMonitor Probe PrometheusRule ScrapeConfig ServiceMonitor",
@@ -98,10 +90,10 @@ PODLESS_KINDS: Final = (
     PodlessKinds(
         "networking.istio.io security.istio.io telemetry.istio.io", source="istio/istio 1.30.3: manifests/charts/base"
     ),
+    PodlessKinds("onepassword.com", source="1Password/onepassword-operator 9c3b1b940: config/crd/"),
     PodlessKinds(
         "operator.victoriametrics.com",
-        "VMAlertmanagerConfig VMNodeScrape VMPodScrape VMProbe VMRule VMScrapeConfig VMServiceScrape VMStaticScrape "
-        "VMUser",
+        "VMAlertmanagerConfig VM*Scrape VMProbe VMRule VMScrapeConfig VMUser",
         source="VictoriaMetrics/operator v0.74.1: api/operator/v1beta1/",
     ),
     PodlessKinds(
@@ -114,7 +106,14 @@ PODLESS_KINDS: Final = (
         "HTTPProxy TLSCertificateDelegation",
         source="projectcontour/contour v1.33.6: examples/contour/01-crds.yaml",
     ),
+    PodlessKinds(
+        "rabbitmq.com",
+        "Binding Exchange Federation *Permission *Policy Queue Shovel SuperStream User Vhost",
+        source="rabbitmq/messaging-topology-operator e736e2df9: config/crd/",
+    ),
     PodlessKinds("route.openshift.io", source="openshift/api 2a3d73913: route/v1/types.go"),
+    PodlessKinds("secrets.hashicorp.com", source="hashicorp/vault-secrets-operator 9b840a5a0: config/crd/"),
+    PodlessKinds("secrets.infisical.com", source="Infisical/kubernetes-operator 8a8a6c7ba: config/crd/"),
     PodlessKinds(
         "secrets-store.csi.x-k8s.io", source="kubernetes-sigs/secrets-store-csi-driver v1.6.0: config/crd/bases/"
     ),
@@ -126,6 +125,7 @@ PODLESS_KINDS: Final = (
         source="fluxcd/flux2 v2.9.4: manifests/crds",
     ),
     PodlessKinds("traefik.io traefik.containo.us", source="traefik/traefik-helm-chart v41.3.0: traefik/crds/"),
+    PodlessKinds("trust.cert-manager.io", source="cert-manager/trust-manager fc1b53ddc: deploy/crds/"),
 )
 MACHINE_KINDS: Final = (
     PodlessKinds(
@@ -140,7 +140,7 @@ MACHINE_KINDS: Final = (
 def podless_kind(api_version: str, kind: str, known: tuple[PodlessKinds, ...] = PODLESS_KINDS) -> PodlessKinds | None:
     """Return the row of a kind that is known not to create pods."""
     rows = (row for row in known if api_version.rpartition("/")[0] in row.groups.split())
-    return next((row for row in rows if not row.kinds or kind in row.kinds.split()), None)
+    return next((row for row in rows if any(fnmatchcase(kind, each) for each in row.kinds.split() or ["*"])), None)
 
 
 def creates_no_pods(api_version: str, kind: str) -> bool:

@@ -49,6 +49,7 @@ class ManifestSet(Struct, frozen=True):
         base_objects: The ignored objects of the base revision, which a deploy tool prunes if this one lacks them.
             None if there is no base revision.
         namespace: The namespace of the ignored objects that name none.
+        restarted: The live workloads that an operator may restart, because a setting of their owner changes.
     """
 
     objects: tuple[TopLevel, ...] = ()
@@ -60,6 +61,7 @@ class ManifestSet(Struct, frozen=True):
     dry_run: DryRunResults | None = None
     base_objects: Sequence[SkippedObject] | None = None
     namespace: str = "default"
+    restarted: Sequence[TopLevel] = ()
 
     def locate_field(self, target_key: WorkloadKey, field_path: FieldPath = ()) -> Place | None:
         """Locate an object's field, or its nearest existing parent. Return None if the object is not here."""
