@@ -20,6 +20,7 @@ PAGES = sorted(
         *(page for folder in FOLDERS for page in (ROOT / folder).rglob("*.md")),
     ]
 )
+GUIDES = [ROOT / "docs/getting-started.md", ROOT / "docs/troubleshooting.md", *sorted(ROOT.glob("docs/guides/*.md"))]
 CLI_REFERENCE = ROOT / "docs/reference/cli.md"
 BLOCK = re.compile(r"^```(?P<language>\w*)\n(?P<body>.*?)^```$", re.MULTILINE | re.DOTALL)
 FILE_HEADER = re.compile(r"# ([\w/-]+\.(?:yaml|py))\n")
@@ -37,15 +38,25 @@ def for_each(pages):
 
 
 def run(line):
-    """Run a command line in this process, honoring `> FILE` and `# exit code N`, and return its output."""
+    """Run a command line in this process, honoring `> FILE` and `# exit code N`, and return its output.
+
+    Exit code 2 must be declared, and adds stderr to the output.
+    """
     arguments = shlex.split(line, comments=True)[1:]
     redirected = arguments[-2:-1] == [">"]
-    result = cli.run(*(arguments[:-2] if redirected else arguments))
+    expected = re.search(r"# exit code (\d)$", line)
+    exit_codes = (int(expected[1]),) if expected else (0, 1)
+    result = cli.run(*(arguments[:-2] if redirected else arguments), exit_codes=exit_codes)
     if redirected:
         Path(arguments[-1]).write_text(result.stdout, encoding="utf-8")
-    if expected := re.search(r"# exit code (\d)$", line):
-        assert int(not result.passed) == int(expected[1]), f"{line}\n{result.stdout}"
-    return result.stdout
+    return result.stdout + (result.stderr if result.exit_code == 2 else "")
+
+
+def excerpt(output, shown):
+    """Cut the output lines as the page does, with `...` as its first or last line."""
+    if shown[1:] and shown[0] == TRUNCATED and shown[1] in output:
+        output = [TRUNCATED, *output[output.index(shown[1]) :]]
+    return [*output[: len(shown) - 1], TRUNCATED] if shown[-1:] == [TRUNCATED] else output
 
 
 def is_runnable(line):
@@ -66,16 +77,14 @@ def run_block(block):
     elif block["language"] == "console":
         command, *shown = lines
         output = run(command.removeprefix("$ ")).splitlines()
-        if shown[-1:] == [TRUNCATED]:
-            output = [*output[: len(shown) - 1], TRUNCATED]
-        return "\n".join(["```console", command, *output, "```"])
+        return "\n".join(["```console", command, *excerpt(output, shown), "```"])
     else:
         for line in filter(is_runnable, lines):
             run(line)
     return block[0]
 
 
-@for_each([page for page in PAGES if " fixtures/" in read(page)])
+@for_each([page for page in PAGES if page in GUIDES or " fixtures/" in read(page)])
 def test_examples_run_as_shown(page, golden, in_tmp_path, monkeypatch):
     (in_tmp_path / "fixtures").symlink_to(ROOT / "fixtures")
     monkeypatch.setenv("COLUMNS", "80")
@@ -85,6 +94,12 @@ def test_examples_run_as_shown(page, golden, in_tmp_path, monkeypatch):
     monkeypatch.setenv("KUBECONFIG", "no-kubeconfig")
     monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
     golden(page, BLOCK.sub(run_block, read(page)))
+
+
+@for_each(GUIDES)
+def test_guide_shows_a_command_with_its_output(page):
+    examples = [block["body"].splitlines() for block in BLOCK.finditer(read(page)) if block["language"] == "console"]
+    assert any(command.startswith("$ kschedctl ") and set(shown) - {TRUNCATED} for command, *shown in examples)
 
 
 @for_each([page for page in PAGES if BLOCK.search(read(page)) and page != CLI_REFERENCE])
@@ -115,9 +130,10 @@ def test_links_and_anchors_exist():
     ]
 
 
-def test_readme_links_to_every_page():
-    linked = {path for path, _ in links(ROOT / "README.md")}
-    assert not set((ROOT / "docs").resolve().rglob("*.md")) - linked
+def test_readme_links_to_an_index_of_every_page():
+    index = (ROOT / "docs/README.md").resolve()
+    assert index in {path for path, _ in links(ROOT / "README.md")}
+    assert set(index.parent.rglob("*.md")) - {path for path, _ in links(index)} == {index}
 
 
 def test_headline_figures_come_from_the_pages_they_cite():

@@ -21,6 +21,7 @@ class Result:
     passed: bool
     stdout: str
     exit_code: int
+    stderr: str = ""
 
     @functools.cached_property
     def report(self) -> dict:
@@ -40,4 +41,4 @@ def run(*arguments: str, exit_codes=(0, 1)) -> Result:
         raise KeyboardInterrupt
     if code not in exit_codes:
         raise NoAnswerError(f"{command}\nexit code {code}: {stderr.strip() or stdout[:20_000]}")
-    return Result(command, code == 0, stdout, code)
+    return Result(command, code == 0, stdout, code, stderr)
