@@ -247,3 +247,36 @@ def test_invalid_manifest_in_a_directory_is_not_skipped(follow):
     files = argo({"path": "apps"}) | {"apps/all.yaml": [CONFIG_MAP]}
 
     assert follow("Argo CD", files, files | {"apps/web.yaml": ["kind: Pod\nmetadata: [\n"]}) == 2
+
+
+def test_source_that_cannot_be_rendered_hides_no_other_source(follow):
+    def files(cpu, value=1):
+        failing = {"path": "other", "plugin": {}, "helm": {"valueFiles": ["$own/a.yaml"]}}
+        own = {"apps/web.yaml": [app("web", cpu=cpu)], "other/settings.yaml": [{}]}
+        return argo(failing, {"path": "apps", "ref": "own"}, a={"cpu": value}) | own
+
+    assert [follow("Argo CD", files(1), head) for head in (files(2), files(9000), files(1, 2))] == [0, 1, 2]
+
+
+def test_sync_settings_of_an_application_that_cannot_be_rendered_may_change(follow):
+    def files(text, **spec):
+        resource = application({"path": "other", "plugin": {"name": "docs"}})
+        resource["metadata"]["annotations"] = {"argocd.argoproj.io/sync-wave": text}
+        resource["spec"] |= spec
+        root = application({"path": "argocd"}, name="root")
+        return {"argocd/shop.yaml": [resource, root], "other/README.md": [text], "docs/a.yaml": [text]}
+
+    harmless = files("2", syncPolicy={"retry": {"limit": 3}, "syncOptions": ["ServerSideApply=true"]})
+    moved, replaced = (
+        files("1", destination={"namespace": "b"}),
+        files("1", syncPolicy={"syncOptions": ["Force=true"]}),
+    )
+    assert [follow("Argo CD", files("1"), head) for head in (harmless, moved, replaced)] == [0, 2, 2]
+
+
+def test_timing_of_a_release_that_cannot_be_rendered_may_change(follow):
+    def files(**spec):
+        return flux(helm_release("shop", "HelmRepository", **spec))
+
+    heads = files(interval="1h", upgrade={"remediation": {"retries": 3}}), files(values={"timeout": 1})
+    assert [follow("Flux", files(), head) for head in heads] == [0, 2]
