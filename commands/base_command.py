@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import os
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any, Final
 
@@ -27,14 +27,19 @@ _COMMON_FLAGS: Final = ("--cluster", "--context", "--namespace", "--filename", "
 _LAST_HEADINGS: Final = ("Cluster changes (applied in order)", "Scheduler options", "Profiling options")
 
 
+def selects_live_cluster(options: Mapping[str, Any]) -> bool:
+    """Return whether a command with these parsed options reads a live cluster."""
+    has_connection_flags = any(options.get(name) for name in ("kubeconfig", "kube_context", "as_user", "as_groups"))
+    has_scenario = options.get("scenario") or options.get("scenario_files")
+    return "cluster" in options and not has_scenario and (has_connection_flags or not options["cluster"])
+
+
 def context_namespace(options: Mapping[str, Any]) -> str | None:
     """Return the context's namespace if the parsed options select a live cluster.
 
     Files and scenarios give the same result on every machine, so the kubeconfig does not apply to them.
     """
-    has_connection_flags = any(options.get(name) for name in ("kubeconfig", "kube_context", "as_user", "as_groups"))
-    has_scenario = options.get("scenario") or options.get("scenario_files")
-    if "cluster" not in options or has_scenario or (options["cluster"] and not has_connection_flags):
+    if not selects_live_cluster(options):
         return None
     from kschedctl.live.kubeconfig import select_context
     from kschedctl.sources.namespacing import DefaultNamespace
@@ -72,22 +77,31 @@ class KubectlStyleCommand(TyperCommand):
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
         """Parse arguments, accepting kubectl's option syntax."""
-        return super().parse_args(ctx, self.normalize_args(args))
+        if ctx.resilient_parsing:
+            from .name_completion import add_name_completion
+
+            add_name_completion(self.params)
+        return super().parse_args(ctx, self.normalize_args(ctx, args))
 
     def invoke(self, ctx: Context) -> Any:
         """Fill in the default for `-n`, which depends on other options, and run the command."""
         if "namespace" in ctx.params:
             ctx.params["namespace"] = ctx.params["namespace"] or context_namespace(ctx.params)
-        if ctx.params.get("quiet") or not sys.stderr.isatty():
+        if ctx.params.get("quiet") or self.name == "mcp" or not sys.stderr.isatty():  # a client owns that terminal
             return super().invoke(ctx)
         from .status_line import status_line
 
         with status_line():
             return super().invoke(ctx)
 
-    def normalize_args(self, args: Sequence[str]) -> list[str]:
+    def normalize_args(self, ctx: Context, args: Sequence[str]) -> list[str]:
         """Rewrite kubectl-style options for the parser."""
-        return normalize_kubectl_options(args, [param for param in self.params if isinstance(param, TyperOption)])
+        try:
+            return normalize_kubectl_options(args, [param for param in self.params if isinstance(param, TyperOption)])
+        except UsageError:
+            if not ctx.resilient_parsing:
+                raise
+            return list(args)  # completion prints no errors
 
     def collect_usage_pieces(self, ctx: Context) -> list[str]:
         """Return the parts of the usage line."""
@@ -153,7 +167,9 @@ def _help_heading(param: Parameter) -> str:
 
 
 class KubectlStyleGroup(TyperGroup):
-    """A command with subcommands."""
+    """A command with subcommands. `sections` groups their names under headings in the help."""
+
+    sections: Mapping[str, Iterable[str]] = {}
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
         """Print help if there are no arguments. Otherwise pass global options on to the subcommand."""
@@ -165,7 +181,8 @@ class KubectlStyleGroup(TyperGroup):
         except UsageError:
             if not ctx.resilient_parsing:
                 raise
-            args = []  # the shell is completing the command name
+            # The shell is completing the command name, or a namespace before it, which any command can list.
+            args = ["explain", *args] if args[-1:] in (["-n"], ["--namespace"]) else []
         return super().parse_args(ctx, args)
 
     def resolve_command(self, ctx: Context, args: list[str]) -> tuple[str | None, Command | None, list[str]]:
@@ -178,8 +195,10 @@ class KubectlStyleGroup(TyperGroup):
 
     def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
         """List the subcommands without truncating their summaries."""
-        with formatter.section("Commands"):
-            formatter.write_dl([(name, self.command_summary(ctx, name)) for name in self.list_commands(ctx)])
+        width = max(map(len, self.list_commands(ctx)))
+        for heading, names in (self.sections or {"Commands": self.list_commands(ctx)}).items():
+            with formatter.section(heading):
+                formatter.write_dl([(name.ljust(width), self.command_summary(ctx, name)) for name in names])
 
     def command_summary(self, ctx: Context, command_name: str) -> str:
         """Return the first paragraph of a subcommand's help."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from enum import StrEnum
 from typing import Annotated, Final
 
@@ -61,6 +62,11 @@ def register_shells() -> None:
     completion_init()
     # Shells expect each description on one line, so prevent wrapping.
     os.environ["COLUMNS"] = "10000"
+    if "\n" in (words := os.environ.get("COMP_WORDS", "")):
+        # bash splits words such as --context=arn:aws:eks at their punctuation.
+        *typed, incomplete = [*words.split("\n"), ""][: int(os.environ["COMP_CWORD"]) + 1]
+        joined = re.sub(r"\n([=:@]+)\n?", r"\1", "\n".join(typed)).removesuffix("=")
+        os.environ.update(COMP_WORDS=f"{joined}\n{incomplete}", COMP_CWORD=str(joined.count("\n") + 1))
 
 
 def complete_for_kubectl(root: KubectlStyleGroup, words: list[str]) -> None:

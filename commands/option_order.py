@@ -23,7 +23,7 @@ class OrderedCommand(KubectlStyleCommand):
 
     def parse_args(self, ctx: Context, args: list[str]) -> list[str]:
         """Record the option order, then parse."""
-        args = self.normalize_args(args)
+        args = self.normalize_args(ctx, args)
         _, _, flag_order = self.make_parser(ctx).parse_args(args=list(args))
         ctx.meta[_ORDER_KEY] = [parameter.name for parameter in flag_order]
         return super().parse_args(ctx, args)

@@ -1,4 +1,4 @@
-"""List the names of ServiceAccounts and ConfigMaps, as the tables that `kubectl get` prints.
+"""List the names of objects such as ServiceAccounts and ConfigMaps, as the tables that `kubectl get` prints.
 
 A list of metadata would transfer annotations, in which `kubectl apply` keeps a copy of the data. Table rows without
 metadata do not name their namespace, so each namespace takes its own requests.
@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from kschedctl.errors import ClusterError
+from kschedctl.live.connection import Connection
 from kschedctl.live.decoders import DECODE_ERRORS, TABLE_DECODER
 from kschedctl.live.errors import decode_status
 from kschedctl.live.listing import Listing
@@ -23,6 +24,15 @@ from kschedctl.sources.snapshot import MissingKind
 MAX_NAMESPACES = 250
 MAX_NAMES = 5_000
 """Beyond these limits, a namespace counts as not listed."""
+
+
+def names_of_kind(connection: Connection, kind: Kind, namespace: str | None, timeout: float) -> list[str]:
+    """Return names from a single request, or none if it is refused. The namespace defaults to the context's."""
+    scope = f"/namespaces/{namespace or connection.namespace or 'default'}" if kind.namespaced else ""
+    path = f"/{'apis' if kind.group else 'api'}/{kind.api_versions[0]}{scope}/{kind.plural}"
+    response = connection.get(path, {"includeObject": "None", "limit": str(MAX_NAMES)}, timeout)
+    rows = TABLE_DECODER.decode(response.body).rows if response.status == 200 else None
+    return [str(row.cells[0]) for row in rows or ()]
 
 
 def list_names(reader: RetryingReader, namespaces: Sequence[str], workers: int) -> tuple[Listing, list[MissingKind]]:

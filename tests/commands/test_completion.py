@@ -83,6 +83,7 @@ def complete(shell, words):
     environment = {
         COMPLETION_VARIABLE: f"complete_{shell}",
         "_TYPER_COMPLETE_ARGS": words,
+        "KUBECONFIG": os.devnull,
         "_TYPER_COMPLETE_FISH_ACTION": "get-args",
     }
     code = "import sys; sys.argv[0] = 'kschedctl'; from commands.main import run; run()"
