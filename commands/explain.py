@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from functools import partial
-from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -174,7 +173,7 @@ def explain(
         )
         node_count = selection.requests[0].cluster.session.cluster.nodes.count if selection.requests else 0
         search_limits = FULL_LIMITS if suggestions.suggest else default_limits_for(len(selection.requests), node_count)
-        has_details, stuck = suggestions.suggest or nodes is not None, selection.stuck
+        has_details = suggestions.suggest or nodes is not None
         searches = selection.shows_reports(report, has_details=has_details)
         with_capacities = report.includes_node_details and not selection.pending
 
@@ -186,16 +185,9 @@ def explain(
                     request, limits, costs, nodes, with_node_capacities=with_capacities, observer=progress
                 )
 
-        explanations: Iterable[Explanation]
-        if any(request.base_cluster is not None for request in selection.requests):
-            from kschedctl.operations.shortfalls import explain_missing_first
-
-            explanations = list(explain_missing_first(selection.requests, explain_one))
-        else:
-            explanations = chain(selection.evaluate(explain_one), stuck.reports if stuck else ())
         return print_pod_results(
             selection,
-            explanations,
+            selection.explain(explain_one),
             write_report,
             explain_headline,
             report,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from io import BytesIO
+from itertools import chain
 from typing import TYPE_CHECKING, BinaryIO, Generic, TypeVar, cast
 
 from msgspec import Struct
@@ -89,6 +90,14 @@ class SelectedPods(Struct, frozen=True):
         requests = [*self.requests, *self.resizes]
         return _LazyResults(requests, evaluate_pod) if self.pending else [evaluate_pod(each) for each in requests]
 
+    def explain(self, explain_one: Callable[[PodEvaluationRequest], Explanation]) -> Iterable[Explanation]:
+        """Explain the pods, and those that their workloads lack."""
+        if any(request.base_cluster is not None for request in self.requests):
+            from kschedctl.operations.shortfalls import explain_missing_first
+
+            return list(explain_missing_first(self.requests, explain_one))
+        return chain(self.evaluate(explain_one), self.stuck.reports if self.stuck else ())
+
 
 class _LazyResults(Struct, Generic[A], frozen=True):
     """Results that are computed during iteration."""
@@ -148,6 +157,23 @@ def select_pods(
     namespace = None if manifest_options.all_namespaces else manifest_options.namespace
     if selector:
         return _selection_for_pods(loaded_cluster, _select_by_label(loaded_cluster, selector, manifest_options))
+    stdin = BytesIO(stdin_bytes) if stdin_bytes else sys.stdin.buffer
+    return select_in_cluster(
+        loaded_cluster, manifest_paths, object_references, namespace, observer, stdin, with_shortfalls, with_resizes
+    )
+
+
+def select_in_cluster(
+    loaded_cluster: Cluster,
+    manifest_paths: Sequence[str],
+    object_references: Sequence[str],
+    namespace: str | None,
+    observer: Observer,
+    stdin: BinaryIO | None = None,
+    with_shortfalls: bool = False,
+    with_resizes: bool = False,
+) -> SelectedPods:
+    """Select pods by manifest or name, or else all pending pods."""
     if not manifest_paths and not object_references:
         namespace = explicit_namespace(namespace)
         stuck = _stuck_workloads(loaded_cluster, namespace) if with_shortfalls else None
@@ -159,7 +185,6 @@ def select_pods(
             return selection
         hint, caveats = _other_namespaces_hint(loaded_cluster, namespace), caveats_if_none(loaded_cluster, namespace)
         return replace(selection, hint=hint, caveats=caveats)
-    stdin = BytesIO(stdin_bytes) if stdin_bytes else sys.stdin.buffer
     return SelectedPods(_pod_requests(loaded_cluster, manifest_paths, object_references, namespace, stdin, observer))
 
 
@@ -235,7 +260,7 @@ def _pod_requests(
     manifest_paths: Sequence[str],
     object_references: Sequence[str],
     namespace: str | None,
-    stdin: BinaryIO,
+    stdin: BinaryIO | None,
     observer: Observer,
 ) -> list[PodEvaluationRequest]:
     requests = requests_from_manifests(cluster, manifest_paths, namespace=namespace, stdin=stdin, observer=observer)

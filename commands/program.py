@@ -24,23 +24,30 @@ from .messages import print_stderr
 from .streams import configure_streams
 
 COMMAND_SUMMARIES: Final = {
-    "explain": "Show where a pod would be scheduled, or why it is unschedulable.",
+    "explain": "Show where a pod would run, or why it is unschedulable.",
     "check": "Find the workloads that would not come back.",
-    "preempt": "Show which pods a pod would preempt.",
     "simulate": "Apply manifests and changes, then schedule all pending pods.",
     "drain": "Simulate draining nodes and report blockers.",
     "capacity": "Count how many more replicas fit.",
-    "compare": "Compare placement between two schedulers or cluster states.",
-    "plan": "Find the cheapest nodes to add, or nodes to remove.",
-    "sweep": "Run a grid of scenarios, such as the loss of each zone.",
-    "snapshot": "Take, inspect, compare or redact cluster snapshots.",
     "gate": "Check the expectations in scenario files, typically in CI.",
+    "snapshot": "Take, inspect, compare or redact cluster snapshots.",
+    "plan": "Find the cheapest nodes to add, or nodes to remove.",
+    "preempt": "Show which pods a pod would preempt.",
+    "sweep": "Run a grid of scenarios, such as the loss of each zone.",
+    "view": "Convert a saved report to HTML or another format.",
+    "mcp": "Serve simulations to an AI assistant.",
+    "completion": "Print a shell completion script.",
+    "compare": "Compare placement between two schedulers or cluster states.",
     "config": "View, validate or translate a kube-scheduler configuration.",
     "conformance": "Check kschedctl against recorded kube-scheduler decisions.",
-    "view": "Convert a saved report to HTML or another format.",
-    "completion": "Print a shell completion script.",
 }
 """Command summaries for `--help`. Each command is the `app` in the module of the same name."""
+_COMMAND_SECTIONS: Final = {
+    "Everyday commands": ("explain", "check", "simulate", "drain", "capacity", "gate", "snapshot"),
+    "Planning commands": ("plan", "preempt", "sweep"),
+    "Other commands": ("view", "mcp", "completion"),
+    "Scheduler research commands": ("compare", "config", "conformance"),
+}
 
 
 def _print_version(is_version_requested: bool) -> None:
@@ -72,6 +79,7 @@ def root_command() -> LazyGroup:
     root_group = typer.main.get_group(app)
     assert isinstance(root_group, LazyGroup)
     root_group.summaries = COMMAND_SUMMARIES
+    root_group.sections = _COMMAND_SECTIONS
     return root_group
 
 

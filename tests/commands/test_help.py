@@ -48,6 +48,12 @@ def entries(text):
     return result
 
 
+def test_top_level_help_lists_each_command_once_with_research_last(run):
+    names = re.findall(r"^  ([a-z]+)  ", run("--help").out, re.MULTILINE)
+    assert names == list(COMMAND_SUMMARIES)
+    assert (names[0], names[-1]) == ("explain", "conformance")
+
+
 @pytest.mark.parametrize("command", GROUPS, ids=" ".join)
 def test_command_group_without_subcommand_prints_help(run, command):
     result = run(*command)

@@ -1,0 +1,83 @@
+"""Reduce reports to a tool result of bounded size."""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from itertools import zip_longest
+from typing import Any, Final
+
+from msgspec import json, to_builtins
+
+from kschedctl.operations.cluster import Cluster
+from kschedctl.reports.model import Caveat
+from kschedctl.reports.report_list import ReportList
+from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.writers.formats import DisplayOptions, Format
+from kschedctl.writers.report_kinds import REPORT_KINDS
+
+MAX_RESULT_BYTES: Final = 20_000
+_MAX_TEXT: Final = 1_000
+_MAX_ITEMS: Final = 8
+_HEADLINE_ONLY: Final = DisplayOptions(width=100_000, quiet=True)
+
+
+def tool_result(reports: ReportList, cluster: Cluster, warnings: Iterable[str]) -> dict[str, Any]:
+    """Return the verdict and the code of every blocker and unknown, with as many details as fit."""
+    answers, risks, findings = [], [], list[Caveat]()
+    for report in reports:
+        headline = "".join(REPORT_KINDS[report.kind].writers[Format.TABLE]()([report], _HEADLINE_ONLY))
+        answers.append(_part(report, "verdict", "selectedNode", "sets", "message") | {"text": headline.strip()})
+        risks += [risk for risk in getattr(report, "risks", ()) if risk.is_open]
+        findings += report.findings
+    summary = reports.summary
+    findings = list(dict.fromkeys([*findings, *summary.findings]))
+    findings.sort(key=lambda each: (not each.is_open, not each.blocks))  # `blocked` repeats most blockers
+    answers.sort(key=lambda answer: ("unknown", "no", "yes").index(answer["verdict"]))
+    result = {
+        "verdict": summary.verdict,
+        "blockers": sorted({each.code for each in findings if each.blocks}),
+        "unknowns": sorted({each.code for each in findings if each.is_open}),
+        "cluster": {"source": shortened(", ".join(cluster.source)), "takenAt": cluster.taken_at},
+    }
+    details = {
+        "answers": map(shortened, answers),
+        "blocked": map(shortened, to_builtins(summary.blocked)),
+        "findings": (_part(each, "code", "weight", "message", "workloads", "nextStep") for each in findings),
+        "fixes": map(_fix, summary.fixes),
+        "risks": (_part(each, "workload", "event", "effect", "targets", "likelihood", "cause") for each in risks),
+        "warnings": map(shortened, warnings),
+    }
+    return _filled(result, details)
+
+
+def _fix(fix: FixReport) -> dict[str, Any]:
+    """Describe a fix. Its changes are never shortened, because a part of them was not verified."""
+    return _part(fix, "text", "proof", "risk", "helps") | {"changes": [change.entry for change in fix.changes]}
+
+
+def _part(source: Any, *keys: str) -> dict[str, Any]:
+    data = to_builtins(source)
+    return dict(shortened({key: data.get(key) for key in keys}))
+
+
+def shortened(value: Any) -> Any:
+    """Drop empty fields, and cut long texts and lists with a mark that says so."""
+    if isinstance(value, dict):
+        return {key: shortened(each) for key, each in value.items() if each not in (None, "", [])}
+    if isinstance(value, list):
+        mark = [f"[{len(value) - _MAX_ITEMS} more omitted]"] if value[_MAX_ITEMS:] else []
+        return [*map(shortened, value[:_MAX_ITEMS]), *mark]
+    return f"{value[:_MAX_TEXT]} [truncated]" if isinstance(value, str) and value[_MAX_TEXT:] else value
+
+
+def _filled(result: dict[str, Any], details: Mapping[str, Iterable[Any]]) -> dict[str, Any]:
+    """Add whole entries from each list in turn, so that a long list cannot crowd out the others."""
+    omitted = Counter[str]()
+    free_bytes = MAX_RESULT_BYTES - len(json.encode(result)) - 300  # for the keys and `omitted`
+    for entries in zip_longest(*details.values()):
+        for key, entry in zip(details, entries, strict=True):
+            if entry and (size := len(json.encode(entry)) + 1) <= free_bytes:
+                result.setdefault(key, []).append(entry)
+                free_bytes -= size
+            elif entry:
+                omitted[key] += 1
+    return result | {"omitted": dict(omitted)}

@@ -1,0 +1,102 @@
+"""Serve the tools over stdio with the MCP SDK."""
+
+import gc
+import signal
+from collections.abc import Callable
+from importlib.resources import files
+from threading import get_ident
+from typing import Any, Final
+
+import anyio
+import msgspec
+from mcp import types
+from mcp.server.lowlevel import Server
+from mcp.server.stdio import stdio_server
+
+from kschedctl._version import __version__
+from kschedctl.errors import InputErrors, KschedError, UsageError
+from kschedctl.observer import SilentObserver
+from kschedctl.operations.cluster import Cluster
+from kschedctl.sources.schema_messages import SchemaMessages, violations
+
+from .mcp_results import shortened, tool_result
+from .mcp_tools import ask
+
+MAX_ARGUMENT_BYTES: Final = 1_000_000
+_DEFINITIONS: Final = msgspec.json.decode(files(__package__).joinpath("mcp_tools.json").read_bytes())
+
+
+def serve(load: Callable[..., Cluster], default_namespace: str | None) -> None:
+    """Answer requests until stdin closes."""
+    # The library's caches are not thread-safe. A thread is used only to keep answering pings and cancellations.
+    one_at_a_time = anyio.CapacityLimiter(1)
+
+    async def list_tools(*_: object) -> types.ListToolsResult:
+        return types.ListToolsResult(tools=[_describe(name) for name in _DEFINITIONS["tools"]])
+
+    async def call_tool(_: object, request: types.CallToolRequestParams) -> types.CallToolResult:
+        try:
+            call = dict(request.arguments or {})
+            _validate(call, _describe(request.name).input_schema)
+            call["namespace"] = call.get("namespace", "").strip() or default_namespace
+            result = await anyio.to_thread.run_sync(_answer, request.name, call, load, limiter=one_at_a_time)
+        except KschedError as error:
+            problems = error.problems if isinstance(error, InputErrors) else [error]
+            result = shortened({"errors": [{"message": str(each), "hint": each.hint} for each in problems]})
+        except Exception as error:  # its message is not masked, and could quote a credential
+            result = {"errors": [{"message": f"internal error in kschedctl: {type(error).__name__}"}]}
+        text = types.TextContent(text=msgspec.json.encode(result).decode())
+        return types.CallToolResult(content=[text], structured_content=result, is_error="errors" in result)
+
+    async def run() -> None:
+        async with stdio_server() as (requests, responses):
+            await server.run(requests, responses, server.create_initialization_options())
+
+    server = Server("kschedctl", version=__version__, on_list_tools=list_tools, on_call_tool=call_tool)
+    server.instructions = _DEFINITIONS["instructions"]
+    for signal_number in (signal.SIGINT, signal.SIGTERM):  # unwinding would wait for the thread that reads stdin
+        signal.signal(signal_number, signal.SIG_DFL)
+    gc.collect()
+    gc.freeze()  # so that the collection before each call skips the imported modules
+    anyio.run(run)
+
+
+def _describe(name: str) -> types.Tool:
+    if (tool := _DEFINITIONS["tools"].get(name)) is None:
+        raise UsageError(f"unknown tool {name!r}", hint=f"Use one of {', '.join(_DEFINITIONS['tools'])}.")
+    properties = {key: _DEFINITIONS["arguments"][key] for key in tool["arguments"]}  # kubectl-ai cannot follow $ref
+    schema = {"type": "object", "properties": properties, "required": tool["required"], "additionalProperties": False}
+    hints = types.ToolAnnotations(read_only_hint=True, open_world_hint=False)
+    return types.Tool(name=name, description=tool["description"], input_schema=schema, annotations=hints)
+
+
+def _validate(arguments: dict[str, Any], schema: dict[str, Any]) -> None:
+    if len(msgspec.json.encode(arguments)) > MAX_ARGUMENT_BYTES:
+        raise UsageError(f"the arguments exceed the limit of {MAX_ARGUMENT_BYTES:,} bytes")
+    for error in violations(schema, arguments):
+        path, message = next(SchemaMessages(schema).problems(error))
+        raise UsageError(f"{'.'.join(map(str, path))}: {message}")
+
+
+def _answer(tool: str, call: dict[str, Any], load: Callable[..., Cluster]) -> dict[str, Any]:
+    gc.collect()  # the last call's cluster; the program otherwise defers collection
+    observer = _CallObserver()
+    # What to read if cluster-wide lists are forbidden. As in the commands, only explain accepts the context's default.
+    namespace = {"explain": str(call["namespace"] or ""), "drain": None}.get(tool, call["namespace"])
+    cluster = load(observer, namespace=namespace, every_failure=tool == "explain")
+    return tool_result(ask(tool, call, cluster, observer), cluster, observer.warnings)
+
+
+class _CallObserver(SilentObserver):
+    """Collects warnings for the result, and stops a call that the client has canceled."""
+
+    def __init__(self) -> None:
+        self.warnings: list[str] = []
+        self._thread = get_ident()
+
+    def progress(self, what: str, done: int, total: int | None) -> None:
+        if get_ident() == self._thread:  # a live cluster is read in further threads
+            anyio.from_thread.check_cancelled()
+
+    def warning(self, text: str) -> None:
+        self.warnings.append(text)

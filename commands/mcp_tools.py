@@ -1,0 +1,67 @@
+"""Ask the question of an MCP tool call, as the command of the same name does. `mcp_tools.json` has the arguments."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from msgspec import json
+
+import kschedctl as api
+from kschedctl.advice.search_limits import default_limits_for
+from kschedctl.errors import UsageError
+from kschedctl.operations.explain import explain_request
+from kschedctl.reports.report_list import ReportList
+from kschedctl.sources.content import Input, RenderedManifests
+from kschedctl.sources.namespacing import explicit_namespace
+from kschedctl.sources.paths import ResolvedInputs, ResolvedPath
+from kschedctl.whatif.evaluation.references import resolve_reference
+from kschedctl.whatif.risks.effects import RiskEffect
+
+from .change_options import ChangeOptions, PreparedChanges
+from .pod_selection import select_in_cluster
+
+
+def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.Observer) -> ReportList:
+    """Return the reports for arguments that the tool's schema accepts."""
+    namespace, names = call["namespace"], call.get("names", ())
+    paths = [_manifests_file(call["manifests"])] if "manifests" in call else []
+    files = [_changes_file(key, call[key]) for key in ("changes", "laterChanges") if call.get(key)]
+    changes = ChangeOptions(change_files=files)
+    if tool in ("explain", "check"):
+        cluster = PreparedChanges(changes, ()).apply_to(cluster, namespace, paths)
+    if tool == "explain":
+        pods = select_in_cluster(cluster, paths, names, namespace, observer, with_shortfalls=True)
+        if pods.hint:
+            observer.warning(pods.hint)
+        limits = default_limits_for(len(pods.requests), cluster.session.cluster.nodes.count)
+        reports = pods.explain(lambda pod: explain_request(pod, limits, with_node_capacities=False, observer=observer))
+        return ReportList(reports, pods.shared_fixes, pods.caveats)
+    if tool == "check":
+        selector, fail_on = call.get("selector", ""), RiskEffect(call.get("failOn", RiskEffect.DOWN))
+        check = api.CheckQuestion(namespace=explicit_namespace(namespace), selector=selector, fail_on=fail_on)
+        return ReportList([api.check(cluster, check, observer=observer)])
+    change_set = changes.change_set((), paths, namespace)
+    if tool == "simulate":
+        simulation = api.SimulationQuestion(**change_set, ignore_pending=call.get("ignorePending", False))
+        return ReportList([api.simulate(cluster, simulation, observer=observer)])
+    if tool == "drain":
+        drain = api.DrainQuestion(**change_set, nodes=call["nodes"], force=call.get("force", False))
+        return ReportList([api.drain(cluster, drain, observer=observer)])
+    references = [str(resolve_reference(cluster.objects, name, namespace)) for name in names]
+    capacity = api.CapacityQuestion(**change_set, references=references, target=call.get("target"))
+    return ReportList([api.capacity(cluster, capacity, observer=observer)])
+
+
+def _manifests_file(text: str) -> str:
+    path = ResolvedPath("manifests")  # never looked up on disk, or opened as an archive
+    path.inputs = ResolvedInputs([Input.from_bytes("manifests", text.encode())], is_single_file=True)
+    return path
+
+
+def _changes_file(name: str, entries: list[dict[str, Any]]) -> str:
+    """Return the entries as a `--changes` file in memory, unless one of them names a real file."""
+    for kind, value in (item for entry in entries for item in entry.items()):
+        if isinstance(value, str) and (kind == "patch" or (kind == "add-node" and not value.startswith("like="))):
+            raise UsageError(f"{name}: {kind} cannot name a file", hint="Pass an object instead.")
+    file = RenderedManifests(name)
+    file.content = json.encode(entries)
+    return file

@@ -1,0 +1,184 @@
+"""`kschedctl mcp`, through the SDK's client."""
+
+import json
+import re
+import shutil
+import sys
+from pathlib import Path
+
+import msgspec
+import pytest
+from builders import node, pod
+from check_builders import write
+from mcp_client import connected
+
+from commands.mcp_results import MAX_RESULT_BYTES
+from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
+
+ROOT = Path(__file__).parents[2]
+FIXTURES = ROOT / "fixtures"
+
+
+@pytest.fixture(scope="module")
+def session(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("mcp")
+    write(directory / "cluster.yaml", node("a"))
+    # A tool that took its arguments for paths would find these.
+    (directory / "manifests").mkdir()
+    for name in ("manifests/pod.json", "pod.json", "changes"):
+        (directory / name).write_text(json.dumps(pod("from-disk")))
+    (directory / "node.json").write_text(json.dumps(node("a")))
+    with connected(directory, "-c", "cluster.yaml") as assistant:
+        yield directory, assistant
+
+
+@pytest.fixture
+def assistant(session, monkeypatch):
+    monkeypatch.chdir(session[0])
+    shutil.copy(FIXTURES / "in-flight/cluster.yaml", "cluster.yaml")
+    return session[1]
+
+
+def test_guide_shows_real_results(assistant):
+    guide = (ROOT / "docs/guides/assistants.md").read_text()
+    before, after = map(json.loads, re.findall(r"```json\n(.*?)```", guide, re.DOTALL))
+    assert before.items() <= assistant.call("drain", nodes=["a"]).items()
+    assert after.items() <= assistant.call("drain", nodes=["a"], changes=before["fixes"][0]["changes"]).items()
+
+
+@pytest.mark.slow
+def test_tools_are_read_only_and_have_plain_argument_types(assistant):
+    tools = assistant.portal.call(assistant.client.list_tools).tools
+    assert [tool.name for tool in tools] == ["explain", "check", "simulate", "drain", "capacity"]
+    assert assistant.client.instructions
+    for tool in tools:
+        assert tool.annotations.read_only_hint
+        assert all(isinstance(each["type"], str) for each in tool.input_schema["properties"].values())
+
+
+@pytest.mark.slow
+@pytest.mark.all_orders
+@pytest.mark.parametrize(
+    ("cluster", "manifest", "command", "arguments"),
+    [
+        *(
+            (cluster, manifest, tool, {})
+            for tool in ("explain", "simulate", "capacity")
+            for cluster, manifest in [
+                ("quickstart/cluster", "quickstart/pod"),
+                ("explain-nowhere/cluster", "explain-nowhere/pod"),
+                ("in-flight/cluster", "in-flight/release"),
+                ("kueue/cluster", "kueue/job"),
+                ("autoscaling/karpenter", "autoscaling/web"),
+            ]
+        ),
+        ("quickstart/cluster", "explain-invalid/pod", "explain", {}),
+        ("quickstart/cluster", "explain-gated/pod", "explain", {}),
+        ("shop/prod", None, "explain", {}),
+        ("shop/prod", None, "explain deploy/web -n shop", {"names": ["deploy/web"], "namespace": "shop"}),
+        ("shop/prod", None, "capacity shop/deploy/web --target 30", {"names": ["shop/deploy/web"], "target": 30}),
+        ("shop/prod", None, "simulate --ignore-pending", {"ignorePending": True}),
+        ("check/cluster", None, "check", {}),
+        ("check/cluster", None, "check -l app=web", {"selector": "app=web"}),
+        ("in-flight/cluster", None, "check --fail-on degraded", {"failOn": "degraded"}),
+        ("in-flight/cluster", None, "explain --drain a", {"changes": [{"drain": "a"}]}),
+        ("quickstart/cluster", None, "drain worker-4", {"nodes": ["worker-4"]}),
+        ("quickstart/cluster", None, "drain worker-4 --force", {"nodes": ["worker-4"], "force": True}),
+    ],
+)
+def test_result_equals_the_command_and_its_fixes_pass(assistant, run, cluster, manifest, command, arguments):
+    shutil.copy(FIXTURES / f"{cluster}.yaml", "cluster.yaml")
+    tool, *flags = command.split()
+    if manifest:
+        flags += ["-f", str(FIXTURES / f"{manifest}.yaml")]
+        arguments = {"manifests": Path(flags[-1]).read_text()}
+    report = json.loads(run(tool, *flags, "-c", "cluster.yaml", "-o", "json").out)
+
+    result = assistant.call(tool, **arguments)
+
+    assert (result["verdict"], result["omitted"]) == (report["verdict"], {})
+    findings = [finding for each in (report, *report.get("items", ())) for finding in each["findings"]]
+    for weight in ("blocker", "unknown"):
+        assert set(result[f"{weight}s"]) == {each["code"] for each in findings if each["weight"] == weight}
+    assert [each["workload"] for each in result.get("blocked", ())] == [each["workload"] for each in report["blocked"]]
+    fixes = result.get("fixes", ())
+    assert [fix["changes"] for fix in fixes] == [[each["entry"] for each in fix["changes"]] for fix in report["fixes"]]
+    for fix in fixes:
+        key = "laterChanges" if "changes" in arguments else "changes"
+        assert (
+            assistant.call(tool, **arguments, **{key: fix["changes"]})["verdict"] != "no" or fix["proof"] != "passes"
+        )
+
+
+BAD_CALLS = [
+    ("apply", {}, "apply"),
+    ("simulate", {"manifest": "x"}, "manifests"),
+    ("check", {"manifests": "x"}, "manifests"),
+    ("explain", {"plugin": "a.py:B"}, "plugin"),
+    ("drain", {}, "nodes"),
+    ("drain", {"nodes": []}, "nodes"),
+    ("drain", {"nodes": "a"}, "nodes"),
+    ("drain", {"nodes": ["nope"]}, "nope"),
+    ("drain", {"nodes": ["a"], "force": "false"}, "force"),
+    ("capacity", {"target": -1}, "target"),
+    ("check", {"namespace": "../secrets"}, "namespace"),
+    ("explain", {"names": ["pod.json"]}, "pod.json"),
+    ("simulate", {"manifests": "pod.json"}, "manifests"),
+    ("simulate", {"manifests": ""}, "manifests"),
+    ("simulate", {"manifests": "a: ["}, "manifests"),
+    ("simulate", {"manifests": "#" * 1_000_000}, "1,000,000"),
+    ("simulate", {"changes": [{"scal": "deploy/web=1"}]}, "scale"),
+    ("simulate", {"changes": [{"add-node": {"like": "a", "cuont": 2}}]}, "count"),
+    ("simulate", {"laterChanges": [{"patch": "node.json"}]}, "patch"),
+    *(("simulate", {"changes": [{kind: "node.json"}]}, "node") for kind in CHANGE_SYNTAXES if kind != "patch"),
+]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("tool", "arguments", "culprit"), BAD_CALLS)
+def test_bad_arguments_and_paths_are_errors(assistant, tool, arguments, culprit):
+    assert culprit in assistant.call(tool, **arguments)["errors"][0]["message"]
+
+
+@pytest.mark.slow
+def test_concurrent_calls_do_not_affect_each_other(assistant):
+    changes = [[], [{"add-node": "like=a"}], [{"remove-node": "b"}], [{"cordon": "nope"}]]
+    alone = [assistant.call("drain", nodes=["a"], changes=each) for each in changes]
+    calls = [assistant.start("drain", nodes=["a"], changes=each) for each in changes * 3]
+    assert [call.result().structured_content for call in calls] == alone * 3
+
+
+@pytest.mark.slow
+@pytest.mark.all_orders
+@pytest.mark.parametrize("tool", ["explain", "simulate"])
+def test_large_result_counts_what_it_omits_and_keeps_fixes_whole(assistant, run, tool):
+    write(
+        Path("cluster.yaml"),
+        node("a"),
+        pod("big", "a", cpu="3"),
+        *(pod(f"p{i}", cpu=f"{2000 + i}m") for i in range(80)),
+    )
+    report = json.loads(run(tool, "-c", "cluster.yaml", "-o", "json").out)
+
+    result = assistant.call(tool)
+
+    assert len(msgspec.json.encode(result)) <= MAX_RESULT_BYTES
+    assert result["verdict"] == "no"
+    assert len(result["blocked"]) + result["omitted"]["blocked"] == 80
+    whole = [[each["entry"] for each in fix["changes"]] for fix in report["fixes"]]
+    assert len(result["fixes"]) + result["omitted"].get("fixes", 0) == len(whole)
+    assert all(fix["changes"] in whole for fix in result["fixes"])
+
+
+@pytest.mark.parametrize("flag", ["--server-dry-run", "--allow-extenders", "-c-", "--scheduler-config=-"])
+def test_options_that_send_data_or_read_stdin_are_refused(run, flag):
+    result = run("mcp", "-c", str(FIXTURES / "in-flight/cluster.yaml"), flag)
+    assert (result.code, result.out) == (2, "")
+    assert "mcp" in result.err
+
+
+def test_missing_sdk_is_reported_with_a_hint(run, monkeypatch):
+    monkeypatch.setitem(sys.modules, "mcp", None)
+    result = run("mcp")
+    assert (result.code, result.out) == (2, "")
+    assert "pip install" in result.err
