@@ -22,7 +22,7 @@ from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.loader import Loader
 from kschedctl.sources.missing_kinds import NOT_COLLECTED
 from kschedctl.sources.object_collector import ObjectCollector
-from kschedctl.sources.provenance import ManifestDocument, Provenance, SkippedObject
+from kschedctl.sources.provenance import ManifestDocument, Provenance, SkippedObject, select_documents
 from kschedctl.sources.snapshot import Header as SnapshotHeader
 
 if TYPE_CHECKING:
@@ -85,6 +85,11 @@ class LoadedObjects(Struct, frozen=True, dict=True):
 
         unstored_types = frozenset(type_ for header in self.headers for type_ in unstored_kinds(header))
         return unstored_types and unstored_types - set(map(type, self.objects))
+
+    def select(self, kept: Sequence[int]) -> LoadedObjects:
+        """Return the objects at some ascending indexes, with their sources."""
+        objects, documents = [self.objects[i] for i in kept], tuple(select_documents(self.documents, kept))
+        return replace(self, objects=objects, _provenance=self._provenance.select(kept), documents=documents)
 
     def place_of(self, obj: TopLevel | int, field: FieldPath = ()) -> Place:
         """Locate an object, given directly or by index, or one of its fields.

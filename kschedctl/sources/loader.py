@@ -19,6 +19,7 @@ from kschedctl.sources.content import Input
 from kschedctl.sources.document import EMPTY_INPUT_MESSAGE, ParsedInput, parse
 from kschedctl.sources.object_collector import UNUSED_EVIDENCE, ObjectCollector
 from kschedctl.sources.paths import resolve
+from kschedctl.sources.provenance import select_documents
 from kschedctl.sources.snapshot import NAMESPACE_ONLY, Header, Note
 
 if TYPE_CHECKING:
@@ -76,19 +77,15 @@ class DuplicateChecker:
             return
         collector = self._collector
         kept_by_duplicate = self._kept_by_duplicate
-        dropped_indices = sorted(self._kept_by_duplicate)
-        collector.ignored["repeated or older copies of objects"] = len(dropped_indices)
-        collector.objects = [obj for i, obj in enumerate(collector.objects) if i not in kept_by_duplicate]
-        collector.provenance.paths = [
-            path for i, path in enumerate(collector.provenance.paths) if i not in kept_by_duplicate
-        ]
-        for origin in collector.provenance.origins:
-            origin.first_index -= bisect_left(dropped_indices, origin.first_index)
+        kept = [i for i in range(len(collector.objects)) if i not in kept_by_duplicate]
+        collector.ignored["repeated or older copies of objects"] = len(kept_by_duplicate)
+        collector.objects = [collector.objects[i] for i in kept]
+        collector.provenance = collector.provenance.select(kept)
+        collector.documents = list(select_documents(collector.documents, kept))
         # Copies that differ only in an unknown field decode identically. Move its warning to the kept copy.
-        owner_indices = [kept_by_duplicate.get(field.index, field.index) for field in collector.unknown]
         collector.unknown = [
-            replace(field, index=owner_index - bisect_left(dropped_indices, owner_index))
-            for field, owner_index in zip(collector.unknown, owner_indices, strict=True)
+            replace(field, index=bisect_left(kept, kept_by_duplicate.get(field.index, field.index)))
+            for field in collector.unknown
         ]
 
 

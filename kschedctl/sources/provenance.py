@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from bisect import bisect_right
-from collections.abc import Mapping
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from kschedctl.errors import Place
 from kschedctl.sources.line_map import FieldPath
@@ -33,6 +34,11 @@ class Provenance(Struct):
         next_origin_index = bisect_right(self.origins, object_index, key=lambda origin: origin.first_index)
         return self.origins[next_origin_index - 1].position.place_of_object(self.paths[object_index] + field)
 
+    def select(self, kept: Sequence[int]) -> Provenance:
+        """Return the sources of the objects at some ascending indexes, renumbered from 0."""
+        origins = [DocumentOrigin(bisect_left(kept, each.first_index), each.position) for each in self.origins]
+        return Provenance(origins, [self.paths[i] for i in kept])
+
 
 class ManifestDocument(Struct, frozen=True):
     """A manifest object of any kind, as written.
@@ -54,6 +60,15 @@ class ManifestDocument(Struct, frozen=True):
     def place(self) -> Place:
         """Its source location."""
         return self.position.place_of_object(self.path)
+
+
+def select_documents(documents: Iterable[ManifestDocument], kept: Sequence[int]) -> Iterator[ManifestDocument]:
+    """Renumber documents like `Provenance.select`. Each stays if its last object does: the workload, if any."""
+    for document in documents:
+        old = document.object_indexes
+        new = range(bisect_left(kept, old.start), bisect_left(kept, old.stop))
+        if not old or (new and kept[new[-1]] == old[-1]):
+            yield replace(document, object_indexes=new)
 
 
 class SkippedObject(Struct, frozen=True):

@@ -171,12 +171,6 @@ def change_alone(release: ManifestSet, unchanged: set[WorkloadKey]) -> ManifestS
     is_kept = [changed or (changes_pods and not pods) for changed, pods in zip(is_changed, has_pods, strict=True)]
     kept, new_index = [i for i, keep in enumerate(is_kept) if keep], [0, *accumulate(map(int, is_kept))]
     skipped = [obj for obj in release.skipped_objects if not obj.is_unchanged or obj.api_version == "v1"]
-    documents = tuple(
-        replace(document, object_indexes=range(new_index[indexes.start], new_index[indexes.stop]))
-        for document in release.raw_input.documents
-        for indexes in [document.object_indexes]
-        if all(is_kept[i] for i in indexes)
-    )
     return replace(
         release,
         objects=tuple(release.objects[i] for i in kept),
@@ -184,7 +178,5 @@ def change_alone(release: ManifestSet, unchanged: set[WorkloadKey]) -> ManifestS
         unknown_fields=[replace(f, index=new_index[f.index]) for f in release.unknown_fields if is_changed[f.index]],
         skipped_objects=skipped,
         skipped_counts=Counter((obj.api_version, obj.kind) for obj in skipped if not obj.is_unchanged),
-        raw_input=replace(
-            release.raw_input, objects=[release.raw_input.objects[i] for i in kept], documents=documents
-        ),
+        raw_input=release.raw_input.select(kept),
     )
