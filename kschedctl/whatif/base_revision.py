@@ -88,11 +88,14 @@ def _pod_fields(data: object, path: str = "/") -> Iterator[tuple[str, str]]:
         children = [(f"[{value_at(each, ('name',)) or index}]", each) for index, each in enumerate(data)]
     value = "" if children or data == {} else f"<bool>{data}" if isinstance(data, bool) else str(data)
     is_image_or_url = re.fullmatch(r"[\w.-]+[:/][^\s=]+", value)
-    text = path if is_image_or_url or path.endswith(("/description/", "/script/source/")) else path + value.lower()
+    is_opaque = is_image_or_url or path.endswith(("/description/", "/script/source/"))
     setting = _SETTING.search(path + value[:1])
-    if not setting or _PLACEMENT.search(text) or _AMOUNT.search(text, setting.start()):
-        yield path, value
-    elif not _SETTING.search(path):
+    has_sections = re.search(r"(?m)^[\[<}]", value)  # otherwise, each unindented line of a file starts an entry
+    for entry in [value] if has_sections else re.split(r"\n(?=\w)", re.sub(r"(?m)^ *#.*\n", "", value)):
+        text = path if is_opaque else path + entry.lower()
+        if not setting or _PLACEMENT.search(text) or _AMOUNT.search(text, setting.start()):
+            yield path, entry.strip()
+    if not _SETTING.search(path):
         yield path, ""
     for name, child in children:
         yield from _pod_fields(child, f"{path}{name}/".lower())
