@@ -280,3 +280,19 @@ def test_timing_of_a_release_that_cannot_be_rendered_may_change(follow):
 
     heads = files(interval="1h", upgrade={"remediation": {"retries": 3}}), files(values={"timeout": 1})
     assert [follow("Flux", files(), head) for head in heads] == [0, 2]
+
+
+def test_application_that_cannot_be_rendered_stands_for_those_that_it_creates(follow):
+    def files(cpu, note=""):
+        own = {"other/child.yaml": [application({"path": "apps"}, name="child")], "docs/a.txt": [note]}
+        return argo({"path": "other", "plugin": {}}) | own | {"apps/web.yaml": [app("web", cpu=cpu)]}
+
+    assert [follow("Argo CD", files(1), head) for head in (files(1, "a"), files(9000))] == [0, 2]
+
+
+def test_label_that_names_a_directory_is_no_reference(follow):
+    def files(cpu):
+        own = {"apps/kustomization.yaml": [{"commonLabels": {"app": "a"}}], "apps/a/web.yaml": [app("web", cpu=cpu)]}
+        return argo({"path": "apps", "plugin": {}}) | own
+
+    assert follow("Argo CD", files(1), files(2)) == 0
