@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator, Sequence
 from enum import StrEnum
 from functools import partial
@@ -133,7 +134,8 @@ def _require_libraries(backend: Backend) -> None:
     """Raise UsageError if one of a backend's libraries is not installed."""
     for library in (*_LIBRARIES[backend], "cloudpickle"):
         if find_spec(library) is None:
-            raise UsageError(
-                f"running in parallel requires {library}, which is not installed",
-                hint=f"pip install 'kschedctl[{'sweep' if backend == Backend.LOKY else backend}]', or use --jobs 1.",
-            )
+            extra = "sweep" if backend == Backend.LOKY else backend
+            hint = f"pip install 'kschedctl[{extra}]', or use --jobs 1."
+            if getattr(sys, "frozen", False):
+                hint = f"The archive cannot load it. Omit --backend, or use the Python package with the {extra} extra."
+            raise UsageError(f"running in parallel requires {library}, which is not installed", hint=hint)
