@@ -32,6 +32,7 @@ GATEWAY_IMPLEMENTATIONS: Final = (
         {"sidecar.istio.io/inject": "false"},
         source="istio/istio 1.30.3: manifests/charts/istio-control/istio-discovery/files/kube-gateway.yaml",
     ),
+    GatewayImplementation("cilium", source="cilium/cilium 05cfa545b: operator/pkg/model/translation/gateway-api/"),
     GatewayImplementation("traefik", source="traefik/traefik-helm-chart v41.3.0: traefik/templates/gateway.yaml"),
     GatewayImplementation("gke-l7-*", source="https://cloud.google.com/kubernetes-engine/docs/concepts/gateway-api"),
 )

@@ -26,14 +26,14 @@ _VERSION_LABELS: Final = ("helm.sh/chart", "chart", "app.kubernetes.io/version")
 """Labels that a new version of a chart changes on all its objects."""
 _SETTING: Final = re.compile(
     r"/(conf|config|configuration|image|command|tls|listeners|logging|description|schedule|host|script/source)/"
-    r"|(annotations|args|env|vars|version|settings|parameters|probe|loglevel|url|hostname|timeout|retention)/"
+    r"|(annotations|args|env|vars|version|settings|parameters|probe|loglevel|url|hostname|timeout|retention|ttl)/"
     r"|(conf|config|image)/."  # only the value: adding a field such as exporterImage may add a component
 )
 """Fields that configure an application."""
 _PLACEMENT: Final = re.compile("selector|affinity|toleration|labels|resources|storage|volume|placement|topology")
 _AMOUNT: Final = re.compile(
     r"replica|count|size|scal|instance|shard|worker|parallel|concurren|node|zone|cpu|gpu|memory|disk|persist|priority"
-    r"|class|queue|hostport|hostnet|inject|sidecar|enable|disable|pause|suspend|mode|profile|preset"
+    r"|class|queue|hostport|hostnet|inject|sidecar|enable|disable|pause|suspend|(?<!tls/)mode|profile|preset"
     r"|\d[mgt]i\b|(er|or|ent)s\W+(value/)?\d+\b|<bool>"
 )
 _NO_APPLICATION: Final = re.compile("(?i)helm|chart|release|upgrade|machine|node|x-k8s|policy|(job|run|/workflow)$")

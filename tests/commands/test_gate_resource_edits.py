@@ -42,6 +42,7 @@ def node_set(**container):
         ("proxy/parameters/max_client_conn", 100, 200),
         ("script/source", "df --block-size 1", "du --block-size 1"),
         ("config", "disk_limit = 1\n", "disk_limit = 1\n# Enable it\nheartbeat = 60\n"),
+        ("listeners", [], [{"name": "a", "tls": {"mode": "Terminate"}}]),
         ("extraArgs", ["-v=1"], ["-v=2"]),
         ("listeners", [{"name": "a", "port": 80}], [{"name": "b", "port": 443}, {"name": "a", "port": 80}]),
         ("nodeSets", node_set(), node_set(env=[{"name": "TZ", "value": "UTC"}])),
@@ -72,6 +73,7 @@ def test_application_setting_is_not_counted(path, old, new):
         ("config/tolerations", [{"key": "a"}], []),
         ("config", "nodeSelector:\n  disk: a\n", "nodeSelector:\n  disk: b\n"),
         ("config", "[workers]\nmax = 1\n", "[workers]\nmax = 9\n"),
+        ("config/mode", "single", "cluster"),
         ("nodeSelector/version", "1", "2"),
         ("podLabels/version", "1", "2"),
         ("storage/parameters/type", "a", "b"),
@@ -115,7 +117,7 @@ def stateful_set(strategy):
     return workload
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("workload", "owner", "code"),
     [
@@ -162,6 +164,7 @@ def restart(run, workload, owner, *others, is_cordoned=False):
 @pytest.mark.parametrize(
     ("group", "kind", "code"),
     [
+        ("gateway.networking.k8s.io", "Gateway", 0),
         ("metallb.io", "IPAddressPool", 0),
         ("secrets.hashicorp.com", "VaultStaticSecret", 0),
         ("gateway.envoyproxy.io", "SecurityPolicy", 0),
@@ -172,6 +175,6 @@ def restart(run, workload, owner, *others, is_cordoned=False):
 )
 def test_new_resource_passes_only_if_its_kind_creates_no_pods(run, group, kind, code):
     deploy([], [*NODES, *SYSTEM])
-    head = write("head.yaml", [resource(f"{group}/v1", kind, "new")])
+    head = write("head.yaml", [resource(f"{group}/v1", kind, "new", gatewayClassName="cilium")])
 
     assert run("gate", "-f", head, "-c", "cluster.json", "--kubernetes-version=1.37", "--strict-caveats").code == code
