@@ -39,7 +39,7 @@ from kschedctl.reports.gate.build import change_impact, gate_report, scenario_er
 from kschedctl.reports.gate.errors import error_text, skipped_document
 from kschedctl.reports.gate.model import Gate, ScenarioResult
 from kschedctl.reports.suggest.fixes import FixChange, FixReport
-from kschedctl.reports.summaries import scheduler_summary
+from kschedctl.reports.summaries import caveat_of, scheduler_summary
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.sources.content import STDIN
@@ -256,7 +256,8 @@ def _run_scenario(
     caveats = [each for each in summary.caveats if not (expectations.no_unread and each.code == "unknown-fields")]
     excused_caveats = baseline.excused(caveats)
     skipped = [skipped_document(problem, cluster.allowed_caveats) for problem in revisions.shared_problems]
-    caveats = [*caveats, *skipped]
+    helm_findings = list(baseline.helm_findings(check_results, caveats, excused_caveats))
+    caveats = [*caveats, *skipped, *(caveat_of(finding, cluster.allowed_caveats) for finding in helm_findings)]
     excused_caveats += (caveat for caveat in skipped if not baseline.stops_change(caveat))
     summary = replace(summary, caveats=[caveat for caveat in caveats if caveat not in excused_caveats])
     gate_result = replace(

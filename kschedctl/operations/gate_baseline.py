@@ -11,9 +11,13 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import KschedError, UsageError
+from kschedctl.findings.checks.deploy_tools import PRUNE_UNCERTAIN, WAIT_TIMES_OUT
+from kschedctl.findings.finding import Finding
 from kschedctl.findings.subjects import AppliedRelease, CheckedScenario, SettledCluster
+from kschedctl.objects.phrases import format_names
 from kschedctl.observer import Observer
 from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.scenario_orders import repeat_scenario
 from kschedctl.operations.simulate import (
     SimulationQuestion,
     scheduling_options,
@@ -21,7 +25,6 @@ from kschedctl.operations.simulate import (
     simulation_spec,
 )
 from kschedctl.parallel import Workers
-from kschedctl.products.deploy_tools import HELM
 from kschedctl.reports.model import Caveat
 from kschedctl.whatif.base_revision import change_alone, unchanged_keys
 from kschedctl.whatif.changes.object_changes import cluster_changes
@@ -32,14 +35,16 @@ from kschedctl.whatif.scenarios.context import CheckContext, ScenarioInputs
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.impact import Impact
 from kschedctl.whatif.scenarios.registry import expectation_types
+from kschedctl.whatif.scenarios.release_scope import ReleaseScope
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.release import Release, is_hook
 from kschedctl.workloads.workload import user_facing_key
 
 _DISRUPTION_RULES: Final = ("survives", "drainable", "upgradable")
 """The rules that mean the same for a cluster without manifests."""
+_HELM_FAILURES: Final = ("object-exists", "apply-rejected", "helm-wait-times-out")
+"""The unknowns with which every upgrade of a Helm release may fail, whatever it changes."""
 
 
 @contextmanager
@@ -89,6 +94,7 @@ class Baseline(Struct, frozen=True, dict=True):
                 next((other for other in self._results(result.rule) if other.field == result.field), None),
                 is_base_revision=self.base is not None,
                 may_need_more=impact.may_need_more,
+                required=impact.retried | self._scope.hooks if result.rule == "schedulable" else (),
             )
             if impact is not None and result.findings and (self.base is not None or result.rule in _DISRUPTION_RULES)
             else result
@@ -104,7 +110,7 @@ class Baseline(Struct, frozen=True, dict=True):
         outcomes = [outcome for outcomes in self._results_by_rule.values() for outcome in outcomes]
         scenario = CheckedScenario(cluster_input, result, self.expectations, outcomes, release=self.base)
         premises = [*self.cluster.summary.caveats, *self.cluster.caveats(scenario)]
-        base_caveats = [*premises, *self.cluster.caveats(SettledCluster(cluster_input, result, self.base))]
+        base_caveats = [*premises, *self._caveats_of_base]
         identities, base_claims = set(map(_identity, base_caveats)), _claims(*base_caveats)
         unchanged, changed = unchanged_keys(self.base, self.release), self._changed_keys
 
@@ -122,11 +128,8 @@ class Baseline(Struct, frozen=True, dict=True):
             return own_caveats is None or not claims.isdisjoint(_claims(*own_caveats, *(premises if changed else ())))
 
         def is_excused(caveat: Caveat) -> bool:
-            if (
-                (caveat.blocks or caveat.code == "object-exists")
-                and caveat.stage == "apply"
-                and self.stops_change(caveat)
-            ):
+            is_refusal = caveat.code in _HELM_FAILURES or (caveat.blocks and caveat.stage == "apply")
+            if (is_refusal and self.stops_change(caveat)) or (caveat.blocks and self._scope.hooks & _keys(caveat)):
                 return False
             # The simulation has shown a failure of later pods, so it is excused as one of today's pods would be.
             is_failure = caveat.blocks or (caveat.code == "later-pods-pending" and _identity(caveat) in identities)
@@ -136,11 +139,56 @@ class Baseline(Struct, frozen=True, dict=True):
 
     def stops_change(self, caveat: Caveat) -> bool:
         """Return whether an object that cannot be applied keeps out changed ones. Helm fails a release as a whole."""
-        release, changed = Release(self.release.objects, self.cluster.objects), self._changed_keys
-        is_helm = HELM in release.managers or (release.tool is HELM and any(map(is_hook, self.release.objects)))
-        namespaces = {None, *(key.namespace for key in changed)}
-        is_near = not caveat.objects or any(each.namespace in namespaces for each in caveat.objects)
-        return is_helm and bool(changed) and is_near
+        is_cluster_wide = not all(each.namespace for each in caveat.objects) or not caveat.objects
+        return self._scope.is_helm and (is_cluster_wide or any(map(self._scope.includes, _keys(caveat))))
+
+    def helm_findings(
+        self, results: Sequence[ExpectationResult], caveats: Sequence[Caveat], excused: Sequence[Caveat]
+    ) -> Iterator[Finding]:
+        """Report how the failure of the base revision may decide the next upgrade of its Helm release."""
+        if self.base is None or self._context is None or not self._scope.is_helm:
+            return
+        passes = all(result.passed for result in results) and all(each in excused for each in caveats if each.blocks)
+        if passes and (stuck := sorted(self._scope.awaited & _failing(results, excused))):
+            text = f"{format_names(list(map(str, stuck)))} already lacks pods, and is in the same Helm release"
+            step = "Repair that workload in this change. If you deploy without --wait, accept this finding"
+            yield WAIT_TIMES_OUT.finding(text, stuck, place=self.release.locate_field(stuck[0]), next_step=step)
+        # Helm prunes what the last successful revision had. Try the history that could reverse the verdict.
+        doubtful = self._scope.pruned if passes else self._scope.leftovers
+        if doubtful and self._base_fails():
+            pruned = [obj for obj in self.question.pruned if obj not in doubtful] + ([] if passes else doubtful)
+            if replace(self, question=replace(self.question, pruned=tuple(pruned)))._passes() != passes:
+                keys = sorted(set(map(user_facing_key, doubtful)))
+                names = format_names(list(map(str, keys)))
+                outcome = f"fails if Helm keeps {names}" if passes else f"passes if Helm deletes {names}"
+                text = f"the base revision fails, and Helm prunes by the last successful one; the release {outcome}"
+                yield PRUNE_UNCERTAIN.finding(text, keys)
+
+    def _base_fails(self) -> bool:
+        assert self._context is not None
+        keys = {pod.workload for pod in self._context.result.tasks if not pod.placed}
+        refusals = (each for each in self._caveats_of_base if each.blocks or each.code in _HELM_FAILURES)
+        return any(map(self._scope.includes, keys)) or any(map(self.stops_change, refusals))
+
+    def _passes(self) -> bool:
+        """Return whether the change meets the expectations in every order of events, and adds no blocker."""
+        result = simulate_without_report(self.cluster, self.question, self.release)
+        results, _ = self.check(result)
+        caveats = self.cluster.caveats(SettledCluster(self.cluster.input, result, self.release))
+        blockers = [caveat for caveat in caveats if caveat.blocks]
+        if self.excused(blockers) != blockers or not all(each.passed for each in results):
+            return False
+        repeats = repeat_scenario(self.inputs(self.release), self.expectations, self.release, result, results)
+        return not any(each.comparison for each in repeats)
+
+    @cached_property
+    def _scope(self) -> ReleaseScope:
+        return ReleaseScope(self.release, self.question.pruned, self._changed_keys, self.cluster.objects)
+
+    @cached_property
+    def _caveats_of_base(self) -> list[Caveat]:
+        assert self._context is not None
+        return self.cluster.caveats(SettledCluster(self.cluster.input, self._context.result, self.base))
 
     @cached_property
     def _changed_keys(self) -> set[WorkloadKey]:
@@ -186,6 +234,13 @@ class Baseline(Struct, frozen=True, dict=True):
             with optional_check(self.observer, f"the comparison of {rule} before the change"), suppress(UsageError):
                 results.extend(expectation_types()[rule].run(self._context))
         return self._results_by_rule.get(rule, [])
+
+
+def _failing(results: Sequence[ExpectationResult], excused: Sequence[Caveat]) -> set[WorkloadKey | None]:
+    """Return the workloads that lack pods for a reason that was excused."""
+    violations = (each for result in results if result.rule == "schedulable" for each in result.excused)
+    caveats = (caveat for caveat in excused if caveat.blocks or caveat.code == "workload-unfinished")
+    return {each.workload for each in violations}.union(*map(_keys, caveats))
 
 
 def _keys(caveat: Caveat) -> set[WorkloadKey]:

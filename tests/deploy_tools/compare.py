@@ -27,10 +27,13 @@ def leaves_pods_missing(record) -> bool:
 
 
 def write_inputs(record, directory: Path) -> list[str]:
-    """Write the snapshot and the rendered revisions, and return the gate's arguments."""
+    """Write the snapshot and the rendered revisions, and return the gate's arguments.
+
+    If both revisions render the same, there is no change to check, so the gate is asked about the release itself.
+    """
     arguments = ["gate", "-c", str(write_snapshot(record, directory)), "-n", record["namespace"], "--strict-caveats"]
     for option, part in (("-f", "release"), ("--base", "base")):
-        if record[part] is not None:
+        if part == "release" or record["base"] not in (None, record["release"]):
             (path := directory / f"{part}.yaml").write_text(record[part])
             arguments += [option, str(path)]
     return arguments

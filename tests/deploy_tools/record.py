@@ -226,7 +226,11 @@ class Recorder:
 
     def _owns(self, item):
         name = item["spec"]["claimRef"]["namespace"] if item["kind"] == "PersistentVolume" else name_of(item)
-        return f"-{self._namespace}-" in f"-{name}-" or name in ("zonal", "default", "kube-system")
+        return (
+            f"-{self._namespace}-" in f"-{name}-"
+            or name in ("zonal", "default", "kube-system")
+            or name.startswith("system-")
+        )
 
     def _other_pods(self):
         return [pod for pod in self._kubelet.items("pods", "default") if self._owns(pod)]

@@ -47,9 +47,26 @@ WAIT_TIMES_OUT = register(
     "helm-wait-times-out",
     Stage.APPLY,
     Weight.UNKNOWN,
-    "A chart has a PVC that binds only once a pod uses it, and no pod does. That fails only with `helm --wait`.",
+    "A chart has a PVC that no pod binds, or an unchanged workload that lacks pods. That fails only with "
+    "`helm --wait`.",
     "helm --wait would time out on {}",
     "Remove the PVC until a pod uses it. If you deploy without --wait, accept this finding",
+)
+HOOK_WAITS_FOR_JOB = register(
+    "hook-waits-for-job",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "A post hook gets its pods only once an ordinary Job of the release has finished.",
+    "a hook has to wait for {}",
+    "If the Job finishes well within Helm's --timeout, accept this finding",
+)
+PRUNE_UNCERTAIN = register(
+    "prune-uncertain",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "The base revision fails, and the verdict depends on which objects Helm's last successful revision had.",
+    "it is not known whether Helm deletes {}",
+    "Find the deployed revision with helm history, and pass its helm get manifest as --base",
 )
 OBJECT_EXISTS = register(
     "object-exists",
@@ -120,6 +137,18 @@ def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
                 place=_manifests(settled).locate_field(reason.blocker),
                 next_step=f"{step}, or deploy it last" * (reason.blocker.kind != "PersistentVolumeClaim"),
             )
+
+
+@runs_on(SettledCluster)
+def jobs_before_hooks(settled: SettledCluster) -> Iterator[Finding]:
+    """Name the Jobs that had to finish for the post hooks to run. How long they take is not known."""
+    hooks = set(map(user_facing_key, settled.cached(_release).post_hooks))
+    if not hooks or any(pod.workload in hooks for pod in settled.result.unscheduled):
+        return
+    for controller in settled.result.simulator.controllers:
+        if isinstance(controller, ReleaseController) and (keys := sorted(controller.outlasted_jobs)):
+            text = f"a post hook fits only after {format_names(list(map(str, keys)))} has finished"
+            yield HOOK_WAITS_FOR_JOB.finding(text, keys, place=_manifests(settled).locate_field(keys[0]))
 
 
 @runs_on(SettledCluster)

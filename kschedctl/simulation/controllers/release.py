@@ -137,11 +137,14 @@ class ReleaseController(Controller):
     Attributes:
         blocker: What keeps the remaining steps from starting, if anything does.
         stall: Why that object never becomes healthy, if no pending pod shows it.
+        outlasted_jobs: The Jobs that no step waits for, but that were completed because a hook had no node.
     """
 
     def __init__(self) -> None:
         self.blocker: BlockReason | None = None
         self.stall = ""
+        self.outlasted_jobs: set[WorkloadKey] = set()
+        self._jobs: set[WorkloadKey] = set()
         self._deferred_workloads: dict[WorkloadKey, AppliedWorkload] = {}
         self._step: ReleaseStep | None = None
         self._awaited: dict[WorkloadKey, TopLevel] = {}
@@ -175,6 +178,7 @@ class ReleaseController(Controller):
         _prune(api_state, step.pruned)
         self._awaited = {keys[id(obj)]: obj for obj in step.awaited if not isinstance(obj, CronJob)}
         self._finishing = {keys[id(obj)] for obj in step.finishing}
+        self._jobs |= {keys[id(obj)] for obj in step.objects if isinstance(obj, Job) and not is_hook(obj)}
 
     def on_idle(self, api_state: ApiState) -> bool:
         """Complete the step's Jobs, and end it once it is healthy. Until then, later steps' pods are not created."""
@@ -184,6 +188,11 @@ class ReleaseController(Controller):
             api_state.tracked_pods.pop(self._blocked_pods.pop(), None)
         tracked_pods = [pod for pod in api_state.tracked_by_key.values() if pod.workload in self._awaited]
         finished_pods = [pod for pod in tracked_pods if pod.placed and pod.workload in self._finishing]
+        if step.phase is Phase.POST and not finished_pods and not all(pod.placed for pod in tracked_pods):
+            finished_pods = [
+                pod for pod in api_state.tracked_by_key.values() if pod.placed and pod.workload in self._jobs
+            ]
+            self.outlasted_jobs.update(pod.workload for pod in finished_pods)
         for pod in filter(None, (api_state.pod(tracked_pod.key) for tracked_pod in finished_pods)):
             api_state.finish_pod(pod)
         stalls = {} if finished_pods else dict(self._idle_workloads(api_state, step))

@@ -17,7 +17,12 @@ from kschedctl.workloads import WorkloadKey
 
 
 def compare(
-    result: ExpectationResult, baseline: ExpectationResult | None, *, is_base_revision: bool, may_need_more: bool
+    result: ExpectationResult,
+    baseline: ExpectationResult | None,
+    *,
+    is_base_revision: bool,
+    may_need_more: bool,
+    required: Container[WorkloadKey | None] = (),
 ) -> ExpectationResult:
     """Mark each violation as new, worse or existing.
 
@@ -27,6 +32,7 @@ def compare(
         is_base_revision: Whether existing violations are excused.
         may_need_more: Whether the change can make pods harder to place. If not, it only moves pods to other nodes,
             so a violation that depends on their placement is no worse than one that the baseline has.
+        required: The workloads whose violations count even if they are no worse.
     """
     baseline_violations = baseline.findings if baseline else ()
     max_amounts: dict[str, float] = {}
@@ -35,14 +41,14 @@ def compare(
             max_amounts[name] = max(amount, max_amounts.get(name, amount))
     ignores_placement = not may_need_more and any(violation.depends_on_placement for violation in baseline_violations)
 
-    def change_of(violation: Violation) -> Literal["new", "worse", "existing"]:
+    def change_of(violation: Violation) -> Literal["new", "worse", "existing"] | None:
         amounts = _amounts(violation)
         if ignores_placement and violation.depends_on_placement:
             return "existing"
         if amounts.keys().isdisjoint(max_amounts):
             return "new"
         is_worse = any(name not in max_amounts or amount > max_amounts[name] for name, amount in amounts.items())
-        return "worse" if is_worse else "existing"
+        return "worse" if is_worse else None if violation.workload in required else "existing"
 
     violations = [
         replace(violation, change=change_of(violation)) for violation in result.findings if violation.cause != OMITTED

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import operator
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import cast
 
@@ -23,6 +24,7 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.changes.utilization import ResourceUsage, is_tainted_control_plane
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, expand, workload_key
+from kschedctl.workloads.release import is_hook
 from kschedctl.workloads.replica_sets import is_same_template
 from kschedctl.workloads.workload import pod_template, user_facing_key
 
@@ -83,22 +85,28 @@ class Impact:
     @cached_property
     def may_need_more(self) -> bool:
         """Whether pods may be harder to place: false if the change only restarts, shrinks or deletes workloads."""
+        has_other_nodes = self.before.api_state.nodes != self.after.api_state.nodes
+        return any(self._with_new_needs(operator.gt)) or bool(self.other_objects) or has_other_nodes
+
+    @cached_property
+    def retried(self) -> set[WorkloadKey]:
+        """The workloads that ask for more pods, or for pods with other requests or constraints."""
+        return set(self._with_new_needs(operator.ne))
+
+    def _with_new_needs(self, is_new_request: Callable[[int, int], bool]) -> Iterator[WorkloadKey]:
         for change in self.workloads:
-            if change.after is None:
-                continue
             before, after = change.before, change.after
             old_objects, new_objects = self._changed_workloads[change.workload]
-            if (
+            if after is not None and (
                 before is None
                 or after.pods > before.pods
                 or any(
-                    amount * before.pods > before.requests.get(resource, 0) * after.pods
+                    is_new_request(amount * before.pods, before.requests.get(resource, 0) * after.pods)
                     for resource, amount in after.requests.items()
                 )
                 or list(map(_constraints, old_objects)) != list(map(_constraints, new_objects))
             ):
-                return True
-        return bool(self.other_objects) or self.before.api_state.nodes != self.after.api_state.nodes
+                yield change.workload
 
     @cached_property
     def other_objects(self) -> list[WorkloadKey]:
@@ -114,7 +122,7 @@ class Impact:
     @cached_property
     def _changed_workloads(self) -> dict[WorkloadKey, tuple[list[Pod | Workload], list[Pod | Workload]]]:
         pods = [obj for obj in self._applied_objects if isinstance(obj, Pod)]
-        before, after = _workloads_by_key(self.before.api_state, pods), _workloads_by_key(self.after.api_state, pods)
+        before, after = _workloads_by_key(self.before, pods), _workloads_by_key(self.after, pods)
         return {
             key: (before.get(key, []), after.get(key, []))
             for key in sorted(before.keys() | after.keys())
@@ -126,11 +134,14 @@ def _completed_rollouts(result: SimulationResult) -> set[WorkloadKey]:
     return {rollout.workload for rollout in result.rollouts if rollout.updated and not rollout.stuck}
 
 
-def _workloads_by_key(api_state: ApiState, pods: Iterable[Pod]) -> dict[WorkloadKey, list[Pod | Workload]]:
+def _workloads_by_key(result: SimulationResult, pods: Iterable[Pod]) -> dict[WorkloadKey, list[Pod | Workload]]:
     """Return the top-level workloads and the named pods. A custom resource has one object for each pod template."""
+    api_state, own_ids = result.api_state, set(map(id, result.spec.manifests))
     objects: dict[WorkloadKey, Pod | Workload | None] = {
         workload_key(pod): api_state.find(Pod, pod.name, pod.namespace) for pod in pods
     }
+    # Whether a hook's pod is left depends on how far the release got.
+    objects |= {workload_key(pod): pod for pod in pods if id(pod) in own_ids and is_hook(pod)}
     workloads = cast("list[Workload]", [obj for kind in WORKLOAD_TYPES for obj in api_state.all(kind)])
     objects |= {workload_key(obj): obj for obj in workloads}
     objects_by_key: dict[WorkloadKey, list[Pod | Workload]] = {}
