@@ -296,3 +296,12 @@ def test_label_that_names_a_directory_is_no_reference(follow):
         return argo({"path": "apps", "plugin": {}}) | own
 
     assert follow("Argo CD", files(1), files(2)) == 0
+
+
+def test_empty_options_do_not_choose_the_source_type(follow):
+    def files(cpu):
+        resource = application({"path": "apps/a", "directory": {"recurse": False}, "helm": {"valueFiles": []}})
+        (resource["spec"]["source"],) = resource["spec"].pop("sources")
+        return PLAIN | {"argocd/shop.yaml": [resource], "apps/a/web.yaml": [app("web", cpu=cpu)]}
+
+    assert [follow("Argo CD", files(1), files(cpu)) for cpu in (2, 9000)] == [0, 1]
