@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from kschedctl.objects.containers import Container
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.pod_requests import container_totals, parse_quantities, to_resource_units
+from kschedctl.objects.pod_requests import container_requests, container_totals, parse_quantities, to_resource_units
 from kschedctl.objects.quantity import ZERO, Quantity
 from kschedctl.objects.units import format_resource_amount
 
@@ -56,7 +56,7 @@ def contributing_containers(resource: str, spec: PodSpec) -> list[Container]:
     """Return the containers that determine the request: the steady state or the largest init step."""
     if spec.resources and resource in spec.resources.requests:
         return []
-    total_request = container_totals(spec, _container_requests).get(resource, ZERO)
+    total_request = container_totals(spec, container_requests).get(resource, ZERO)
     steady_containers = [
         *spec.containers,
         *(pod_container for pod_container in spec.init_containers if pod_container.is_sidecar),
@@ -72,15 +72,11 @@ def contributing_containers(resource: str, spec: PodSpec) -> list[Container]:
     return []
 
 
-def _container_requests(container: Container) -> dict[str, Quantity]:
-    return parse_quantities(container.resources.requests)
-
-
 def sum_requests(resource: str, containers: Sequence[Container]) -> Quantity:
     """Add up what some containers request."""
     total_request = ZERO
     for container in containers:
-        total_request += _container_requests(container).get(resource, ZERO)
+        total_request += container_requests(container).get(resource, ZERO)
     return total_request
 
 

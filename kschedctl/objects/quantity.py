@@ -215,7 +215,7 @@ def parse_quantity(raw_quantity: str | int | float, max_length: int = MAX_DIGITS
     return _big_decimal_quantity(magnitude, len(fraction_digits), base, exponent, quantity_format, is_negative)
 
 
-def is_quantity(quantity_text: str) -> bool:
+def is_quantity(quantity_text: str | float) -> bool:
     """Return whether `parse_quantity` accepts a text."""
     try:
         parse_quantity(quantity_text)

@@ -142,3 +142,8 @@ class Table(Struct, frozen=True):
     is_essential: bool = False
     min_rows: int = 0
     """The rows that the default view keeps even if it has to leave out facts."""
+
+    def shown_columns(self, rows: Sequence[Row]) -> list[int]:
+        """Return the indexes of the columns, except the optional ones that are 0 in all of `rows`."""
+        columns = enumerate(self.columns)
+        return [i for i, column in columns if not column.optional or any(row.cells[i] != 0 for row in rows)]

@@ -20,6 +20,7 @@ from kschedctl.objects.meta import TimedCondition, TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.times import epoch_seconds
+from kschedctl.scheduler.volumes.unscheduled_claims import pvc_names as pvc_names
 from kschedctl.simulation.store import Store
 from kschedctl.sources.evidence import bounded
 from kschedctl.sources.input_time import InputTime, input_time
@@ -301,15 +302,6 @@ def _is_refusal(record: Record) -> bool:
     is_own = record.component == f"{kind.lower()}-controller" and kind != "CronJob"
     is_unfamiliar = is_own and record.is_warning and not _CLEANUPS.search(record.reason)
     return is_unfamiliar or (record.event is not None and record.event.is_failed_create)
-
-
-def pvc_names(pod: Pod) -> Iterator[str]:
-    """Yield the names of a pod's PVCs, including the generated ones."""
-    for volume in pod.spec.volumes:
-        if volume.persistent_volume_claim is not None:
-            yield volume.persistent_volume_claim.claim_name
-        elif volume.ephemeral is not None:
-            yield f"{pod.name}-{volume.name}"
 
 
 def _event_record(subject: WorkloadKey, event: CoreEvent) -> Record:

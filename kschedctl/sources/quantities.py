@@ -15,7 +15,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.objects.meta import RawQuantity, TopLevel
-from kschedctl.objects.quantity import MAX_DIGITS, QuantityError, parse_quantity
+from kschedctl.objects.quantity import MAX_DIGITS, is_quantity
 from kschedctl.sources.field_types import field_types
 from kschedctl.sources.line_map import FieldPath
 
@@ -79,9 +79,7 @@ class QuantityCheck:
     def _is_valid(self, raw_quantity: RawQuantity) -> bool:
         if raw_quantity in self._valid_quantities:
             return True
-        try:
-            parse_quantity(raw_quantity)
-        except QuantityError:
+        if not is_quantity(raw_quantity):
             return False
         self._valid_quantities.add(raw_quantity)
         return True

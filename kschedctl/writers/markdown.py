@@ -166,11 +166,7 @@ def _render_fact(fact: Fact) -> str:
 
 def _table(table: Table) -> str:
     rows = list(table.rows[: table.limits.get(OutputMedium.MARKDOWN)])
-    column_indexes = [
-        index
-        for index, column in enumerate(table.columns)
-        if not column.optional or any(row.cells[index] != 0 for row in rows)
-    ]
+    column_indexes = table.shown_columns(rows)
     columns = [table.columns[index] for index in column_indexes]
     cells = []
     for row in rows:

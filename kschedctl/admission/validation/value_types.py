@@ -15,7 +15,7 @@ import msgspec
 
 from kschedctl.admission.rejection import FieldProblem
 from kschedctl.admission.validation.field import Problems
-from kschedctl.objects.quantity import QuantityError, parse_quantity
+from kschedctl.objects.quantity import is_quantity
 
 TABLE_PATH: Final = Path(__file__).with_name("field_types.json")
 _LIST: Final = "[]"
@@ -65,11 +65,7 @@ def _is_scalar_of(value: Any, type_name: str) -> bool:
     if isinstance(value, bool | dict | list):
         return isinstance(value, bool) and type_name == "bool"
     if type_name == "Quantity":
-        try:
-            parse_quantity(value)
-        except QuantityError:
-            return False
-        return True
+        return is_quantity(value)
     if isinstance(value, str):
         return type_name in ("string", "IntOrString")
     limit = {"int32": 2**31, "IntOrString": 2**31, "int64": 2**63}.get(type_name, 0)

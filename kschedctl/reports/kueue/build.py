@@ -7,11 +7,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.base import named
 from kschedctl.kueue.diagnosis import describe_problem, owner_key, quota_holders, recorded_status
 from kschedctl.kueue.manager import QueueManager
 from kschedctl.kueue.waiting import FlavorProblem, Shortage
 from kschedctl.kueue.workload_info import WorkloadInfo
-from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.kueue.model import (
     FlavorShortage,
     KueueDecision,
@@ -33,7 +33,7 @@ def cause_text(reason: BlockReason) -> str:
 
 def without_workload(key: WorkloadKey, local_queue: str, reason: BlockReason) -> KueueDecision:
     """Describe a job for which Kueue creates no Workload."""
-    return KueueDecision(workload=_named(key), local_queue=local_queue, code=reason.code, cause=cause_text(reason))
+    return KueueDecision(workload=named(key), local_queue=local_queue, code=reason.code, cause=cause_text(reason))
 
 
 def kueue_decision(manager: QueueManager, workload: WorkloadInfo, reason: BlockReason | None) -> KueueDecision:
@@ -50,7 +50,7 @@ def kueue_decision(manager: QueueManager, workload: WorkloadInfo, reason: BlockR
             )
         )
     decision = KueueDecision(
-        workload=_named(owner_key(source)),
+        workload=named(owner_key(source)),
         local_queue=source.spec.queue_name,
         cluster_queue=workload.cluster_queue or None,
         priority=workload.priority,
@@ -65,7 +65,7 @@ def kueue_decision(manager: QueueManager, workload: WorkloadInfo, reason: BlockR
         return replace(decision, victims=_victims(manager, workload))
     users = [
         QuotaUser(
-            workload=_named(owner_key(holder.workload.source)),
+            workload=named(owner_key(holder.workload.source)),
             cluster_queue=holder.workload.cluster_queue,
             priority=holder.workload.priority,
             flavor=holder.flavor,
@@ -94,7 +94,7 @@ def _shortage(problem: FlavorProblem) -> FlavorShortage:
 def _victims(manager: QueueManager, preemptor: WorkloadInfo) -> list[PreemptedWorkload]:
     return [
         PreemptedWorkload(
-            workload=_named(owner_key(victim.source)),
+            workload=named(owner_key(victim.source)),
             cluster_queue=victim.cluster_queue,
             priority=victim.priority,
             pods=sum(pod_set.count for pod_set in victim.pod_sets),
@@ -104,7 +104,3 @@ def _victims(manager: QueueManager, preemptor: WorkloadInfo) -> list[PreemptedWo
         for victim in manager.workloads.values()
         if (reasons := [preemption.reason for preemption in victim.preemptions if preemption.by is preemptor])
     ]
-
-
-def _named(key: WorkloadKey) -> NamedObject:
-    return NamedObject(kind=key.kind, namespace=key.namespace or None, name=key.name)

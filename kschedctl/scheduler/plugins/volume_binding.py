@@ -15,17 +15,16 @@ from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.cluster_event import Interest
 from kschedctl.scheduler.framework.configuration.plugin_args import VolumeBindingArgs
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.plugin import Plugin, PluginContext, PreFilterResult, PreScoreResult, Scores
+from kschedctl.scheduler.framework.plugin import PluginContext, PreFilterResult, PreScoreResult, Scores
 from kschedctl.scheduler.framework.plugin_spec import PluginSpec
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.framework.status import Code, Detail, Status
 from kschedctl.scheduler.framework.verdicts import Verdicts, first_failures
 from kschedctl.scheduler.plugins.resource_scoring import broken_linear_function
-from kschedctl.scheduler.plugins.signatures import SignatureFragments, volumes_signature
+from kschedctl.scheduler.plugins.volume_plugin import VolumePlugin
 from kschedctl.scheduler.volumes.binding import BindingResult, ConflictReason
 from kschedctl.scheduler.volumes.claims import claim_class_name
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
-from kschedctl.scheduler.volumes.hints import storage_hint
 from kschedctl.scheduler.volumes.pod_volumes import PodVolumes, UnusableClaim, VolumeClaimProblem, classify_claims
 from kschedctl.scheduler.volumes.utilization import utilizations
 
@@ -77,7 +76,7 @@ class _BindingState(Struct, frozen=True, dict=True):
 STATE_MISSING = "not found"
 
 
-class VolumeBinding(Plugin[_BindingState, _BindingState]):
+class VolumeBinding(VolumePlugin[_BindingState, _BindingState]):
     """Searches all nodes at once, and extracts a binding plan for the selected node."""
 
     spec = PluginSpec(
@@ -110,10 +109,6 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
             self.score_state_missing = STATE_MISSING
         self._score_shape = [(point.utilization, point.score * _SHAPE_SCALE) for point in shape_points or ()]
 
-    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
-        """Return the volumes."""
-        return volumes_signature(pod)
-
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on changes to PVs, PVCs, StorageClasses, storage capacity and nodes."""
         from kschedctl.scheduler.plugins.queueing_hints.volumes import VOLUME_BINDING_INTERESTS
@@ -127,16 +122,6 @@ class VolumeBinding(Plugin[_BindingState, _BindingState]):
         if isinstance(volumes, UnusableClaim):
             return PreFilterResult(status=Status(Code.UNRESOLVABLE, (_unusable_claim_message(volumes, pod),)))
         return PreFilterResult(self._binding_state(volumes, storage), skip=not volumes)
-
-    def pre_filter_cause(self, pod: PodRecord, cluster: ClusterState) -> Cause:
-        """Name the PVC that blocks the pod."""
-        from kschedctl.scheduler.plugins.explanations.volumes import storage_cause
-
-        return storage_cause(pod, cluster)
-
-    def advice(self, pod: PodRecord, cluster: ClusterState) -> str | None:
-        """Suggest a fix for a missing or unready PVC, StorageClass or PV."""
-        return storage_hint(pod.pod, ClusterStorage.of(cluster).catalog)
 
     def filter(self, state: _BindingState, rows: Rows) -> Verdicts:
         """Reject rows for up to two reasons: one for bound PVCs and one for unbound PVCs."""

@@ -12,15 +12,14 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.cluster_event import Interest
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.plugin import Plugin, PreFilterResult, RowState
+from kschedctl.scheduler.framework.plugin import PreFilterResult, RowState
 from kschedctl.scheduler.framework.plugin_spec import PluginSpec, Reads
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.framework.status import Code, Detail, Status
 from kschedctl.scheduler.framework.verdicts import Verdicts, first_failures
-from kschedctl.scheduler.plugins.signatures import SignatureFragments, volumes_signature
+from kschedctl.scheduler.plugins.volume_plugin import VolumePlugin
 from kschedctl.scheduler.volumes.claims import READ_WRITE_ONCE_POD, ClaimKey, claim_uses
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
-from kschedctl.scheduler.volumes.hints import storage_hint
 from kschedctl.scheduler.volumes.legacy_disks import LegacyDisk, legacy_disks
 
 REASON_DISK_CONFLICT = "node(s) had no available disk"
@@ -47,7 +46,7 @@ class _RowConflicts(Struct):
         return _RowConflicts(self.conflicts[positions], self.in_use[positions])
 
 
-class VolumeRestrictions(Plugin[_PreFilterState, None]):
+class VolumeRestrictions(VolumePlugin[_PreFilterState, None]):
     """Checks conflicts once per pod class."""
 
     spec = PluginSpec(
@@ -57,10 +56,6 @@ class VolumeRestrictions(Plugin[_PreFilterState, None]):
         has_row_state=True,
         filter_state_missing='cannot read "PreFilterVolumeRestrictions" from cycleState',
     )
-
-    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
-        """Return the volumes."""
-        return volumes_signature(pod)
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on released volumes, new PVCs and new nodes."""
@@ -88,16 +83,6 @@ class VolumeRestrictions(Plugin[_PreFilterState, None]):
             skip=not disks and not claims_in_use,
             for_good=not disks and not exclusive_claims,
         )
-
-    def pre_filter_cause(self, pod: PodRecord, cluster: ClusterState) -> Cause:
-        """Name the PVC that blocks the pod."""
-        from kschedctl.scheduler.plugins.explanations.volumes import storage_cause
-
-        return storage_cause(pod, cluster)
-
-    def advice(self, pod: PodRecord, cluster: ClusterState) -> str | None:
-        """Suggest a fix for a missing or unready PVC, StorageClass or PV."""
-        return storage_hint(pod.pod, ClusterStorage.of(cluster).catalog)
 
     def filter(self, state: _PreFilterState, rows: Rows) -> Verdicts:
         """Reject rows with a conflicting disk. Also reject all other rows if a ReadWriteOncePod PVC is in use."""

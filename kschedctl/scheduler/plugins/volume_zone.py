@@ -12,14 +12,13 @@ from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.cluster_event import Interest
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.plugin import Plugin, PreFilterResult
+from kschedctl.scheduler.framework.plugin import PreFilterResult
 from kschedctl.scheduler.framework.plugin_spec import PluginSpec
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.framework.status import Code, Detail, Status
 from kschedctl.scheduler.framework.verdicts import Verdicts
-from kschedctl.scheduler.plugins.signatures import SignatureFragments, volumes_signature
+from kschedctl.scheduler.plugins.volume_plugin import VolumePlugin
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
-from kschedctl.scheduler.volumes.hints import storage_hint
 from kschedctl.scheduler.volumes.zones import (
     UnknownZones,
     ZoneConstraint,
@@ -40,16 +39,12 @@ _MESSAGE_BY_PROBLEM = {
 }
 
 
-class VolumeZone(Plugin[Sequence[ZoneConstraint], None]):
+class VolumeZone(VolumePlugin[Sequence[ZoneConstraint], None]):
     """Evaluates each PV topology label against all nodes at once."""
 
     spec = PluginSpec(
         name="VolumeZone", points=frozenset({ExtensionPoint.PRE_FILTER, ExtensionPoint.FILTER}), ignores_pods=True
     )
-
-    def signature(self, pod: PodRecord, cluster: ClusterState) -> SignatureFragments:
-        """Return the volumes."""
-        return volumes_signature(pod)
 
     def interests(self) -> tuple[Interest, ...]:
         """Requeue on changes to PVs, PVCs, StorageClasses and nodes."""
@@ -64,16 +59,6 @@ class VolumeZone(Plugin[Sequence[ZoneConstraint], None]):
             reason = _MESSAGE_BY_PROBLEM[constraints.problem].format(quote(constraints.missing_name))
             return PreFilterResult((), status=Status(Code.UNRESOLVABLE, (reason,)))
         return PreFilterResult(constraints, skip=not constraints)
-
-    def pre_filter_cause(self, pod: PodRecord, cluster: ClusterState) -> Cause:
-        """Name the PVC that blocks the pod."""
-        from kschedctl.scheduler.plugins.explanations.volumes import storage_cause
-
-        return storage_cause(pod, cluster)
-
-    def advice(self, pod: PodRecord, cluster: ClusterState) -> str | None:
-        """Suggest a fix for a missing or unready PVC, StorageClass or PV."""
-        return storage_hint(pod.pod, ClusterStorage.of(cluster).catalog)
 
     def filter(self, state: Sequence[ZoneConstraint], rows: Rows) -> Verdicts:
         """Reject rows that violate any zone constraint."""

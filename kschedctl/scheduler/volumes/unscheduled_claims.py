@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -12,7 +14,7 @@ from kschedctl.scheduler.volumes.claims import SELECTED_NODE_ANNOTATION, claim_c
 
 def claim_awaiting_scheduler(cluster: ClusterState, pod: PodRecord) -> str:
     """Return the name of a PVC that stays Pending because the pod has a `nodeName`, or an empty string."""
-    for name in _claim_names(pod) if pod.pod.node_name else ():
+    for name in pvc_names(pod.pod) if pod.pod.node_name else ():
         claim = cluster.objects.find(PersistentVolumeClaim, name, pod.namespace)
         if claim is None or claim.spec.volume_name or SELECTED_NODE_ANNOTATION in claim.metadata.annotations:
             continue
@@ -29,11 +31,12 @@ def _is_bound_otherwise(cluster: ClusterState, claim: PersistentVolumeClaim) -> 
     if any(ref and (ref.namespace, ref.name) == (claim.namespace, claim.name) for ref in references):
         return True
     unbound_pods = (pod for pod in cluster.pods.records if pod.namespace == claim.namespace and not pod.pod.node_name)
-    return any(claim.name in _claim_names(pod) for pod in unbound_pods)
+    return any(claim.name in pvc_names(pod.pod) for pod in unbound_pods)
 
 
-def _claim_names(pod: PodRecord) -> Iterator[str]:
-    for volume in pod.pod.spec.volumes:
+def pvc_names(pod: Pod | AdmittedPod) -> Iterator[str]:
+    """Yield the names of a pod's PVCs, including the generated ones."""
+    for volume in pod.spec.volumes:
         if volume.persistent_volume_claim is not None:
             yield volume.persistent_volume_claim.claim_name
         elif volume.ephemeral is not None:

@@ -120,11 +120,7 @@ def _text_lines(text_lines: TextLines) -> Markup:
 
 def _render_table(table: Table) -> Markup:
     rows = list(table.rows[: table.limits.get(OutputMedium.HTML)])
-    column_indexes = [
-        index
-        for index, column in enumerate(table.columns)
-        if not column.optional or any(row.cells[index] != 0 for row in rows)
-    ]
+    column_indexes = table.shown_columns(rows)
     columns = [table.columns[index] for index in column_indexes]
     bar_columns = {
         index
