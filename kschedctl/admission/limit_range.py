@@ -125,13 +125,14 @@ def with_default_limit_origin(
                 continue
             for name, request in container.resources.requests.items():
                 if name not in container.resources.limits and f" {name} limit of " in problem.message:
-                    return _default_limit_problem(problem, container.name, name, str(request), limit_ranges)
+                    return default_limit_problem(problem, container.name, name, str(request), limit_ranges)
     return problem
 
 
-def _default_limit_problem(
+def default_limit_problem(
     problem: FieldProblem, container: str, resource: str, request: str, limit_ranges: Sequence[LimitRange]
 ) -> FieldProblem:
+    """Name the LimitRange that supplies the limit which a request exceeds."""
     items = [(each, item) for each in limit_ranges for item in each.spec.limits if item.type == "Container"]
     for limit_range, item in (pair for pair in items if resource in _item_defaults(pair[1])[0]):
         field = "default" if resource in item.default else "max"

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.context import SYSTEM_PRIORITY_CLASSES, AdmissionContext
 from kschedctl.admission.defaults import default_pod_spec
-from kschedctl.admission.limit_range import apply_limit_ranges, limit_range_problems
+from kschedctl.admission.limit_range import apply_limit_ranges, default_limit_problem, limit_range_problems
 from kschedctl.admission.priority import priority_problems
 from kschedctl.admission.rejection import AdmissionRejection, FieldProblem
 from kschedctl.admission.runtime_class import apply_runtime_class
@@ -57,7 +57,8 @@ def readmit(
         # A value above today's default may come from a webhook, so it is lowered only if it would be rejected.
         for allow_lowering in (False, True):
             spec = _with_current_defaults(spec, template, limit_ranges, allow_lowering=allow_lowering)
-            if not (violations := list(_requests_above_limits(spec)) or limit_range_problems(spec, limit_ranges)):
+            violations = list(_requests_above_limits(spec, limit_ranges)) or limit_range_problems(spec, limit_ranges)
+            if not violations:
                 break
         problems += violations
     if problems:
@@ -142,11 +143,13 @@ def _with_current_defaults(
     return spec.map_containers(update_container)
 
 
-def _requests_above_limits(spec: PodSpec) -> Iterator[FieldProblem]:
+def _requests_above_limits(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> Iterator[FieldProblem]:
+    """Blame the defaults for any such limit, since the original pod was valid."""
     for list_name, containers in (("containers", spec.containers), ("initContainers", spec.init_containers)):
         for index, container in enumerate(containers):
             limits = parse_quantities(container.resources.limits)
             for name, request in parse_quantities(container.resources.requests).items():
                 if name in limits and request > limits[name]:
                     field = Field(f"spec.{list_name}[{index}].resources.requests", str(request))
-                    yield field.invalid(f"must be less than or equal to {name} limit of {limits[name]}")
+                    problem = field.invalid(f"must be less than or equal to {name} limit of {limits[name]}")
+                    yield default_limit_problem(problem, container.name, name, str(request), limit_ranges)

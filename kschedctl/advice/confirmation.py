@@ -21,6 +21,7 @@ from kschedctl.advice.workload_changes import change_step
 from kschedctl.objects.apps import Deployment, Job
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.pod_requests import host_ports
+from kschedctl.simulation.apply import with_live_state
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.changes.object_changes import manifest_index
 from kschedctl.whatif.simulate import SimulationResult
@@ -48,7 +49,9 @@ class Confirmation:
         self._definitions, target = trials.question.definitions, blocked.target.target
         release = self._definitions.release.objects
         index = manifest_index(release, target.path)
-        self._workload = self._definitions.live_object(target) if index is None else release[index]
+        live = self._definitions.live_object(target)
+        workload = live if index is None else release[index]
+        self._workload = with_live_state(workload, live) if isinstance(workload, WORKLOAD_TYPES) else workload
         pods = self._definitions.cluster.descendant_pods(blocked.workload) if target.kind != "Pod" else []
         self._running_count = sum(bool(pod.spec.node_name) and not pod.is_terminating for pod in pods)
 

@@ -15,7 +15,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
 from kschedctl.objects.selectors import lenient_node_terms
-from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.objects.units import format_request
 from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, UNREACHABLE_TAINT, ZONE
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
@@ -94,7 +94,8 @@ def growth(attempt: FailedAttempt) -> Iterator[Remark]:
     resource, increases = attempt.main.cause.key, []
     requests, counts = [_request(each, resource) for each in versions], [_replicas(each) for each in versions]
     if requests[0] < requests[1]:
-        increases.append("the {} request from {} to {}".format(resource, *format_distinct_amounts(resource, requests)))
+        new_text, old_text = format_request(resource, requests[1], requests[0])
+        increases.append(f"the {resource} request from {old_text} to {new_text}")
     if counts[0] < counts[1]:
         increases.append(f"replicas from {counts[0]} to {counts[1]}")
     if increases:

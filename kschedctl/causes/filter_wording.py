@@ -8,7 +8,7 @@ from typing import Final
 from kschedctl.causes.reasons import STATUS_TAINTS
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.phrases import format_names, lower_first
-from kschedctl.objects.units import format_distinct_amounts
+from kschedctl.objects.units import format_request
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
@@ -166,7 +166,7 @@ def placeholders(reason: ReasonGroup) -> dict[str, str]:
     """Return the values of a reason for the templates."""
     cause, needs, free = reason.cause, reason.needs or 0, max(reason.closest_free or 0, 0)
     unit = _UNITS.get(cause.key, f"{cause.key} domain")
-    amounts = format_distinct_amounts(cause.key, (needs, free, reason.max_allocatable or 0, needs - free))
+    amounts = format_request(cause.key, needs, free, reason.max_allocatable or 0, needs - free)
     return {
         **dict(zip(("needs", "free", "largest", "missing"), amounts, strict=True)),
         "key": cause.key,
@@ -188,7 +188,7 @@ def placeholders(reason: ReasonGroup) -> dict[str, str]:
 def request_placeholders(reason: ReasonGroup, setters: Sequence[str], overhead: int) -> dict[str, str]:
     """Return the values for a request that is too large, as amounts of the containers that set it."""
     key, needs, free = reason.cause.key, (reason.needs or 0) - overhead, (reason.closest_free or 0) - overhead
-    amounts = format_distinct_amounts(key, (needs, max(free, 0), needs - free, overhead))
+    amounts = format_request(key, needs, max(free, 0), needs - free, overhead)
     values = {"request": f"{key} request of {setters[0]}", "needs": amounts[0]}
     ceiling = f"the pod fits beside the running pods with at most {amounts[1]}"
     if setters[1:]:

@@ -210,9 +210,14 @@ def _fields(obj: TopLevel) -> Any:
     return {**document, "metadata": {field: values}}
 
 
-def _rank(suspect: Suspect) -> tuple[bool, bool]:
-    """Slips come first. Taking back replicas comes last, since it hides any fault that only new pods meet."""
-    return suspect.looks_meant, suspect.evidence[0].path == "/spec/replicas"
+def _rank(suspect: Suspect) -> tuple[bool, bool, bool]:
+    """Slips come first, led by a corrected unit or resource name, which keeps the amount that was meant.
+
+    Taking back replicas comes last, since it hides any fault that only new pods meet.
+    """
+    field = suspect.evidence[0]
+    corrects_resource = "/resources/" in field.path and not field.source
+    return suspect.looks_meant, not corrects_resource, field.path == "/spec/replicas"
 
 
 def _effect(suspect: Suspect) -> object:

@@ -368,6 +368,8 @@ class Disruptions(Subject, frozen=True):
     release: ManifestSet | None = None
     is_survived: bool = False
     restarted: Collection[WorkloadKey] | None = None
+    unjudged: Mapping[WorkloadKey, Pod] = {}
+    """A pod of each workload that got no result, because a scheduling gate or another scheduler decides."""
 
     @cached_property
     def displaced(self) -> list[PodRecord]:

@@ -55,6 +55,13 @@ def format_distinct_amounts(resource: str, amounts: Iterable[int]) -> list[str]:
             extra_precision[amount] += 1
 
 
+def format_request(resource: str, amount: int, *others: int) -> list[str]:
+    """Format one pod's request and the amounts beside it. Hundreds of whole cores show that `m` may be missing."""
+    texts = format_distinct_amounts(resource, (amount, *others))
+    is_in_cores = resource == "cpu" and 100_000 <= amount < _SCIENTIFIC_THRESHOLD and not amount % 1000
+    return [f"{amount // 1000} cores", *texts[1:]] if is_in_cores else texts
+
+
 def format_subtraction(resource: str, larger_amount: int, smaller_amount: int) -> list[str]:
     """Format two amounts so that their difference adds up: `2312Mi` and `2048Mi`, not `2.3Gi` and `2Gi`."""
     amounts, unit = (larger_amount, smaller_amount), _default_unit_index(larger_amount - smaller_amount)

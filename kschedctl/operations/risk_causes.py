@@ -56,7 +56,7 @@ _ONE_PER_DOMAIN: Final = (
     CauseCode.HOST_PORT,
 )
 _UNJUDGED_CODES: Final = (BlockCode.OTHER_SCHEDULER, BlockCode.SCHEDULING_GATE)
-"""Something that is not simulated decides about these pods, and a check says so."""
+"""Something that is not simulated decides about these pods."""
 
 
 class Obstacle(Struct, frozen=True):
@@ -94,6 +94,7 @@ class Diagnoser:
     Attributes:
         refusals: The blockers of the checks, by the workload whose pods they refuse.
         caveats: Why some pods could not be evaluated.
+        unjudged: A pod of each workload that waits for a scheduling gate or another scheduler.
     """
 
     def __init__(self, cluster: Cluster, refusals: Mapping[WorkloadKey, Caveat], *, diagnoses: bool = True) -> None:
@@ -101,6 +102,7 @@ class Diagnoser:
         self._inspector = Inspector(keep_node_results=bool(cluster.gaps))
         self._diagnoses_left = _MAX_DIAGNOSES * diagnoses
         self._obstacles: dict[Hashable, Obstacle | None] = {}
+        self.unjudged: dict[WorkloadKey, Pod] = {}
 
     def __call__(
         self, disruption: Disruption, result: SimulationResult, keys: Sequence[WorkloadKey]
@@ -152,6 +154,7 @@ class Diagnoser:
         if (reason := blocked_by(workload_reason(pods))) is None:
             return next((_stuck_rollout(each.stuck) for each in result.stuck_rollouts if each.workload == key), None)
         if reason.code in _UNJUDGED_CODES:
+            self.unjudged[key] = next(pod.pod for pod in pods if pod.reason and pod.reason.code == reason.code)
             return None
         if (refusal := self.refusals.get(key)) is not None and reason.code == refusal.code:
             cause = cause_of_finding(refusal)

@@ -134,7 +134,8 @@ class ClusterRisks:
     def caveats(self) -> list[Caveat]:
         """The findings about the trials so far. A blocker that names its workloads has become their risk."""
         # Autoscalers note what they had to assume only during the trials.
-        assumptions = Disruptions(self.cluster.input, self.settled, FailureTolerance())
+        unjudged = self._diagnoser.unjudged
+        assumptions = Disruptions(self.cluster.input, self.settled, FailureTolerance(), unjudged=unjudged)
         found = [*self._findings, *self._diagnoser.caveats, *self.cluster.caveats(assumptions)]
         is_covered = ("all-replicas-lost", "pods-not-replaced")
         return [each for each in found if not (each.blocks and each.workloads) and each.code not in is_covered]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Annotated, Final, Literal, Self, cast
 
-from msgspec.structs import force_setattr
+from msgspec.structs import force_setattr, replace
 
 from kschedctl.errors import Place
 from kschedctl.objects.report_object import NamedObject as NamedObject
@@ -149,6 +149,7 @@ class Report(ReportObject, frozen=True, kw_only=True):
         answer, caveats = self.simulated_answer(), self.all_caveats()
         findings = [*(self.failures() if answer == "no" else ()), *caveats]
         if answer == "error":
+            findings[:0] = (replace(each, weight="unknown") for each in self.failures())
             verdict = "unknown"
         elif answer == "no" or any(caveat.blocks for caveat in caveats):
             verdict = "no"
@@ -166,7 +167,7 @@ class Report(ReportObject, frozen=True, kw_only=True):
         return cast("Self", self.brief())
 
     def failures(self) -> Iterable[Caveat]:
-        """Return why the simulated answer is no."""
+        """Return why the simulated answer is no, or an error."""
         return ()
 
     def all_caveats(self) -> Sequence[Caveat]:

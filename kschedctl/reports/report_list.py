@@ -18,7 +18,7 @@ class ListSummary(ReportObject, frozen=True, kw_only=True):
     """The keys that a List has beside its items."""
 
     verdict: Verdict = "yes"
-    findings: Annotated[list[Caveat], doc("If there is no item: what may hide one from the input.")] = []
+    findings: Annotated[list[Caveat], doc("What makes the items uncertain, or may hide one from the input.")] = []
     outcome: Annotated[str | None, doc("That of the first item whose verdict is no, or else of the first.")] = None
     blocked: BlockedList = []
     fixes: Annotated[list[FixReport], doc("A fix for all items together, if there is one, and then their own.")] = []
@@ -37,7 +37,7 @@ class ReportList:
         find_shared_fixes: Callable[[], list[FixReport]] = list,
         caveats: Sequence[Caveat] = (),
     ) -> None:
-        self._reports, self._find_shared_fixes, self._caveats = reports, find_shared_fixes, list(caveats)
+        self._reports, self._find_shared_fixes, self._caveats = reports, find_shared_fixes, dict.fromkeys(caveats)
         self._verdicts = Counter[str]("unknown" for each in caveats if each.is_open)
         self._own_fixes = list[FixReport]()
         self._outcomes, self._blocked = dict[bool, str | None](), dict[NamedObject, Blocked]()
@@ -47,6 +47,7 @@ class ReportList:
             if verdict := getattr(report, "verdict", None):
                 self._verdicts[verdict] += 1
                 self._own_fixes += report.fixes
+                self._caveats |= dict.fromkeys(each for each in report.findings if each.is_open)
                 self._outcomes.setdefault(verdict == "no", getattr(report, "outcome", None))
                 for entry in report.blocked_workloads:
                     self._blocked.setdefault(entry.workload, entry)
@@ -58,7 +59,7 @@ class ReportList:
         verdict: VerdictName = "no" if self._verdicts["no"] else "unknown" if self._verdicts["unknown"] else "yes"
         outcome = self._outcomes.get(True, self._outcomes.get(False))
         summary = ListSummary(
-            verdict=verdict, findings=self._caveats, outcome=outcome, blocked=list(self._blocked.values())
+            verdict=verdict, findings=list(self._caveats), outcome=outcome, blocked=list(self._blocked.values())
         )
         if self._verdicts["no"] < 2:
             return replace(summary, fixes=self._own_fixes)

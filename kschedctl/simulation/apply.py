@@ -136,7 +136,7 @@ def _apply_workload(api_state: ApiState, workload: Workload, rollout_mode: Rollo
         old_workload = with_rollback_template(old_workload, pod_template(workload), replica_sets)
     workload = with_kueue_fields(workload, old_workload)
     template = pod_template(workload)
-    workload = with_default_queue(_with_live_state(workload, old_workload), old_workload, api_state.find)
+    workload = with_default_queue(with_live_state(workload, old_workload), old_workload, api_state.find)
     pods = _old_pods(api_state, workload)
     is_recreated = embedded_template_path(workload) is not None or _needs_recreating(workload, old_workload)
     if rollout_mode is RolloutMode.ROLLING and is_recreated:
@@ -208,7 +208,7 @@ def _no_op_reason(api_state: ApiState, workload: Workload, *, is_unchanged_rollo
     return "no rollout, as its controller never replaces running pods"
 
 
-def _with_live_state(workload: Workload, old_workload: Workload | None) -> Workload:
+def with_live_state(workload: Workload, old_workload: TopLevel | None) -> Workload:
     """Keep the live replica count if the manifest omits it, a Job's status, and a paused workload's template."""
     if isinstance(workload, Job) and isinstance(old_workload, Job):
         return workload if _needs_recreating(workload, old_workload) else replace(workload, status=old_workload.status)

@@ -11,9 +11,10 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import AdmittedPod, awaits_admission
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.admission.webhook_rules import WEBHOOK_CONFIGURATIONS, intercepts_pod_create, may_select
+from kschedctl.findings.checks.scheduler_configuration import UNKNOWN_SCHEDULER
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import CreatedPods, SettledCluster, SinglePod
+from kschedctl.findings.subjects import CreatedPods, Disruptions, SettledCluster, SinglePod
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.extensions import WebhookService
@@ -37,7 +38,7 @@ FOREIGN_GATE = register(
     "foreign-gate",
     Stage.HOLD,
     Weight.UNKNOWN,
-    "New pods have a scheduling gate. They were scheduled as if its controller had removed it.",
+    "Pods have a scheduling gate. New ones were scheduled as if its controller had removed it.",
     "a scheduling gate holds {}",
 )
 FOREIGN_POD_GROUP = register(
@@ -106,6 +107,19 @@ def gates_of_copies(created: CreatedPods) -> Iterator[Finding]:
             if gates := tuple(foreign_gates(spec)):
                 workloads_by_gates.setdefault(gates, {})[workload] = None
     yield from (_gate_finding(gates, list(workloads)) for gates, workloads in workloads_by_gates.items())
+
+
+@runs_on(Disruptions)
+def unjudged_workloads(disruptions: Disruptions) -> Iterator[Finding]:
+    """Name the workloads that the trials left out. Waiting in one of Kueue's queues is by design."""
+    specs = {workload: pod.spec for workload, pod in disruptions.unjudged.items()}
+    gates = {key: gate for key, spec in specs.items() for gate in foreign_gates(spec)}
+    schedulers = {key: spec.scheduler_name for key, spec in specs.items() if not spec.scheduling_gates}
+    for check, noun, names in ((FOREIGN_GATE, "scheduling gate", gates), (UNKNOWN_SCHEDULER, "scheduler", schedulers)):
+        for name in sorted(set(names.values())):
+            workloads = [key for key in names if names[key] == name]
+            message = f"pods of {format_names(list(map(str, workloads)))} depend on {noun} {name or DEFAULT_SCHEDULER}"
+            yield check.finding(f"{message}, which is not simulated", workloads)
 
 
 def _gate_finding(gates: Sequence[str], workloads: Sequence[WorkloadKey]) -> Finding:

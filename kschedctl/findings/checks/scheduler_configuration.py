@@ -49,9 +49,12 @@ ANNOTATIONS_DROPPED = register(
 PLATFORM_SCHEDULER = register(
     "platform-scheduler", Stage.SCHEDULE, Weight.NOTE, "A managed platform's scheduler is approximated."
 )
-# Such a pod never counts as scheduled, so it cannot cause a false pass.
 UNKNOWN_SCHEDULER = register(
-    "unknown-scheduler", Stage.SCHEDULE, Weight.NOTE, "No profile matches a pod's `schedulerName`."
+    "unknown-scheduler",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "No profile matches a pod's `schedulerName`, so `check` cannot evaluate its workload. A note in other commands.",
+    "another scheduler decides for {}",
 )
 
 
@@ -125,7 +128,8 @@ def scheduler_names(created: CreatedPods) -> Iterator[Finding]:
             yield UNKNOWN_SCHEDULER.finding(
                 f"no profile for schedulerName {scheduler_name}, so its decision is unknown (see --scheduler-config). "
                 f"For comparison only: if it used default-scheduler, {pod_record.full_name} "
-                f"{_default_scheduler_verdict(pod_record, created.session)}"
+                f"{_default_scheduler_verdict(pod_record, created.session)}",
+                weight=Weight.NOTE,  # such a pod never counts as scheduled, so it cannot cause a false pass
             )
 
 

@@ -243,14 +243,15 @@ class Gate(DiagnosedReport, frozen=True, kw_only=True):
 
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
-        return (
-            failure(
-                expectation.rule, finding.message, workloads=filter(None, [finding.workload]), source=finding.source
-            )
-            for scenario in self.scenarios
-            for expectation in scenario.expectations
-            for finding in expectation.findings
-        )
+        for scenario in self.scenarios:
+            if scenario.simulation is None:
+                yield failure("scenario-failed", scenario.error or "", source=scenario.source)
+            elif scenario.simulated_answer() == "error":
+                yield from scenario.simulation.failures()
+            for expectation in scenario.expectations:
+                for finding in expectation.findings:
+                    workloads = filter(None, [finding.workload])
+                    yield failure(expectation.rule, finding.message, workloads=workloads, source=finding.source)
 
     def causes(self) -> Mapping[str, BlockedCause]:
         """See `DiagnosedReport.causes`."""

@@ -19,7 +19,7 @@ from kschedctl.reports.simulate.build import (
     workload_placements,
 )
 from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
-from kschedctl.whatif.changes.utilization import ResourceUsage, Utilization
+from kschedctl.whatif.changes.utilization import ZONE_KEYS, ResourceUsage, Utilization
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements
 
@@ -107,20 +107,16 @@ def _without_nodes(usage: Utilization, excluded_nodes: set[str]) -> Utilization:
 
 def _added_node_reports(node_plan: NodePlanResult, catalog: NodeTypeCatalog) -> list[BoughtNodes]:
     existing_nodes = {node.name for node in node_plan.simulation.utilization_before.nodes}
-    usage_by_new_node = {
-        name: usage
-        for name, usage in node_plan.simulation.utilization_after.by_node().items()
-        if name not in existing_nodes
-    }
+    after = node_plan.simulation.utilization_after
+    new_nodes, usage_by_node = [node for node in after.nodes if node.name not in existing_nodes], after.by_node()
     added_node_reports = []
     for purchase_option, node_count in zip(node_plan.columns, node_plan.mix, strict=True):
         if not node_count:
             continue
         node_type = catalog.shapes[purchase_option.node_type_index]
         prefix = node_type.add_nodes_change(purchase_option.zone, node_count).name
-        node_usages = [
-            usage for name, usage in usage_by_new_node.items() if name == prefix or name.startswith(f"{prefix}-new-")
-        ]
+        nodes = [node for node in new_nodes if node.name == prefix or node.name.startswith(f"{prefix}-new-")]
+        node_usages = [usage_by_node[node.name] for node in nodes]
         shares = _combined_utilization(node_usages)
         max_share = max(shares.values(), default=0.0)
         limiting = [name for name, share in shares.items() if share >= max_share - _LIMITING_MARGIN]
@@ -134,6 +130,7 @@ def _added_node_reports(node_plan: NodePlanResult, catalog: NodeTypeCatalog) -> 
                 pods=sum(usage["pods"].requested for usage in node_usages),
                 full=limiting,
                 stranded={name: round(1 - share, 4) for name, share in shares.items() if name not in limiting},
+                node_zone=next((node.metadata.first_label(ZONE_KEYS) or "" for node in nodes), ""),
             )
         )
     return added_node_reports

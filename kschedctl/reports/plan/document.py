@@ -57,7 +57,7 @@ def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
     report_document = ReportDocument(
         Headline(Tone.YES if report.possible else Tone.NO, _verdict_text(report) + _preempted_text(report)),
-        lead_lines=list(_lower_bound_lines(report)),
+        lead_lines=list(_lead_lines(report)),
         header_line=header_line(report, context.now),
         nodes=report.rooms,
         changes=report.changes,
@@ -117,7 +117,10 @@ def _added_nodes_text(report: NodePlan) -> str:
     return f"{node_count_text} ({format_price(report.cost)} per hour)" if report.priced else node_count_text
 
 
-def _lower_bound_lines(report: NodePlan) -> Iterator[str]:
+def _lead_lines(report: NodePlan) -> Iterator[str]:
+    pending_count = sum(pending_group.count for pending_group in report.pending_without)
+    if pending_count and report.nodes and report.possible and not report.failed_without:
+        yield f"Without new nodes, {plural(pending_count, 'pod')} cannot be scheduled"
     if report.nodes and not report.priced:
         yield "No prices given: minimizing the number of nodes, then their size"
     if report.bound is None or not report.nodes:
@@ -174,13 +177,9 @@ def _cause_rows(report: NodePlan) -> Iterator[tuple[str, str]]:
             f"The cheapest plan exceeds the limit by {format_price(report.cost - report.max_cost)} per hour",
         )
         yield "next step", "Raise --max-cost, or add cheaper node types to the catalog"
-    if not (report.nodes and report.possible):
-        return
-    if report.failed_without:
+    if report.nodes and report.possible and report.failed_without:
         failed_text = failure_phrase(report.failed_without, report.rooms)
         yield CAUSE_LABEL, f"Without new nodes, the loss of {failed_text} leaves pods unscheduled"
-    elif pending_pod_count := sum(pending_group.count for pending_group in report.pending_without):
-        yield CAUSE_LABEL, f"Without new nodes, {plural(pending_pod_count, 'pod')} cannot be scheduled"
 
 
 def _catalog_advice(report: NodePlan, unplaceable_groups: Iterable[PendingGroup]) -> str:
@@ -210,7 +209,7 @@ def _only_already_pending(report: NodePlan) -> bool:
 
 
 def _added_nodes_table(report: NodePlan) -> Table:
-    has_zones = any(added_nodes.zone for added_nodes in report.nodes)
+    has_zones = any(added_nodes.zone or added_nodes.node_zone for added_nodes in report.nodes)
     columns = [
         Column("add", CellKind.NUMBER),
         Column("node type", CellKind.NAME_CUT),
@@ -225,16 +224,12 @@ def _added_nodes_table(report: NodePlan) -> Table:
         unused = sorted(added_nodes.stranded.items(), key=lambda resource_and_fraction: -resource_and_fraction[1])
         unused_text = ", ".join(f"{resource} {fraction:.0%}" for resource, fraction in unused if resource != "pods")
         cells: list[str | int] = [added_nodes.count, added_nodes.shape]
-        cells += [added_nodes.zone] if has_zones else []
+        cells += [added_nodes.zone or added_nodes.node_zone or "<none>"] if has_zones else []
         cells += [format_price(added_nodes.cost)] if report.priced else []
         return Row([*cells, added_nodes.pods, ", ".join(added_nodes.full), unused_text])
 
-    return Table(
-        columns,
-        [added_nodes_row(added_nodes) for added_nodes in report.nodes],
-        row_noun="node type",
-        is_essential=True,
-    )
+    rows = [added_nodes_row(added_nodes) for added_nodes in report.nodes]
+    return Table(columns, rows, row_noun="node type", is_essential=True, min_rows=4)
 
 
 def requirement_rows(report: NodePlan | Consolidation, suffix: str = "") -> Iterator[tuple[str, str]]:

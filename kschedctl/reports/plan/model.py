@@ -47,6 +47,7 @@ class BoughtNodes(ReportObject, frozen=True):
     pods: Annotated[int, doc("Number of pods on them, including DaemonSet pods.")]
     full: Annotated[list[str], doc("Their most utilized resources.")]
     stranded: Annotated[dict[str, float], doc("The unused fraction of each other resource.")]
+    node_zone: Annotated[str, doc("The zone that they are in, whatever sets it. Empty if they have none.")] = ""
 
 
 class UselessShape(ReportObject, frozen=True):

@@ -141,6 +141,7 @@ class SweepReport(DiagnosedReport, frozen=True, kw_only=True):
         """See `Report.failures`."""
         return (
             failure("scenario-failed", f"{' '.join(sweep_trial.values)}: {finding_text}")
-            for sweep_trial in self.failed
-            for finding_text in sweep_trial.findings
+            for sweep_trial in self.trials
+            if sweep_trial.undecided or not sweep_trial.passed
+            for finding_text in sweep_trial.findings or [sweep_trial.error or "some pods could not be evaluated"]
         )

@@ -115,4 +115,4 @@ class SimulationVersions(DiagnosedReport, frozen=True, kw_only=True):
 
 
 def _failures(reports: Iterable[Explanation | Simulation]) -> Iterable[Caveat]:
-    return (finding for report in reports if report.simulated_answer() == "no" for finding in report.failures())
+    return (each for report in reports if report.simulated_answer() in ("no", "error") for each in report.failures())
