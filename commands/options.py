@@ -303,8 +303,8 @@ class SchedulerOptions(Struct, frozen=True):
             metavar="N",
             min=1,
             max=1000,
-            help="Simulate a tight release, drain or failure in this many orders of events. 1 turns the repeats off. "
-            "Defaults to 10, to 30 if pods are preempted, and to fewer for a large simulation.",
+            help="Try this many orders of events if a release, drain or failure has little spare capacity. 1 turns "
+            "repeats off. Defaults to 10, to 30 if pods are preempted, and to fewer for a large simulation.",
         ),
     ] = None
     no_fixes: Annotated[
@@ -431,7 +431,7 @@ class ReportOptions(HtmlOutputOptions, frozen=True):
     verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Print additional notes to stderr.")] = False
     allow_caveat: Annotated[
         list[str] | None,
-        typer.Option("--allow-caveat", metavar="ID", help="Accept this blocker or unknown; repeatable."),
+        typer.Option("--allow-caveat", metavar="ID", help="Accept the caveat with this id; repeatable."),
     ] = None
 
     def __post_init__(self) -> None:

@@ -56,9 +56,9 @@ class Caveat(ReportObject, frozen=True, kw_only=True):
 
     code: Annotated[str, doc("A stable identifier for scripts.")]
     message: Annotated[str, doc("The evidence as a sentence.")]
-    may_change_answer: Annotated[bool, doc("Whether it is a blocker or an unknown.")]
+    may_change_answer: Annotated[bool, doc("Whether its weight is blocker or unknown.")]
     weight: Annotated[
-        WeightName, doc("A blocker makes the verdict no, an unknown could change it, and a note cannot.")
+        WeightName, doc("`blocker` makes the verdict no, `unknown` could change it, and `note` cannot.")
     ] = "note"
     accepted: Annotated[bool, doc("Whether its code was allowed, so that it does not affect the verdict.")] = False
     stage: Annotated[StageName | None, doc("Where it stops or may stop a workload, if at one stage.")] = None
@@ -254,7 +254,7 @@ class ClusterSummary(ReportObject, frozen=True, kw_only=True):
     nodes: Annotated[int, doc("Number of nodes.")]
     pods: Annotated[int, doc("Number of pods bound to a node.")]
     pending: Annotated[int, doc("Number of pods without a node.")]
-    caveats: Annotated[list[Caveat], doc("The findings of the checks: blockers, unknowns, then notes.")]
+    caveats: Annotated[list[Caveat], doc("The findings of the checks, from blockers to notes.")]
     changes: Annotated[list[str], doc("Changes applied before single pods were evaluated, in order.")] = []
     already_pending: Annotated[
         list[str], doc("Pods that were pending before any change and still are. Empty in reports on a single pod.")

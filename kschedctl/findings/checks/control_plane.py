@@ -15,7 +15,7 @@ CONTROL_PLANE_STALLED = register(
     "control-plane-stalled",
     Stage.SCHEDULE,
     Weight.BLOCKER,
-    "The pods' scheduler or the controller manager does not work. An unknown unless its Lease proves it.",
+    "The pods' scheduler or the controller manager does not work. Uncertain unless its Lease proves it.",
     "the control plane does not process new pods",
 )
 

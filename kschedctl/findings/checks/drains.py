@@ -36,14 +36,14 @@ DRAIN_NEEDS_FLAG = register(
     "drain-needs-flag",
     Stage.EVICT,
     Weight.BLOCKER,
-    "kubectl drain refuses a pod without a flag. A note if the flag is on; an unknown if a DaemonSet is not found.",
+    "kubectl drain refuses a pod without a flag. A note if the flag is on; uncertain if a DaemonSet is not found.",
     "the drain would stop at {}",
 )
 DRAIN_STUCK_TERMINATING = register(
     "drain-stuck-terminating",
     Stage.EVICT,
     Weight.BLOCKER,
-    "kubectl drain would wait for a pod that is stuck terminating. An unknown if its node is reachable.",
+    "kubectl drain would wait for a pod that is stuck terminating. Uncertain if its node is reachable.",
     "the drain would wait for {}",
 )
 DRAIN_TIMEOUT = register(

@@ -28,7 +28,7 @@ DRY_RUN_POD_REJECTED = register(
     "dry-run-pod-rejected",
     Stage.CREATE,
     Weight.BLOCKER,
-    "The API server rejected a workload's pod in a dry run. An unknown if the release creates none of its pods, or "
+    "The API server rejected a workload's pod in a dry run. Uncertain if the release creates none of its pods, or "
     "if an operator builds them.",
     "the API server rejects the pods of {}",
     "Change the pod template as the API server's message asks",

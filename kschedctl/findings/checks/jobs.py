@@ -27,7 +27,7 @@ JOB_FAILS = register(
     "job-fails",
     Stage.CREATE,
     Weight.BLOCKER,
-    "A Job would fail instead of replacing its evicted pods. An unknown for the victims of a single pod.",
+    "A Job would fail instead of replacing its evicted pods. Uncertain for the victims of a single pod.",
     "{} would fail",
     "Wait until the Job has finished, or give it a podFailurePolicy that ignores the DisruptionTarget condition",
 )

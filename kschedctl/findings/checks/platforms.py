@@ -33,7 +33,7 @@ PRIORITY_NEEDS_QUOTA = register(
     "priority-needs-quota",
     Stage.CREATE,
     Weight.BLOCKER,
-    "The platform admits a PriorityClass only under a ResourceQuota. An unknown if the input may lack the quotas.",
+    "The platform admits a PriorityClass only under a ResourceQuota. Uncertain if the input may lack the quotas.",
     "the PriorityClass of {} needs a ResourceQuota",
     "Use another PriorityClass, or add a ResourceQuota with a scopeSelector for this one to the namespace",
 )

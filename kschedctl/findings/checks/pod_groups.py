@@ -38,7 +38,7 @@ API_NOT_SERVED = register(
     "api-not-served",
     Stage.APPLY,
     Weight.BLOCKER,
-    "A pod group uses an API version that the cluster does not serve. An unknown if the input has no version.",
+    "A pod group uses an API version that the cluster does not serve. Uncertain if the input has no version.",
     "the API server would reject {}",
     "Move the manifests to an API version that the cluster serves",
 )

@@ -23,7 +23,7 @@ POD_OS_MISMATCH = register(
     "pod-os-mismatch",
     Stage.START,
     Weight.BLOCKER,
-    "A manifest's pod is scheduled to a node with another operating system. An unknown if it only may be.",
+    "A manifest's pod is scheduled to a node with another operating system. Uncertain if it only may be.",
     "the kubelet would reject the pods of {}",
     "Add the nodeSelector kubernetes.io/os to the pod template, or correct its operating system",
 )

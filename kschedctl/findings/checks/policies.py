@@ -31,7 +31,7 @@ ADMISSION_POLICY = register(
     "admission-policy",
     Stage.CREATE,
     Weight.BLOCKER,
-    "A ValidatingAdmissionPolicy denies a manifest or a workload's new pods. An unknown if that depends on what the "
+    "A ValidatingAdmissionPolicy denies a manifest or a workload's new pods. Uncertain if that depends on what the "
     "input lacks, such as the user.",
     "an admission policy denies {}",
     "Change the object to meet the policy, or ask the policy's owner for an exemption",

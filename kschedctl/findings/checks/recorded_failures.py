@@ -74,7 +74,7 @@ RECORDED_BINDING_FAILURE = register(
     "recorded-binding-failure",
     Stage.SCHEDULE,
     Weight.BLOCKER,
-    "A webhook makes the binding of pods fail. An unknown for other workloads, or if the change may repair it.",
+    "A webhook makes the binding of pods fail. Uncertain for other workloads, or if the change may repair it.",
     "a webhook keeps pods from being bound",
 )
 RECORDED_SCALE_UP_FAILURE = register(

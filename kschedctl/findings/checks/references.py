@@ -25,7 +25,7 @@ SERVICE_ACCOUNT_MISSING = register(
     "service-account-missing",
     Stage.CREATE,
     Weight.BLOCKER,
-    "A new pod's ServiceAccount is in neither the cluster nor the release. An unknown if the input does not list "
+    "A new pod's ServiceAccount is in neither the cluster nor the release. Uncertain if the input does not list "
     "the namespace's ServiceAccounts and no pod uses it.",
     "{} was not found",
     "Correct serviceAccountName, or create that ServiceAccount before the pods",

@@ -58,7 +58,7 @@ NAMESPACE_MISSING = register(
     "namespace-missing",
     Stage.APPLY,
     Weight.BLOCKER,
-    "The pod's namespace does not exist. An unknown if the input is redacted or may lack some Namespaces.",
+    "The pod's namespace does not exist. Uncertain if the input is redacted or may lack some Namespaces.",
     "{} does not exist",
     "Check the name, or add the Namespace to the manifests. If your deploy tool creates it, accept this finding",
 )
@@ -81,7 +81,7 @@ POD_SECURITY = register(
     "pod-security",
     Stage.CREATE,
     Weight.BLOCKER,
-    "New pods violate the Pod Security level that their namespace enforces. An unknown if the release creates "
+    "New pods violate the Pod Security level that their namespace enforces. Uncertain if the release creates "
     "none of them, or if a webhook may change those of a live workload.",
     "Pod Security would reject the pods of {}",
     "Change the pod template to meet that level, or use a namespace that allows these pods",

@@ -29,7 +29,7 @@ MULTI_ATTACH = register(
     "multi-attach",
     Stage.START,
     Weight.BLOCKER,
-    "A pod's ReadWriteOnce volume is attached to another node. An unknown if the other pod may go away, or if the "
+    "A pod's ReadWriteOnce volume is attached to another node. Uncertain if the other pod may go away, or if the "
     "input does not show whether the volume attaches.",
     "{} is in use on another node",
     "Give each pod its own PVC, use a ReadWriteMany volume, or keep the pods that share it on one node",

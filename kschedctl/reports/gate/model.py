@@ -140,7 +140,7 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
     ] = None
     unchanged: Annotated[bool, doc("Whether it has neither manifests nor changes.")] = False
     has_base: Annotated[bool, doc("Whether it was compared with a base revision.")] = False
-    excused_caveats: Annotated[list[Caveat], doc("Blockers and unknowns that the base revision has too.")] = []
+    excused_caveats: Annotated[list[Caveat], doc("Caveats, except notes, that the base revision has too.")] = []
     impact: Annotated[ChangeImpact | None, doc("What the change does. Null if there is nothing to compare.")] = None
     repository_sources: Annotated[list[RepositorySource], doc("The files behind rendered manifests.")] = []
     remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
