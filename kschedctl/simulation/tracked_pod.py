@@ -121,6 +121,11 @@ class TrackedPod(Struct, eq=False):
         return self.blocked is not None and self.blocked.code == BlockCode.QUOTA
 
     @property
+    def blocked_by_admission(self) -> bool:
+        """Whether a LimitRange or a deleted PriorityClass keeps the pod from being created."""
+        return self.blocked is not None and self.blocked.code == BlockCode.ADMISSION
+
+    @property
     def was_pending(self) -> bool:
         """Whether the pod was pending before the simulation changed anything."""
         return self.origin is PodOrigin.PENDING

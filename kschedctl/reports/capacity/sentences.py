@@ -34,6 +34,11 @@ def verdict(report: Capacity) -> str:
     return f"{verdict_text}; {target_text(report.target)}" if report.target else verdict_text
 
 
+def counts_pod_sets(report: Capacity) -> bool:
+    """Whether sets of several pods are counted."""
+    return report.group is None and (len(report.pods) > 1 or report.pods[0].share > 1)
+
+
 def counted_unit_text(report: Capacity) -> str:
     """Name the unit that is counted: pods, sets or pod groups."""
     first_workload = report.pods[0]
