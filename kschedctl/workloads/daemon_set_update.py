@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from kschedctl.objects.apps import DaemonSet, StatefulSet
+from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.int_or_percent import scaled_value
 
 
@@ -21,9 +21,9 @@ class DaemonUpdateLimits(NamedTuple):
     surge: int
 
 
-def uses_on_delete_strategy(workload: DaemonSet | StatefulSet) -> bool:
+def uses_on_delete_strategy(daemon_set: DaemonSet) -> bool:
     """Return whether the update strategy is OnDelete."""
-    strategy = workload.spec.update_strategy
+    strategy = daemon_set.spec.update_strategy
     return strategy is not None and strategy.type == "OnDelete"
 
 

@@ -30,7 +30,7 @@ from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.failure_tolerance import FailureUnit, failure_domains, lose_nodes
 from kschedctl.whatif.risks.effects import RiskEvent
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
-from kschedctl.workloads import Workload, WorkloadKey, daemon_set_update
+from kschedctl.workloads import Workload, WorkloadKey, daemon_set_update, stateful_set_update
 from kschedctl.workloads.paused_deployments import is_paused
 from kschedctl.workloads.replica_sets import with_changed_template
 
@@ -109,7 +109,9 @@ def has_rollouts(workload: Workload | None) -> bool:
     match workload:
         case Deployment():
             return not is_paused(workload)
-        case StatefulSet() | DaemonSet():
+        case StatefulSet():
+            return not stateful_set_update.uses_on_delete_strategy(workload)
+        case DaemonSet():
             return not daemon_set_update.uses_on_delete_strategy(workload)
     return isinstance(workload, CronJob) and not workload.spec.suspend
 
