@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import accumulate
@@ -10,34 +9,19 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kschedctl.objects.kinds import kind_of, may_create_pods
+from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.sources.provenance import ManifestDocument
 from kschedctl.sources.removed_api_versions import REMOVED_VERSIONS
-from kschedctl.sources.untyped_data import mapping_at, value_at
+from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.whatif.resource_edits import changes_only_settings, restarted_workloads
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
-from kschedctl.workloads.replica_sets import CHANGED_DIGEST
 from kschedctl.workloads.workload import user_facing_key
 
 _VERSION_LABELS: Final = ("helm.sh/chart", "chart", "app.kubernetes.io/version")
 """Labels that a new version of a chart changes on all its objects."""
-_SETTING: Final = re.compile(
-    r"/(conf|config|configuration|image|command|tls|listeners|logging|description|schedule|host|script/source)/"
-    r"|(annotations|args|env|vars|version|settings|parameters|probe|loglevel|url|hostname|timeout|retention|ttl)/"
-    r"|(conf|config|image)/."  # only the value: adding a field such as exporterImage may add a component
-)
-"""Fields that configure an application."""
-_PLACEMENT: Final = re.compile("selector|affinity|toleration|labels|resources|storage|volume|placement|topology")
-_AMOUNT: Final = re.compile(
-    r"replica|count|size|scal|instance|shard|worker|parallel|concurren|node|zone|cpu|gpu|memory|disk|persist|priority"
-    r"|class|queue|hostport|hostnet|inject|sidecar|enable|disable|pause|suspend|(?<!tls/)mode|profile|preset"
-    r"|\d[mgt]i\b|(er|or|ent)s\W+(value/)?\d+\b|<bool>"
-)
-_NO_APPLICATION: Final = re.compile("(?i)helm|chart|release|upgrade|machine|node|x-k8s|policy|(job|run|/workflow)$")
-"""Groups and kinds whose settings can install anything, replace nodes, change other pods or start another run."""
 
 
 def pruned_objects(base: ManifestSet, release: ManifestSet) -> tuple[TopLevel, ...]:
@@ -68,50 +52,19 @@ def with_unchanged_resources(base: ManifestSet, release: ManifestSet, live: Sequ
         for obj in skipped_objects
         if (gvk := (obj.api_version, obj.kind)) in REMOVED_VERSIONS or kind_of(*gvk) or not obj.is_unchanged
     )
+    declared = {(type(obj), obj.namespace, obj.name) for obj in base.objects}
+    generated = [obj for obj in live if (type(obj), obj.namespace, obj.name) not in declared]
     for key in sorted((before.keys() & after.keys() & changed_keys) - referring_keys):
-        gvk = after[key].data["apiVersion"], after[key].data["kind"]
-        is_application = may_create_pods(*gvk) and not _NO_APPLICATION.search("/".join(gvk))
-        if is_application and sorted(_pod_fields(_content(before[key]))) == sorted(_pod_fields(_content(after[key]))):
-            restarts = list(_restarts(WorkloadKey(key[0], key[1], key[-1]), live))
-            if None not in restarts:
-                skipped_counts -= Counter([gvk])
-                release = replace(release, restarted=(*release.restarted, *filter(None, restarts)))
+        data = after[key].data
+        owner = WorkloadKey(key[0], str(mapping_at(data, "metadata").get("namespace") or release.namespace), key[-1])
+        if changes_only_settings(_content(before[key]) or {}, _content(after[key]) or {}):
+            workloads = restarted_workloads(owner, data["apiVersion"], generated)
+            if workloads is not None:
+                skipped_counts -= Counter([(data["apiVersion"], data["kind"])])
+                release = replace(release, restarted=(*release.restarted, *workloads), edited=(*release.edited, owner))
     return replace(
         release, skipped_objects=skipped_objects, skipped_counts=skipped_counts, base_objects=base.skipped_objects
     )
-
-
-def _pod_fields(data: object, path: str = "/") -> Iterator[tuple[str, str]]:
-    """Yield the paths and values of a custom resource, except for settings that name no amount, place or switch."""
-    children = list(data.items()) if isinstance(data, Mapping) else []
-    if isinstance(data, list) and any(isinstance(each, Mapping) for each in data):
-        children = [(f"[{value_at(each, ('name',)) or index}]", each) for index, each in enumerate(data)]
-    value = "" if children or data == {} else f"<bool>{data}" if isinstance(data, bool) else str(data)
-    is_image_or_url = re.fullmatch(r"[\w.-]+[:/][^\s=]+", value)
-    is_opaque = is_image_or_url or path.endswith(("/description/", "/script/source/"))
-    setting = _SETTING.search(path + value[:1])
-    has_sections = re.search(r"(?m)^[\[<}]", value)  # otherwise, each unindented line of a file starts an entry
-    for entry in [value] if has_sections else re.split(r"\n(?=\w)", re.sub(r"(?m)^ *#.*\n", "", value)):
-        text = path if is_opaque else path + entry.lower()
-        if not setting or _PLACEMENT.search(text) or _AMOUNT.search(text, setting.start()):
-            yield path, entry.strip()
-    if not _SETTING.search(path):
-        yield path, ""
-    for name, child in children:
-        yield from _pod_fields(child, f"{path}{name}/".lower())
-
-
-def _restarts(owner: WorkloadKey, live: Sequence[TopLevel]) -> Iterator[TopLevel | None]:
-    """Yield each workload of an owner as a restart leaves it, or None if the operator replaces the pods itself."""
-    name = owner.kind, owner.name
-    owned = [obj for obj in live for each in obj.metadata.owner_references if (each.kind, each.name) == name]
-    for obj in [obj for obj in owned if obj.namespace == owner.namespace] or owned:  # it may be cluster-scoped
-        if isinstance(obj, ROLLOUT_KINDS):
-            strategy = getattr(obj.spec, "update_strategy", None)
-            spec = replace(obj.spec, template=replace(obj.spec.template, kschedctl_digest=CHANGED_DIGEST))
-            yield None if strategy and strategy.type == "OnDelete" else replace(obj, spec=spec)
-        elif isinstance(obj, Pod) and not obj.is_terminal:
-            yield None
 
 
 def _skipped_documents(manifest_set: ManifestSet) -> dict[tuple[str, str, int, str], ManifestDocument]:

@@ -49,7 +49,8 @@ class ManifestSet(Struct, frozen=True):
         base_objects: The ignored objects of the base revision, which a deploy tool prunes if this one lacks them.
             None if there is no base revision.
         namespace: The namespace of the ignored objects that name none.
-        restarted: The live workloads that an operator may restart, because a setting of their owner changes.
+        edited: The custom resources in which only application settings differ from the base revision.
+        restarted: Their live workloads, as a restart leaves them.
     """
 
     objects: tuple[TopLevel, ...] = ()
@@ -61,6 +62,7 @@ class ManifestSet(Struct, frozen=True):
     dry_run: DryRunResults | None = None
     base_objects: Sequence[SkippedObject] | None = None
     namespace: str = "default"
+    edited: Sequence[WorkloadKey] = ()
     restarted: Sequence[TopLevel] = ()
 
     def locate_field(self, target_key: WorkloadKey, field_path: FieldPath = ()) -> Place | None:

@@ -124,6 +124,8 @@ def stateful_set(strategy):
         (app("logs", 2, 3000), OWNER, 2),  # no node has capacity for the surge pod
         (app("logs", 2, 500), OWNER, 0),
         (app("logs", 2, 3000), OWNER | {"name": "other"}, 0),
+        (app("logs", 2, 500), OWNER | {"kind": "SearchPodSet", "name": "data"}, 2),
+        (app("logs", 2, 500), None, 2),  # the operator sets no owner
         (stateful_set("RollingUpdate"), OWNER, 0),
         (stateful_set("OnDelete"), OWNER, 2),
         (m.pod("logs", m.pod_spec(500)), OWNER, 2),
@@ -149,7 +151,7 @@ def restart(run, workload, owner, *others, is_cordoned=False):
     cluster = json.loads(Path("cluster.json").read_text())
     for obj in cluster["items"]:
         if obj["metadata"]["name"] == "logs":
-            obj["metadata"]["ownerReferences"] = [owner]
+            obj["metadata"]["ownerReferences"] = [owner] if owner else []
         if obj["kind"] == "Node":
             obj["spec"] = {"unschedulable": is_cordoned}
     Path("cluster.json").write_text(json.dumps(cluster))

@@ -49,6 +49,9 @@ CUSTOM_ROLLOUT = register(
 def skipped_kinds(manifests: AppliedObjects) -> Iterator[Finding]:
     """Report skipped custom resources, except those known to create no pods."""
     skipped_counts = dict(manifests.release.skipped_counts)
+    if edited := manifests.release.edited:
+        text = f"assuming that the new settings of {format_names(list(map(str, edited)))} at most restart pods"
+        yield KINDS_NOT_EVALUATED.finding(text, edited, weight=Weight.NOTE)
     for row in DRAIN_CONTROLLERS:
         for key in [key for key in skipped_counts if (key[0].partition("/")[0], key[1]) == (row.group, row.kind)]:
             yield KINDS_NOT_EVALUATED.finding(
