@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.errors import KschedError, UsageError
-from kschedctl.findings.checks.deploy_tools import PRUNE_UNCERTAIN, WAIT_TIMES_OUT
+from kschedctl.findings.checks.deploy_tools import HISTORY_UNKNOWN, WAIT_TIMES_OUT
 from kschedctl.findings.finding import Finding
 from kschedctl.findings.subjects import AppliedRelease, CheckedScenario, SettledCluster
 from kschedctl.objects.phrases import format_names
@@ -129,6 +129,8 @@ class Baseline(Struct, frozen=True, dict=True):
 
         def is_excused(caveat: Caveat) -> bool:
             is_refusal = caveat.code in _HELM_FAILURES or (caveat.blocks and caveat.stage == "apply")
+            if caveat.is_open and caveat.code in ("config-missing", "service-account-missing"):
+                is_refusal = _keys(caveat) <= unchanged  # the chart has it, but in the wrong phase
             if (is_refusal and self.stops_change(caveat)) or (caveat.blocks and self._scope.hooks & _keys(caveat)):
                 return False
             # The simulation has shown a failure of later pods, so it is excused as one of today's pods would be.
@@ -153,6 +155,11 @@ class Baseline(Struct, frozen=True, dict=True):
             text = f"{format_names(list(map(str, stuck)))} already lacks pods, and is in the same Helm release"
             step = "Repair that workload in this change. If you deploy without --wait, accept this finding"
             yield WAIT_TIMES_OUT.finding(text, stuck, place=self.release.locate_field(stuck[0]), next_step=step)
+        if passes and (hooks := sorted(self._scope.upgrade_hooks)) and self._base_fails():
+            text = f"after a failed install of the base revision, Helm also runs {format_names(list(map(str, hooks)))}"
+            yield HISTORY_UNKNOWN.finding(
+                text, hooks, next_step="If helm history shows no release, accept this finding"
+            )
         # Helm prunes what the last successful revision had. Try the history that could reverse the verdict.
         doubtful = self._scope.pruned if passes else self._scope.leftovers
         if doubtful and self._base_fails():
@@ -162,7 +169,7 @@ class Baseline(Struct, frozen=True, dict=True):
                 names = format_names(list(map(str, keys)))
                 outcome = f"fails if Helm keeps {names}" if passes else f"passes if Helm deletes {names}"
                 text = f"the base revision fails, and Helm prunes by the last successful one; the release {outcome}"
-                yield PRUNE_UNCERTAIN.finding(text, keys)
+                yield HISTORY_UNKNOWN.finding(text, keys)
 
     def _base_fails(self) -> bool:
         assert self._context is not None
@@ -193,15 +200,16 @@ class Baseline(Struct, frozen=True, dict=True):
     @cached_property
     def _changed_keys(self) -> set[WorkloadKey]:
         unchanged = unchanged_keys(self.base, self.release) if self.base else set()
-        return {*map(user_facing_key, (*self.release.objects, *self.question.pruned))} - unchanged
+        objects = (*self.release.objects, *self.release.restarted, *self.question.pruned)
+        return set(map(user_facing_key, objects)) - unchanged
 
     @cached_property
     def _caveats_of_change(self) -> list[Caveat] | None:
         """What applying only the changed objects gives. That attributes a finding which names none of them."""
         assert self.base is not None
         manifests = change_alone(self.release, unchanged_keys(self.base, self.release))
-        if not (manifests.objects or self.question.pruned or self.question.changes):  # only pending pods would run
-            return self.cluster.caveats(AppliedRelease(self.cluster.input, manifests))
+        if not (manifests.objects or manifests.restarted or self.question.pruned or self.question.changes):
+            return self.cluster.caveats(AppliedRelease(self.cluster.input, manifests))  # only pending pods would run
         with optional_check(self.observer, "the simulation of the change alone"):
             result = simulate_without_report(self.cluster, self.question, manifests)
             return self.cluster.caveats(SettledCluster(self.cluster.input, result, manifests))

@@ -73,6 +73,7 @@ class Release:
         resources: The applied objects that are not hooks.
         skipped_hooks: The hooks that do not run.
         skipped: Those, and the other objects that are not applied.
+        upgrade_hooks: If this is taken for an install, the hooks that an upgrade would run in a further phase.
         kept: The objects of `pruned` that an annotation keeps.
         namespaces_in_use: The Namespaces of `pruned` that the manifests still have objects in. They are not deleted.
     """
@@ -93,6 +94,7 @@ class Release:
                 self._rules[rule.option].append(rule)
         self.resources = [obj for obj in manifests if not (self.is_hook(obj) or self._is_excluded(obj))]
         self.skipped_hooks: list[TopLevel] = []
+        self.upgrade_hooks: list[TopLevel] = []
         self.kept: list[TopLevel] = []
         self.namespaces_in_use: list[str] = []
         self._steps: dict[tuple[Phase, int, int], ReleaseStep] = {}
@@ -208,6 +210,8 @@ class Release:
             is_upgrade = any(release == name and hook.metadata.namespace in ("", each) for each, release in installed)
             phases = self._phases(hook, {"upgrade"} if is_upgrade else usual_actions)
             self.skipped_hooks += [] if phases else [hook]
+            if not phases >= self._phases(hook, {"upgrade"}):
+                self.upgrade_hooks.append(hook)
             for phase in phases:
                 step = self._step(phase, self._weight(hook), 0 if self.tool.has_waves else position)
                 step.objects.append(hook)

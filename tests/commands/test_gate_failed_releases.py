@@ -94,7 +94,7 @@ def test_helm_waits_for_the_unchanged_workloads_of_a_changed_release(verdict, re
 
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
-    ("hook_cpu", "new_cpu", "codes"), [(9000, 3000, {"prune-uncertain"}), (10, 3000, set()), (9000, 100, set())]
+    ("hook_cpu", "new_cpu", "codes"), [(9000, 3000, {"helm-history-unknown"}), (10, 3000, set()), (9000, 100, set())]
 )
 def test_objects_of_a_failed_revision_may_stay(verdict, hook_cpu, new_cpu, codes):
     old, hook = app("old", 2, 3000), job("check", m.pod_spec(hook_cpu), **POST_HOOK)
@@ -103,7 +103,7 @@ def test_objects_of_a_failed_revision_may_stay(verdict, hook_cpu, new_cpu, codes
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("release", "expected"), [("shop", (2, {"prune-uncertain"})), ("blog", (1, set()))])
+@pytest.mark.parametrize(("release", "expected"), [("shop", (2, {"helm-history-unknown"})), ("blog", (1, set()))])
 def test_workload_that_a_failed_revision_did_not_prune_may_go(verdict, release, expected):
     base = chart(app("web"), job("migrate", m.pod_spec(9000), **PRE_HOOK))
     running = installed(app("web")) + installed(app("old", 2, 2500), release=release)
@@ -119,3 +119,33 @@ def test_post_hook_can_use_what_a_job_frees(verdict, cpu, expected):
     jobs = [job(name, m.pod_spec(3000)) for name in ("index", "seed")]
 
     assert verdict([], chart(*jobs, job("check", m.pod_spec(cpu), **POST_HOOK)), []) == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("base_cpu", "codes"), [(9000, {"helm-history-unknown"}), (20, set())])
+def test_release_after_a_failed_install_is_an_upgrade(verdict, base_cpu, codes):
+    backup = job("backup", m.pod_spec(9000), **{"helm.sh/hook": "pre-upgrade"})
+    base, head = (chart(app("web"), backup, job("migrate", m.pod_spec(cpu), **PRE_HOOK)) for cpu in (base_cpu, 10))
+
+    assert verdict(base, head, []) == (2 * bool(codes), codes)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("policy", "weight", "is_in_base", "codes"),
+    [
+        ("hook-failed", "-1", True, {"object-exists"}),
+        ("hook-failed", "-1", False, set()),
+        ("hook-succeeded", "-1", True, set()),
+        ("hook-succeeded", "1", True, {"config-missing"}),
+    ],
+)
+def test_delete_policy_shows_whether_a_hook_secret_exists(verdict, policy, weight, is_in_base, codes):
+    annotations = PRE_HOOK | {"helm.sh/hook-delete-policy": policy, "helm.sh/hook-weight": weight}
+    spec = m.pod_spec(10)
+    spec["containers"][0]["envFrom"] = [{"secretRef": {"name": "token"}}]
+    secret = with_metadata(m.manifest("v1", "Secret", "token", m.NAMESPACE), "annotations", annotations)
+    hooks = [secret, job("migrate", spec, **PRE_HOOK)]
+    base = chart(app("web"), *hooks * is_in_base)
+
+    assert verdict(base, chart(BUMPED, *hooks), installed(app("web"))) == (2 * bool(codes), codes)

@@ -60,12 +60,12 @@ HOOK_WAITS_FOR_JOB = register(
     "a hook has to wait for {}",
     "If the Job finishes well within Helm's --timeout, accept this finding",
 )
-PRUNE_UNCERTAIN = register(
-    "prune-uncertain",
+HISTORY_UNKNOWN = register(
+    "helm-history-unknown",
     Stage.APPLY,
     Weight.UNKNOWN,
-    "The base revision fails, and the verdict depends on which objects Helm's last successful revision had.",
-    "it is not known whether Helm deletes {}",
+    "The base revision fails, and the verdict depends on what Helm then prunes or which hooks it runs.",
+    "Helm's history decides what happens to {}",
     "Find the deployed revision with helm history, and pass its helm get manifest as --base",
 )
 OBJECT_EXISTS = register(
@@ -247,6 +247,10 @@ def helm_hooks(settled: SettledCluster) -> Iterator[Finding]:
             namespace = hook.metadata.namespace or manifests.namespace
             key = WorkloadKey(hook.names[0].partition("/")[0], namespace, hook.name)
             exists = hook.names[0] in cluster.cached(ClusterNames).listed(namespace)
+            if key.kind == "Secret" and not release.has_option(hook, Option.DELETE_SUCCEEDED):  # they are never listed
+                earlier = records if manifests.base_objects is None else names_of(manifests.base_objects)
+                has_run = any(map(release.live_object, manifests.objects))
+                exists = has_run and any(each.names == hook.names for each in earlier)
         if any(each is hook for each in hooks[:index]):  # its second phase
             exists = not release.has_option(hook, Option.DELETE_SUCCEEDED)
         if exists and not release.deletes_first(hook):

@@ -21,6 +21,7 @@ class ReleaseScope:
     Attributes:
         is_helm: Whether Helm deploys the change. It fails a release as a whole.
         hooks: The hooks that run with the change.
+        upgrade_hooks: Those that run only if an earlier install has failed.
         awaited: The workloads that `helm --wait` waits for.
         pruned: The manifests of the live objects that Helm deletes, if the base is its last successful revision.
         leftovers: The live workloads of those Helm releases that neither revision has.
@@ -33,11 +34,13 @@ class ReleaseScope:
         self._places = {
             user_facing_key(obj): _place(obj, release.live_object(obj) or obj) for obj in (*manifests.objects, *pruned)
         }
-        self._changed_places = {self._places[key] for key in changed} | set(_changed_skipped_places(manifests))
+        self._changed_places = {place for key, place in self._places.items() if key in changed}
+        self._changed_places.update(_changed_skipped_places(manifests))
         hooks = [obj for step in release.steps for obj in step.objects if release.is_hook(obj)]
         has_helm_hooks = release.tool is HELM and release.managers != [FLUX] and bool(hooks or release.skipped_hooks)
         self.is_helm = bool(self._changed_places) and (HELM in release.managers or has_helm_hooks)
         self.hooks = set(filter(self.includes, map(user_facing_key, hooks)))
+        self.upgrade_hooks = set(filter(self.includes, map(user_facing_key, release.upgrade_hooks)))
         is_waiting = self.is_helm and release.tool is HELM
         workloads = (obj for obj in release.resources if is_waiting and isinstance(obj, ROLLOUT_KINDS))
         from_charts = (obj for obj in workloads if _is_from_chart(release.live_object(obj) or obj))
