@@ -45,6 +45,13 @@ def test_helm_waits_for_an_unused_pvc(findings, labels, volumes, expected):
     assert findings(WITH_DISK, [labeled(CLAIM, labels), deployment("db", 1, volumes=volumes)]) == expected
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("volumes", "expected"), [(VOLUMES, []), ([], ["helm-wait-times-out"])])
+def test_post_hook_is_too_late_to_bind_a_pvc(findings, volumes, expected):
+    chart = [labeled(CLAIM, CHART), deployment("db", 1, volumes=volumes), hook("post-install", "1", volumes=VOLUMES)]
+    assert findings(WITH_DISK, chart) == expected
+
+
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("policy", "expected"), [("hook-succeeded", []), ("before-hook-creation", ["wave-deadlock"])])
 def test_completed_hook_pod_protects_its_pvc(findings, policy, expected):

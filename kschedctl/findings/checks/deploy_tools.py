@@ -99,6 +99,10 @@ def _release(settled: SettledCluster) -> Release:
     return Release(settled.result.spec.manifests, settled.cluster.objects, settled.result.spec.pruned)
 
 
+def _controllers(settled: SettledCluster) -> list[ReleaseController]:
+    return [each for each in settled.result.simulator.controllers if isinstance(each, ReleaseController)]
+
+
 def _manifests(settled: SettledCluster) -> ManifestSet:
     return settled.release or ManifestSet()
 
@@ -127,8 +131,8 @@ def unphased_hooks(settled: SettledCluster) -> Iterator[Finding]:
 @runs_on(SettledCluster)
 def deadlocked_waves(settled: SettledCluster) -> Iterator[Finding]:
     """Report what keeps a step from ever ending, if no pending pod shows that failure."""
-    for controller in settled.result.simulator.controllers:
-        if isinstance(controller, ReleaseController) and controller.stall and (reason := controller.blocker):
+    for controller in _controllers(settled):
+        if controller.stall and (reason := controller.blocker):
             assert reason.blocker is not None
             step = "Delete it" if "failed" in controller.stall else "Resume it"
             yield WAVE_DEADLOCK.finding(
@@ -145,8 +149,8 @@ def jobs_before_hooks(settled: SettledCluster) -> Iterator[Finding]:
     hooks = set(map(user_facing_key, settled.cached(_release).post_hooks))
     if not hooks or any(pod.workload in hooks for pod in settled.result.unscheduled):
         return
-    for controller in settled.result.simulator.controllers:
-        if isinstance(controller, ReleaseController) and (keys := sorted(controller.outlasted_jobs)):
+    for controller in _controllers(settled):
+        if keys := sorted(controller.outlasted_jobs):
             text = f"a post hook fits only after {format_names(list(map(str, keys)))} has finished"
             yield HOOK_WAITS_FOR_JOB.finding(text, keys, place=_manifests(settled).locate_field(keys[0]))
 
@@ -229,8 +233,9 @@ def helm_resources(settled: SettledCluster) -> Iterator[Finding]:
         if isinstance(obj, PersistentVolumeClaim) and settled.result.succeeds:
             api_state.commit_claims()
             is_used = any(_uses(pod, obj) for pod in api_state.pods_in(obj.namespace))
-            if not is_used and waits_for_consumer(api_state, key):
-                text = f"no pod uses {key}, so it stays Pending (WaitForFirstConsumer)"
+            is_late = any(key in controller.unbound_claims for controller in _controllers(settled))
+            if not is_used and (is_late or waits_for_consumer(api_state, key)):
+                text = f"no pod uses {key}{' before the post hooks' * is_late}, so it stays Pending (WaitForFirstConsumer)"
                 yield WAIT_TIMES_OUT.finding(text, [key], place=_manifests(settled).locate_field(key))
 
 

@@ -138,12 +138,14 @@ class ReleaseController(Controller):
         blocker: What keeps the remaining steps from starting, if anything does.
         stall: Why that object never becomes healthy, if no pending pod shows it.
         outlasted_jobs: The Jobs that no step waits for, but that were completed because a hook had no node.
+        unbound_claims: The PVCs of the main phase that still waited for a first pod when it ended.
     """
 
     def __init__(self) -> None:
         self.blocker: BlockReason | None = None
         self.stall = ""
         self.outlasted_jobs: set[WorkloadKey] = set()
+        self.unbound_claims: set[WorkloadKey] = set()
         self._jobs: set[WorkloadKey] = set()
         self._deferred_workloads: dict[WorkloadKey, AppliedWorkload] = {}
         self._step: ReleaseStep | None = None
@@ -210,6 +212,10 @@ class ReleaseController(Controller):
         unhealthy_keys = [pod.workload for pod in tracked_pods if not (pod.placed or pod.was_pending)]
         stalls = {} if unhealthy_keys else stalls or dict(self._unbound_claims(api_state, step))
         if (blocker_key := next(iter(unhealthy_keys or stalls), None)) is None:
+            claim_keys = [workload_key(obj) for obj in step.objects if isinstance(obj, PersistentVolumeClaim)]
+            if claim_keys and step.phase is Phase.MAIN:
+                api_state.commit_claims()
+                self.unbound_claims.update(key for key in claim_keys if waits_for_consumer(api_state, key))
             # A completed Job or Pod holds nothing, and stays for the report.
             _prune(api_state, [obj for obj in step.expiring if not runs_to_completion(obj)])
             self._step = self.blocker = None
