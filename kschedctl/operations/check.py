@@ -40,6 +40,7 @@ from kschedctl.reports.simulate.model import Load
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.modes import FailMode
+from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.whatif.changes.targets import parse_selector
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.risks.disruption import Disruption
@@ -234,10 +235,21 @@ def _with_fixes(
         found[index][0] for index in sorted({risk.group for risk in report.failing}) if found[index:] and found[index]
     ]
     if needed and is_small:
-        together = _verified_together(needed, risks.cluster, question)
+        # The nodes that make up for a zone usually make up for one node too.
+        additions = sorted((each for each in needed if _added_nodes(each)), key=_added_nodes)
+        fewer = [each for each in needed if not _added_nodes(each) or each is additions[-1]]
+        together = _verified_together(fewer, risks.cluster, question)
+        if together.proof != "passes" and additions[1:]:
+            together = _verified_together(needed, risks.cluster, question)
         fixes = [together, *(fix for fix in fixes if fix.changes != together.changes)]
     report = replace(report, groups=[*groups, *report.groups[len(groups) :]])
     return replace(_merged_by_fix(report, found), fixes=list({repr(fix.changes): fix for fix in fixes}.values()))
+
+
+def _added_nodes(fix: ReportedFix) -> int:
+    """Return how many nodes a fix adds, or 0 if it also does something else."""
+    counts = [change.count for change in fix.changes if isinstance(change, AddNode)]
+    return sum(counts) if len(counts) == len(fix.changes) else 0
 
 
 def _merged_by_fix(report: Check, found: Sequence[Sequence[ReportedFix]]) -> Check:

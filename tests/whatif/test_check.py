@@ -228,3 +228,11 @@ def test_proofs_agree_with_simulations(tmp_path, monkeypatch, seed):
         monkeypatch.setattr(SpareNodes, name, lambda *_: False)
     assert any(proven)
     assert checked(tmp_path, *objects).risks == with_proofs.risks
+
+
+@pytest.mark.slow
+def test_nodes_for_a_lost_zone_also_cover_a_lost_node(tmp_path):
+    web = app("web", "a1", "a2", "b1", "b2", cpu=3000)
+    first = checked(tmp_path, *nodes(), *web, fixes=True, fail_on="degraded").fixes[0]
+
+    assert (first.proof, sum(change.entry["add-node"]["count"] for change in first.changes)) == ("passes", 4)
