@@ -19,6 +19,7 @@ from kschedctl.writers.report_kinds import REPORT_KINDS
 from .base_command import HELP_SETTINGS
 from .change_options import ChangeOptions
 from .durations import parse_age
+from .messages import print_stderr
 from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
 from .options import (
@@ -172,6 +173,8 @@ def gate(
         with open_atomic(str(path)) as file:
             file.write("".join(file_writer([gate_report], file_display)).encode())
     print_report(WRITERS, gate_report, report)
+    for error in dict.fromkeys(scenario.error or "" for scenario in gate_report.errors if report.quiet):
+        print_stderr(error, "error")
     return exit_code(gate_report, report)
 
 

@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 from kschedctl.errors import Place, UsageError
 from kschedctl.findings.finding import CheckResult, Finding, Weight
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, ClusterInput, CreatedPods, SinglePod, Subject
-from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.stages import BlockCode, Stage
 
 _PACKAGE: Final = "kschedctl.findings.checks"
 SIMULATION_TOPICS: Final = frozenset(
@@ -111,4 +111,6 @@ def check_caveat_id(caveat_id: str, place: Place | None = None) -> None:
 
     close_matches = get_close_matches(caveat_id, all_checks(), 1)
     hint = f"Did you mean {close_matches[0]}?" if close_matches else "--strict-caveats prints the id of each caveat."
+    if caveat_id in list(BlockCode):
+        hint = "This is a result of the simulation, not a caveat, so it cannot be accepted."
     raise UsageError(f"unknown caveat id {caveat_id!r}", place=place, hint=hint)

@@ -177,6 +177,8 @@ class AddNode(Change):
 
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
+        if self.count < 0:
+            raise UsageError(f"cannot add {self.count} nodes: the count must be 0 or more")
         source_node = find_nodes(world, self.like)[0] if self.like else None
         nodes = add_nodes(world, self.node(source_node, ClusterLabels(world.all(Node))), self.count, source_node)
         if self.csi_node is not None:
@@ -210,6 +212,8 @@ class Scale(Change):
         workload = find_object(world, self.workload)
         if not isinstance(workload, WORKLOAD_TYPES):
             raise UsageError(f"cannot scale {self.workload}: not a workload")
+        if self.replicas < 0:
+            raise UsageError(f"cannot scale {self.workload} to {self.replicas}: replicas must be 0 or more")
         owner = _owning_deployment(world, workload)
         if owner and self.replicas < len(world.pods_of(workload)):
             world.ignored_scaling.append(
