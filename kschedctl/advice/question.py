@@ -13,6 +13,7 @@ from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.screen import Screen, Suggestion
 from kschedctl.causes.lost_groups import failed_zones
 from kschedctl.causes.what_changed import WhatChanged
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -207,9 +208,7 @@ class Failures(Struct, frozen=True, dict=True):
     @cached_property
     def workloads_by_cause(self) -> list[list[WorkloadKey]]:
         """The `workloads` in groups that the scheduler rejects for the same reasons, the largest group first."""
-        groups: dict[tuple[str, ...], list[WorkloadKey]] = {}
-        for key, (_, pod) in self.workloads.items():
-            groups.setdefault(tuple(blocking_reasons(pod)), []).append(key)
+        groups = group_pairs((tuple(blocking_reasons(pod)), key) for key, (_, pod) in self.workloads.items())
         return sorted(groups.values(), key=len, reverse=True)
 
     @cached_property

@@ -11,6 +11,7 @@ from kschedctl.admission.limit_range import apply_limit_ranges
 from kschedctl.kueue.waiting import WaitCode, Waiting
 from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.core import LimitRange, RuntimeClass
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import RawQuantity, ResourceList
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
@@ -35,9 +36,7 @@ class PodResources:
     """Applies RuntimeClasses and LimitRanges to templates, whose pods have not passed the API server yet."""
 
     def __init__(self, limit_ranges: Iterable[LimitRange], runtime_classes: Iterable[RuntimeClass]) -> None:
-        self._limit_ranges: dict[str, list[LimitRange]] = {}
-        for limit_range in limit_ranges:
-            self._limit_ranges.setdefault(limit_range.namespace, []).append(limit_range)
+        self._limit_ranges = group_pairs((limit_range.namespace, limit_range) for limit_range in limit_ranges)
         self._overheads = {rc.name: rc.overhead.pod_fixed for rc in runtime_classes if rc.overhead}
 
     def evaluate(self, spec: PodSpec, namespace: str) -> tuple[Amounts, Waiting | None]:

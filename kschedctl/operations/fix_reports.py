@@ -14,6 +14,7 @@ from kschedctl.advice.change_step import ChangeStep, Fix
 from kschedctl.advice.fix_generators.new_nodes import add_nodes_text
 from kschedctl.advice.fix_kinds import FIX_KINDS, Risk, Trait, has_trait
 from kschedctl.advice.fix_step import Reference
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
@@ -44,9 +45,7 @@ class ReportedFix(Struct, frozen=True):
 
 def reported_fix(found: Fix, definitions: Definitions) -> ReportedFix:
     """Report a fix. Equal steps for several workloads become one, and so do all new nodes."""
-    steps_by_text: dict[str, list[ChangeStep]] = {}
-    for step in (step for step in found.steps if step.text):
-        steps_by_text.setdefault(step.text, []).append(step)
+    steps_by_text = group_pairs((step.text, step) for step in found.steps if step.text)
     steps = [
         *_new_nodes([step for step in found.steps if not step.text], definitions),
         *(_step_report(equal_steps, definitions) for equal_steps in steps_by_text.values()),

@@ -5,15 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable
 from typing import TypeVar
 
+from kschedctl.objects.grouping import group_pairs
+
 Item = TypeVar("Item")
 
 
 def grouped(items: Iterable[Item], key: Callable[[Item], Hashable]) -> list[list[Item]]:
     """Group items by a key, in the order of their first appearance."""
-    items_by_key: dict[Hashable, list[Item]] = {}
-    for item in items:
-        items_by_key.setdefault(key(item), []).append(item)
-    return list(items_by_key.values())
+    return list(group_pairs((key(item), item) for item in items).values())
 
 
 def taking_turns(items: Iterable[Item], key: Callable[[Item], Hashable]) -> list[Item]:

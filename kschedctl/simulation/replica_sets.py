@@ -6,6 +6,7 @@ from collections.abc import Iterable, Sequence
 from itertools import islice
 
 from kschedctl.objects.apps import Deployment, ReplicaSet
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod, PodTemplateSpec
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.replacement import replacement_pod
@@ -24,9 +25,7 @@ _SIMULATED = "9999"
 
 def pods_by_replica_set(api_state: ApiState, pods: Iterable[Pod]) -> list[list[Pod]]:
     """Group a Deployment's pods by ReplicaSet, oldest first."""
-    pods_by_owner: dict[str, list[Pod]] = {}
-    for pod in pods:
-        pods_by_owner.setdefault(_owner_name(pod), []).append(pod)
+    pods_by_owner = group_pairs((_owner_name(pod), pod) for pod in pods)
     return sorted(pods_by_owner.values(), key=lambda owned_pods: replica_set_age_key(api_state, owned_pods))
 
 

@@ -7,6 +7,7 @@ from typing import Any
 import msgspec
 
 from kschedctl.objects.cluster_autoscaler import PRIORITY_CONFIG_MAP, STATUS_CONFIG_MAP
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import AUTOSCALER_CONFIG_MAPS, EVENTS, KINDS, LEASES, NAMED_KINDS, Kind
 from kschedctl.objects.leases import CONTROLLER_MANAGER_LEASE, SCHEDULER_LEASE
 from kschedctl.sources.snapshot import MissingKind, PolicyRule
@@ -72,9 +73,7 @@ def unsupported_version(kind: Kind, versions: tuple[str, ...]) -> MissingKind:
 
 def cluster_role() -> dict[str, Any]:
     """Return the minimal ClusterRole for reading a whole cluster."""
-    resources_by_api_group: dict[str, list[str]] = {}
-    for kind in (*KINDS, EVENTS):
-        resources_by_api_group.setdefault(kind.group, []).append(kind.plural)
+    resources_by_api_group = group_pairs((kind.group, kind.plural) for kind in (*KINDS, EVENTS))
     return {
         "apiVersion": "rbac.authorization.k8s.io/v1",
         "kind": "ClusterRole",

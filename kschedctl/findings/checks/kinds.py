@@ -13,6 +13,7 @@ from kschedctl.findings.unread_kinds import Gaps, UnreadKind, unread_versions
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.core import Namespace, PodDisruptionBudget, ResourceQuota
 from kschedctl.objects.dra import ResourceSlice
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
@@ -127,9 +128,7 @@ def gap_findings(gaps: Gaps, dependencies: Iterable[Reading], *, changes: bool =
 
 def _describe_gaps(gaps: Sequence[UnreadKind]) -> str:
     """Describe kinds that are missing for one reason, grouped by their effect."""
-    resources_by_effect: dict[str, list[str]] = {}
-    for gap in gaps:
-        resources_by_effect.setdefault(gap.weakens, []).append(gap.kind.resource)
+    resources_by_effect = group_pairs((gap.weakens, gap.kind.resource) for gap in gaps)
     if len(resources_by_effect) == 1:
         ((effect, resources),) = resources_by_effect.items()
         return f"{format_names(resources, len(resources))} could not be read ({gaps[0].reason}): {effect}"
@@ -142,9 +141,7 @@ def _describe_gaps(gaps: Sequence[UnreadKind]) -> str:
 
 def unevaluated_findings(cause_by_pod: Mapping[str, str]) -> Iterator[Finding]:
     """Yield one finding per cause, given the cause for each pod."""
-    pods_by_cause: dict[str, list[str]] = {}
-    for pod_name, cause in cause_by_pod.items():
-        pods_by_cause.setdefault(cause, []).append(pod_name)
+    pods_by_cause = group_pairs((cause, pod_name) for pod_name, cause in cause_by_pod.items())
     for cause, pod_names in pods_by_cause.items():
         yield NOT_JUDGED.finding(f"{format_names(pod_names, _MAX_NAMES)} cannot be evaluated: {cause}")
 

@@ -11,10 +11,10 @@ from kschedctl.findings.checks.recorded_failures import RECORDED_START_FAILURE
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.phrases import format_names
 from kschedctl.scheduler.cache.mutation.existing_pods import owner_chain
-from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.daemon_set import should_run_on
@@ -45,9 +45,7 @@ _CRITICAL_PRIORITY: Final = 2_000_000_000
 def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
     """Follow the kubelet's rejectPodAdmissionBasedOnOSSelector and rejectPodAdmissionBasedOnOSField."""
     cluster = created.session.cluster
-    pods_by_class: dict[int, list[PodRecord]] = {}
-    for record in created.pods:
-        pods_by_class.setdefault(record.pod_class.index, []).append(record)
+    pods_by_class = group_pairs((record.pod_class.index, record) for record in created.pods)
     reported_keys = set()
     for records in pods_by_class.values():
         pod = records[0].pod

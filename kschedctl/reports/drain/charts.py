@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.charts import Chart, StackedBars, TreeBranch, TreeChart
 from kschedctl.reports.drain import sentences
@@ -84,11 +85,7 @@ def _problem_nodes(report: Drain) -> dict[str, dict[str, str]]:
 
 
 def _pods_by_node(pods: Iterable[tuple[str | None, str]]) -> dict[str, list[str]]:
-    pods_by_node: dict[str, list[str]] = {}
-    for node, pod in pods:
-        if node is not None:
-            pods_by_node.setdefault(node, []).append(pod)
-    return pods_by_node
+    return group_pairs((node, pod) for node, pod in pods if node is not None)
 
 
 def _pod_names_text(pods: Mapping[str, Sequence[str]], node: str) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.charts import Panel, PanelChart
 from kschedctl.reports.explain.pod_group_report import GroupMember, GroupPlacement, GroupReport
@@ -43,7 +44,4 @@ def _placement_panel(
 
 
 def _members_by_node(members: Iterable[GroupMember]) -> list[tuple[str, list[str]]]:
-    names_by_node: dict[str, list[str]] = {}
-    for member in members:
-        names_by_node.setdefault(member.node or "", []).append(short_name(member.pod))
-    return sorted(names_by_node.items())
+    return sorted(group_pairs((member.node or "", short_name(member.pod)) for member in members).items())

@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.units import format_resource_amount
@@ -99,9 +100,7 @@ def _waiting_blocks(decision: KueueDecision, queue: str) -> Iterator[Block]:
         rows = [Row([shortage.flavor, shortage.message]) for shortage in decision.shortages]
         yield Table(columns, rows, row_noun="reason", limits=SHORT_ROW_LIMITS)
     facts = [("queue", queue)]
-    users_by_quota: dict[tuple[str, str], list[QuotaUser]] = {}
-    for user in decision.quota_users:
-        users_by_quota.setdefault((user.flavor, user.resource), []).append(user)
+    users_by_quota = group_pairs(((user.flavor, user.resource), user) for user in decision.quota_users)
     for index, ((flavor, resource), users) in enumerate(users_by_quota.items()):
         names = [_user_text(user, decision) for user in users]
         others = ", and others" if names[3:] else ""

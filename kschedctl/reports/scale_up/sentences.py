@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kschedctl.autoscaling.results import pool_title
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.model import ClusterSummary, NewNodeGroup, NoNodeGroup, ScaleUpReport
 from kschedctl.reports.prices import format_price
@@ -72,9 +73,7 @@ def _node_lines(groups: Sequence[NewNodeGroup]) -> Iterator[str]:
 
 
 def _reason_lines(group: NoNodeGroup) -> Iterator[str]:
-    pools_by_reason: dict[tuple[str, str], list[str]] = {}
-    for reason in group.reasons:
-        pools_by_reason.setdefault((reason.autoscaler, reason.message), []).append(reason.pool or "")
+    pools_by_reason = group_pairs(((reason.autoscaler, reason.message), reason.pool or "") for reason in group.reasons)
     for (autoscaler, message), pool_names in pools_by_reason.items():
         pools_title = pool_title(autoscaler, format_names(pool_names, 3), plural=len(pool_names) > 1)
         yield f"{pools_title[0].upper()}{pools_title[1:]}: {message}"

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import DaemonSetRejection, FilterRejection, filter_rejection
 from kschedctl.errors import Place
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.blocked_by import blocked_by, blocked_by_caveat
 from kschedctl.reports.cause.build import cause_report
@@ -184,9 +185,7 @@ def workload_placements(
 ) -> list[WorkloadPlacement]:
     """Count pods by workload, in order of arrival. `other_reasons` block the workloads whose pods are all bound."""
     extra_reasons = other_reasons or {}
-    pods_by_group: dict[WorkloadKey, list[TrackedPod]] = {}
-    for tracked_pod in tracked_pods:
-        pods_by_group.setdefault(tracked_pod.workload, []).append(tracked_pod)
+    pods_by_group = group_pairs((tracked_pod.workload, tracked_pod) for tracked_pod in tracked_pods)
     pods_by_group |= {key: [] for key in extra_reasons if key not in pods_by_group}
     return [
         _workload_placement(key, pods, locations.get(key), extra_reasons.get(key))

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from math import ceil
 from typing import Final
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.requeue_events import requeue_event_texts, retry_clause
 from kschedctl.reports.sentences import join_names
@@ -84,9 +85,7 @@ def percentile_text(seconds: float | None) -> str:
 
 def queue_rows(report: QueueReport) -> list[tuple[str, str]]:
     """Describe peak queue lengths and the pods still queued, grouped by what would requeue them."""
-    pods_by_queue_state: dict[tuple[str, ...], list[QueuedPodReport]] = {}
-    for pod in report.waiting:
-        pods_by_queue_state.setdefault((pod.queue, *pod.wakes), []).append(pod)
+    pods_by_queue_state = group_pairs(((pod.queue, *pod.wakes), pod) for pod in report.waiting)
     peak_text = f"at most {report.most_backing_off} in backoff and {report.most_unschedulable} unschedulable at once"
     return [("queue", peak_text), *(("waiting", _waiting_text(pods, report)) for pods in pods_by_queue_state.values())]
 

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.document import Block, FactList, MediaSpecificBlock
 from kschedctl.reports.output_media import BRIEF_MEDIA, FULL_MEDIA
@@ -56,10 +57,7 @@ class _EventGrouper:
 
     def items(self, events: Sequence[TimelineEvent]) -> list[_EventGroup]:
         """Merge the events of one instant."""
-        victim_events: dict[str, list[TimelineEvent]] = {}
-        for event in events:
-            if event.event == "Preempted":
-                victim_events.setdefault(event.by, []).append(event)
+        victim_events = group_pairs((event.by, event) for event in events if event.event == "Preempted")
         event_groups: list[_EventGroup] = []
         for event in events:
             for event_group in self._groups_for_event(event, victim_events):

@@ -8,6 +8,7 @@ from functools import partial
 from msgspec import Struct
 
 from kschedctl.objects.dra import AllocationResult, ResourceClaim
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_devices, format_names, plural
 from kschedctl.objects.selectors import NodeTerm
@@ -79,11 +80,9 @@ def _blocking_devices(trace: RequestTrace) -> tuple[DeviceId, ...]:
 
 def claims_by_device(claims: Iterable[ResourceClaim]) -> Mapping[DeviceId, Sequence[ResourceClaim]]:
     """Index allocated ResourceClaims by their devices."""
-    claims_by_device_id: dict[DeviceId, list[ResourceClaim]] = {}
-    for claim in claims:
-        for device in dict.fromkeys(_allocated_device_ids(claim.status.allocation)):
-            claims_by_device_id.setdefault(device, []).append(claim)
-    return claims_by_device_id
+    return group_pairs(
+        (device, claim) for claim in claims for device in dict.fromkeys(_allocated_device_ids(claim.status.allocation))
+    )
 
 
 def devices_on_node(claims: PodClaims, node: Node, node_fit: NodeFit) -> Iterator[RequestDevices]:
@@ -184,9 +183,7 @@ def _allocated_results(claim: ResourceClaim) -> Iterator[tuple[str, str, DeviceI
 
 
 def _group_by_request(devices: Iterable[tuple[str, str, DeviceId]]) -> Iterator[RequestDevices]:
-    devices_by_request: dict[tuple[str, str], list[DeviceId]] = {}
-    for claim, request, device in devices:
-        devices_by_request.setdefault((claim, request), []).append(device)
+    devices_by_request = group_pairs(((claim, request), device) for claim, request, device in devices)
     for (claim, request), device_ids in devices_by_request.items():
         yield RequestDevices(f"ResourceClaim {claim}, request {request}", _format_names(device_ids))
 

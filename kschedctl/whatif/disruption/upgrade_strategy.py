@@ -10,6 +10,7 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.errors import UsageError
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
@@ -139,7 +140,4 @@ def _zone(node: Node) -> str | None:
 
 
 def _group_by(nodes: Iterable[Node], group_of: Callable[[Node], str | None]) -> dict[str, list[Node]]:
-    nodes_by_group: dict[str, list[Node]] = {}
-    for node in nodes:
-        nodes_by_group.setdefault(group_of(node) or "", []).append(node)
-    return dict(sorted(nodes_by_group.items()))
+    return dict(sorted(group_pairs((group_of(node) or "", node) for node in nodes).items()))

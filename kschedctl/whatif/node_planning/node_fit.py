@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 import numpy as np
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.selectors import parse_label_selector
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.arrays import Floats, Ints, Mask
@@ -45,9 +46,7 @@ def usable_nodes(session: Session, pod_record: PodRecord) -> tuple[Mask, Mask]:
 def usable_capacity(free_capacity: Floats, max_pods: Ints, pods_per_class: Ints, request: Floats) -> Floats:
     """Sum the free capacity of nodes, counting on each kind of node no more than the pods that fit it request."""
     free_capacity, usable_total = (np.minimum(free_capacity, max_pods.T @ request), np.zeros(free_capacity.shape[1]))
-    rows_by_fit: dict[bytes, list[int]] = {}
-    for row, class_fit_mask in enumerate(max_pods.T > 0):
-        rows_by_fit.setdefault(class_fit_mask.tobytes(), []).append(row)
+    rows_by_fit = group_pairs((class_fit_mask.tobytes(), row) for row, class_fit_mask in enumerate(max_pods.T > 0))
     for rows in rows_by_fit.values():
         usable_total += np.minimum(
             free_capacity[rows].sum(axis=0), np.minimum(max_pods[:, rows].sum(axis=1), pods_per_class) @ request

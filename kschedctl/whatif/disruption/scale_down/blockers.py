@@ -10,6 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.disruption_budgets import PdbState
 
@@ -132,9 +133,7 @@ class NodeScaleDown(Struct, frozen=True):
 
 def merge_blockers_by_reason(pod_blocker_pairs: Iterable[tuple[Pod, ScaleDownBlocker]]) -> list[ScaleDownBlocker]:
     """Merge the pods that have the same blocker."""
-    pod_names_by_blocker: dict[ScaleDownBlocker, list[str]] = {}
-    for pod, blocker in pod_blocker_pairs:
-        pod_names_by_blocker.setdefault(blocker, []).append(pod.full_name)
+    pod_names_by_blocker = group_pairs((blocker, pod.full_name) for pod, blocker in pod_blocker_pairs)
     return [replace(blocker, pods=tuple(pod_names)) for blocker, pod_names in pod_names_by_blocker.items()]
 
 
