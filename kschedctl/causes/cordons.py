@@ -15,7 +15,7 @@ from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names, nodes_phrase
-from kschedctl.objects.selectors import SelectorError, parse_label_selector
+from kschedctl.objects.selectors import lenient_selector
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import ZONE
 from kschedctl.products.node_upgrades import DrainController, drain_controller
@@ -121,10 +121,7 @@ def _protected_while_pending(pdb: PodDisruptionBudget, pending_count: int, clust
 
 
 def _selected(pdb: PodDisruptionBudget, records: Sequence[PodRecord]) -> list[PodRecord]:
-    try:
-        selector = parse_label_selector(pdb.spec.selector)
-    except SelectorError:
-        return []
+    selector = lenient_selector(pdb.spec.selector)
     return [each for each in records if each.namespace == pdb.namespace and selector.matches(each.pod.metadata.labels)]
 
 

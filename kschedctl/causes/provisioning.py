@@ -9,7 +9,7 @@ from kschedctl.causes.facts import PodFacts
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node import Node
 from kschedctl.objects.report_object import NamedObject
-from kschedctl.objects.selectors import SelectorError, parse_label_selector
+from kschedctl.objects.selectors import lenient_selector
 from kschedctl.objects.storage import CsiStorageCapacity, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.products.deploy_tools import Phase
@@ -197,8 +197,5 @@ def storage_capacity(facts: PodFacts) -> BlockCause | None:
 def _covers(capacity: CsiStorageCapacity, nodes: Sequence[Node], labels: set[tuple[str, str]]) -> bool:
     if capacity.node_topology is None or not labels.issuperset(capacity.node_topology.match_labels.items()):
         return False
-    try:
-        selector = parse_label_selector(capacity.node_topology)
-    except SelectorError:
-        return False
+    selector = lenient_selector(capacity.node_topology)
     return any(selector.matches(node.metadata.labels) for node in nodes)

@@ -9,7 +9,7 @@ from kschedctl.errors import UnsupportedError
 from kschedctl.kueue.pod_resources import to_amount
 from kschedctl.kueue.workload_info import FlavorResource, Usage, WorkloadInfo
 from kschedctl.objects.kueue import ClusterQueue, Cohort, QuotaResourceGroup, ResourceFlavor
-from kschedctl.objects.selectors import NOTHING, SelectorError, parse_label_selector
+from kschedctl.objects.selectors import lenient_selector
 
 MAX_COHORT_DEPTH = 100
 
@@ -153,10 +153,7 @@ class QueueNode(QuotaNode):
             self.inactive_reason = f"ResourceFlavor {missing_flavor} does not exist"
         elif source.metadata.deletion_timestamp:
             self.inactive_reason = "it is terminating"
-        try:
-            self.namespace_selector = parse_label_selector(spec.namespace_selector)
-        except SelectorError:
-            self.namespace_selector = NOTHING
+        self.namespace_selector = lenient_selector(spec.namespace_selector)
 
 
 def build_queues(

@@ -123,6 +123,14 @@ def parse_label_selector(selector: LabelSelector | None) -> Selector:
     return Selector(tuple(requirements))
 
 
+def lenient_selector(selector: LabelSelector | None) -> Selector:
+    """Parse a label selector. An invalid one matches nothing."""
+    try:
+        return parse_label_selector(selector)
+    except SelectorError:
+        return NOTHING
+
+
 def parse_node_selector_term(term: NodeSelectorTerm, field_path: str = "") -> NodeTerm:
     """Parse a node selector term. `field_path` is the field path to use in errors.
 

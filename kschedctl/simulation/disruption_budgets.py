@@ -13,7 +13,7 @@ from kschedctl.objects.int_or_percent import scaled_value
 from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.meta import OwnerReference
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.selectors import NOTHING, Selector, SelectorError, parse_label_selector
+from kschedctl.objects.selectors import Selector, lenient_selector
 from kschedctl.scheduler.cache.change_log import LogCursor
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.operator_budgets import is_lifted, lifting_rule
@@ -117,7 +117,7 @@ class DisruptionBudgets:
 
     def _state_for(self, pdb: PodDisruptionBudget) -> PdbState:
         if (pdb_name := pdb.full_name) not in self._pdb_state_by_name:
-            self._pdb_state_by_name[pdb_name] = PdbState(pdb, _pdb_selector(pdb))
+            self._pdb_state_by_name[pdb_name] = PdbState(pdb, lenient_selector(pdb.spec.selector))
             if lifting_rule(pdb) is not None:
                 self._liftable_pdbs.add(self._pdb_state_by_name[pdb_name])
         return self._pdb_state_by_name[pdb_name]
@@ -188,7 +188,9 @@ class DisruptionBudgets:
         allowed_correction = 0
         if loaded_pdb is not None:
             if (cache_key := (PodDisruptionBudget, pdb_state.name)) not in loaded.shared_cache:
-                loaded_pods = _PodCounts.for_selector(loaded, pdb.namespace, _pdb_selector(loaded_pdb), {})
+                loaded_pods = _PodCounts.for_selector(
+                    loaded, pdb.namespace, lenient_selector(loaded_pdb.spec.selector), {}
+                )
                 loaded.shared_cache[cache_key] = loaded_pods.total > 0, loaded_pods.status_counts(loaded, loaded_pdb)
             had_pods, loaded_counts = loaded.shared_cache[cache_key]
             reported_counts = (status.expected_pods, status.desired_healthy, status.current_healthy)
@@ -250,14 +252,7 @@ def _required_label(pdb: PodDisruptionBudget) -> tuple[str, tuple[str, str] | No
 
 def selector_keys(pdb: PodDisruptionBudget) -> set[str]:
     """Return the pod labels that a PDB's selector reads."""
-    return {requirement.key for requirement in _pdb_selector(pdb).requirements}
-
-
-def _pdb_selector(pdb: PodDisruptionBudget) -> Selector:
-    try:
-        return parse_label_selector(pdb.spec.selector)
-    except SelectorError:
-        return NOTHING
+    return {requirement.key for requirement in lenient_selector(pdb.spec.selector).requirements}
 
 
 class _PodCounts:

@@ -6,7 +6,7 @@ from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.meta import LabelSelector
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.selectors import SelectorError, parse_label_selector
+from kschedctl.objects.selectors import lenient_selector
 from kschedctl.products.operator_budgets import LIFTED_BUDGETS, LiftedBudget
 from kschedctl.simulation.store import Store
 from kschedctl.workloads.readiness import is_ready
@@ -27,10 +27,7 @@ def has_standby(store: Store, pdb: PodDisruptionBudget) -> bool:
     """Return whether the pod that the operator needs to take over, if any, is ready on a schedulable node."""
     if (rule := lifting_rule(pdb)) is None or rule.standby is None or pdb.spec.selector is None:
         return True
-    try:
-        selector = parse_label_selector(LabelSelector(match_labels={**pdb.spec.selector.match_labels, **rule.standby}))
-    except SelectorError:
-        return False
+    selector = lenient_selector(LabelSelector(match_labels={**pdb.spec.selector.match_labels, **rule.standby}))
     pods = store.pods_matching(pdb.namespace, selector)
     return any(is_ready(pod) and _is_on_schedulable_node(store, pod) for pod in pods)
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta, TopLevel
 from kschedctl.objects.node import Node
-from kschedctl.objects.selectors import SelectorError, parse_label_selector
+from kschedctl.objects.selectors import lenient_selector
 from kschedctl.objects.storage import (
     CsiNode,
     CsiPersistentVolumeSource,
@@ -85,12 +85,9 @@ def _check_volume_satisfy_claim(volume: PersistentVolume, claim: PersistentVolum
         return False
     if claim_ref is not None and claim_ref.uid and claim_ref.uid != claim.metadata.uid:
         return False
-    if claim_ref is None and not spec.volume_name and spec.selector is not None:
-        try:
-            if not parse_label_selector(spec.selector).matches(volume.metadata.labels):
-                return False
-        except SelectorError:
-            return False
+    selector = spec.selector if claim_ref is None and not spec.volume_name else None
+    if selector is not None and not lenient_selector(selector).matches(volume.metadata.labels):
+        return False
     return (
         volume.metadata.deletion_timestamp is None
         and (claim_ref is not None or volume_class_name(volume) == claim_class_name(claim))

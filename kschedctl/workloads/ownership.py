@@ -9,7 +9,7 @@ from itertools import groupby
 from kschedctl.objects.apps import CronJob, Job, ReplicationController
 from kschedctl.objects.meta import LabelSelector, TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.selectors import Selector, SelectorError, parse_label_selector
+from kschedctl.objects.selectors import Selector, lenient_selector
 from kschedctl.workloads.replica_sets import HASH_LABEL
 from kschedctl.workloads.workload import WORKLOAD_TYPES, Workload, WorkloadKey, workload_key
 
@@ -155,8 +155,5 @@ def workload_selector(workload: Workload) -> Selector | None:
             raw_selector: LabelSelector | None = LabelSelector(match_labels=labels)
         case _:
             raw_selector = workload.spec.selector
-    try:
-        selector = parse_label_selector(raw_selector)
-    except SelectorError:
-        return None
+    selector = lenient_selector(raw_selector)
     return None if selector.matches_nothing or selector.matches_everything else selector

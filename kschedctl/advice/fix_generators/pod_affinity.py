@@ -12,7 +12,7 @@ from kschedctl.advice.fix_step import FixStep, FixSteps, PodPatch
 from kschedctl.objects.constraints import PodAffinityTerm
 from kschedctl.objects.json_patch import add_op, add_with_parents, remove_op
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.selectors import SelectorError, parse_label_selector
+from kschedctl.objects.selectors import SelectorError, lenient_selector, parse_label_selector
 from kschedctl.objects.well_known import HOSTNAME, REGION, ZONE
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.plugins.explanations.formatting import selector_text
@@ -64,10 +64,7 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[FixSteps]]:
 def _namespaces_with_matches(context: FixContext, term: PodAffinityTerm) -> list[str]:
     """Return the only namespace whose pods a term's selector matches, if the term does not search it."""
     classes = context.cluster.pods.classes
-    try:
-        selector = parse_label_selector(term.label_selector)
-    except SelectorError:
-        return []
+    selector = lenient_selector(term.label_selector)
     pods = (classes[index].pod for index in range(len(classes)))
     namespaces = {pod.namespace for pod in pods if selector.matches(pod.labels)}
     is_searched = term.namespace_selector is not None or not namespaces.isdisjoint(

@@ -22,7 +22,7 @@ from kschedctl.objects.karpenter_labels import NODE_POOL, is_restricted, require
 from kschedctl.objects.meta import LabelSelector, LabelSelectorRequirement, NodeSelectorRequirement
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU, MEMORY
-from kschedctl.objects.selectors import NOTHING, Selector, SelectorError, parse_label_selector
+from kschedctl.objects.selectors import lenient_selector
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.start_times import parse_start_time
 from kschedctl.scheduler.framework.configuration.duration import parse_duration
@@ -157,14 +157,6 @@ def has_do_not_disrupt(pod: Pod, now: int | None) -> bool:
 def uses_dra(pod: Pod) -> bool:
     """Return whether a pod has ResourceClaims, which Karpenter does not provision for by default."""
     return bool(pod.spec.resource_claims)
-
-
-def lenient_selector(selector: LabelSelector | None) -> Selector:
-    """Parse a label selector. An invalid one matches nothing."""
-    try:
-        return parse_label_selector(selector)
-    except SelectorError:
-        return NOTHING
 
 
 def _selector_problem(constraints: PodConstraints) -> str:

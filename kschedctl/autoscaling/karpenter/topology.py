@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.karpenter.cluster_view import ApiReader, StateNode
 from kschedctl.autoscaling.karpenter.constraints import PodConstraints, first_untolerated_taint
 from kschedctl.autoscaling.karpenter.node_claim_template import NodePoolTemplate
-from kschedctl.autoscaling.karpenter.pod_batch import PodBatch, PodData, lenient_selector
+from kschedctl.autoscaling.karpenter.pod_batch import PodBatch, PodData
 from kschedctl.autoscaling.karpenter.requirements import ANY_VALUE, Requirements, build_terms
 from kschedctl.autoscaling.karpenter.topology_group import TopologyGroup, TopologyKind, TopologyRule
 from kschedctl.objects.constraints import PodAffinityTerm, Toleration, TopologySpreadConstraint
@@ -18,7 +18,7 @@ from kschedctl.objects.core import Namespace
 from kschedctl.objects.meta import LabelSelector, LabelSelectorRequirement
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.selectors import EVERYTHING
+from kschedctl.objects.selectors import EVERYTHING, lenient_selector
 from kschedctl.objects.well_known import HOSTNAME
 
 

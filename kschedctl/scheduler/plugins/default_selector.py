@@ -5,7 +5,7 @@ from __future__ import annotations
 from kschedctl.objects.apps import ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.core import Service
 from kschedctl.objects.meta import LabelSelector, ObjectMeta
-from kschedctl.objects.selectors import Requirement, Selector, SelectorError, parse_label_selector
+from kschedctl.objects.selectors import Requirement, Selector, lenient_selector
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -58,7 +58,4 @@ def _build_selector(pod: ObjectMeta, objects: ObjectStore, service_selectors: _S
 
 def _requirements(selector: LabelSelector | None) -> tuple[Requirement, ...]:
     """Return the requirements of a workload's selector; a bad one adds nothing."""
-    try:
-        return parse_label_selector(selector).requirements
-    except SelectorError:
-        return ()
+    return lenient_selector(selector).requirements

@@ -11,7 +11,7 @@ from typing import Protocol, TypeAlias
 import numpy as np
 
 from kschedctl.objects.meta import LabelSelector, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
-from kschedctl.objects.selectors import Requirement, SelectorError, lenient_node_terms, parse_label_selector
+from kschedctl.objects.selectors import Requirement, lenient_node_terms, lenient_selector
 from kschedctl.objects.storage import StorageClass
 from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.cache.node_labels import LabelColumn
@@ -70,10 +70,7 @@ def allowed_topology_terms(storage_class: StorageClass) -> TopologyTerms:
 
 def selector_terms(selector: LabelSelector | None) -> TopologyTerms:
     """Return the nodes that a capacity's topology selects: none without a selector or with a malformed one."""
-    try:
-        parsed_selector = parse_label_selector(selector)
-    except SelectorError:
-        return NOWHERE
+    parsed_selector = lenient_selector(selector)
     return NOWHERE if parsed_selector.matches_nothing else (parsed_selector.requirements,)
 
 
