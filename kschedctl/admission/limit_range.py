@@ -119,13 +119,12 @@ def with_default_limit_origin(
     problem: FieldProblem, spec: PodSpec, limit_ranges: Sequence[LimitRange]
 ) -> FieldProblem:
     """Name the LimitRange if an error is about a request above the limit that it supplied. `spec` is as written."""
-    for path, containers in (("containers", spec.containers), ("initContainers", spec.init_containers)):
-        for index, container in enumerate(containers):
-            if problem.path != f"spec.{path}[{index}].resources.requests":
-                continue
-            for name, request in container.resources.requests.items():
-                if name not in container.resources.limits and f" {name} limit of " in problem.message:
-                    return default_limit_problem(problem, container.name, name, str(request), limit_ranges)
+    for path, index, container in spec.indexed_containers():
+        if problem.path != f"spec.{path}[{index}].resources.requests":
+            continue
+        for name, request in container.resources.requests.items():
+            if name not in container.resources.limits and f" {name} limit of " in problem.message:
+                return default_limit_problem(problem, container.name, name, str(request), limit_ranges)
     return problem
 
 

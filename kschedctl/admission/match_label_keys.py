@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import TypeVar
 
 from msgspec.structs import replace
 
 from kschedctl.objects.constraints import Affinity, PodAffinity, PodAffinityTerm, TopologySpreadConstraint
 from kschedctl.objects.meta import LabelSelector, LabelSelectorRequirement
 from kschedctl.objects.pod import PodSpec
+
+_Term = TypeVar("_Term", bound=PodAffinityTerm | TopologySpreadConstraint)
 
 
 def has_label_keys(spec: PodSpec) -> bool:
@@ -35,19 +38,9 @@ def merge_label_keys(
         return spec
     constraints = spec.topology_spread_constraints
     if merges_spread:
-        constraints = tuple(_merge_constraint(c, labels, skip_merged) for c in constraints)
+        constraints = tuple(_merge_term(c, labels, skip_merged) for c in constraints)
     affinity = spec.affinity and _merge_affinity(spec.affinity, labels, skip_merged)
     return replace(spec, topology_spread_constraints=constraints, affinity=affinity)
-
-
-def _merge_constraint(
-    constraint: TopologySpreadConstraint, labels: Mapping[str, str], skip_merged: bool
-) -> TopologySpreadConstraint:
-    selector = constraint.label_selector
-    if selector is None:
-        return constraint
-    added = _label_requirements("In", constraint.match_label_keys, labels, selector if skip_merged else None)
-    return replace(constraint, label_selector=_with_requirements(selector, added))
 
 
 def _merge_affinity(affinity: Affinity, labels: Mapping[str, str], skip_merged: bool) -> Affinity:
@@ -71,14 +64,17 @@ def _merge_pod_affinity(pod_affinity: PodAffinity, labels: Mapping[str, str], sk
     )
 
 
-def _merge_term(term: PodAffinityTerm, labels: Mapping[str, str], skip_merged: bool) -> PodAffinityTerm:
+def _merge_term(term: _Term, labels: Mapping[str, str], skip_merged: bool) -> _Term:
     selector = term.label_selector
     if selector is None:
         return term
     merged_selector = selector if skip_merged else None
     added = _label_requirements("In", term.match_label_keys, labels, merged_selector)
-    added += _label_requirements("NotIn", term.mismatch_label_keys, labels, merged_selector)
-    return replace(term, label_selector=_with_requirements(selector, added))
+    if isinstance(term, PodAffinityTerm):
+        added += _label_requirements("NotIn", term.mismatch_label_keys, labels, merged_selector)
+    if added:
+        selector = replace(selector, match_expressions=(*selector.match_expressions, *added))
+    return replace(term, label_selector=selector)
 
 
 def _label_requirements(
@@ -92,9 +88,3 @@ def _label_requirements(
         for key in label_keys
         if key in labels and key not in merged_keys
     ]
-
-
-def _with_requirements(selector: LabelSelector, added: Sequence[LabelSelectorRequirement]) -> LabelSelector:
-    if not added:
-        return selector
-    return replace(selector, match_expressions=(*selector.match_expressions, *added))

@@ -88,7 +88,7 @@ def _pod_matches_scope(spec: PodSpec, scope: str, operator: str, values: tuple[s
 
 
 def _is_best_effort(spec: PodSpec) -> bool:
-    resource_requirements = [c.resources for c in (*spec.init_containers, *spec.containers)]
+    resource_requirements = [c.resources for c in spec.all_containers]
     resource_requirements += [spec.resources] if spec.resources is not None else []
     return not any(
         parse_quantity(raw_quantity) != ZERO
@@ -134,7 +134,7 @@ def missing_required_resources(quota: ResourceQuota, spec: PodSpec) -> Iterator[
         if resource not in _COMPUTE_RESOURCES:
             continue
         is_limit = entry_name.startswith(_LIMITS_PREFIX)
-        for container in (*spec.init_containers, *spec.containers):
+        for container in spec.all_containers:
             declared_resources = container.resources.limits if is_limit else container.resources.requests
             if resource not in declared_resources:
                 yield entry_name, container.name

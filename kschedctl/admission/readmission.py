@@ -145,11 +145,10 @@ def _with_current_defaults(
 
 def _requests_above_limits(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> Iterator[FieldProblem]:
     """Blame the defaults for any such limit, since the original pod was valid."""
-    for list_name, containers in (("containers", spec.containers), ("initContainers", spec.init_containers)):
-        for index, container in enumerate(containers):
-            limits = parse_quantities(container.resources.limits)
-            for name, request in parse_quantities(container.resources.requests).items():
-                if name in limits and request > limits[name]:
-                    field = Field(f"spec.{list_name}[{index}].resources.requests", str(request))
-                    problem = field.invalid(f"must be less than or equal to {name} limit of {limits[name]}")
-                    yield default_limit_problem(problem, container.name, name, str(request), limit_ranges)
+    for list_name, index, container in spec.indexed_containers():
+        limits = parse_quantities(container.resources.limits)
+        for name, request in parse_quantities(container.resources.requests).items():
+            if name in limits and request > limits[name]:
+                field = Field(f"spec.{list_name}[{index}].resources.requests", str(request))
+                problem = field.invalid(f"must be less than or equal to {name} limit of {limits[name]}")
+                yield default_limit_problem(problem, container.name, name, str(request), limit_ranges)

@@ -18,6 +18,7 @@ from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, lower_first, nodes_phrase
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.products.node_agents import NODE_LABELERS
 from kschedctl.scheduler.cache.state import ClusterState
@@ -263,7 +264,7 @@ def _maker(key: str) -> str:
 
 
 def _missing_labels(spec: PodSpec, nodes: Sequence[Node]) -> list[str]:
-    required = spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
+    required = required_node_affinity(spec)
     terms = required.node_selector_terms if required else ()
     keys = [each.key for term in terms for each in term.match_expressions if each.operator in ("In", "Exists", "Gt")]
     return [key for key in dict.fromkeys([*(spec.node_selector or {}), *keys]) if _is_missing(key, nodes)]

@@ -87,7 +87,7 @@ def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> I
         return
     written: PodSpec = controller_template_spec(pod.source, objects.find) or pod.source.spec
     name, amount = _largest_request(resource, pod.spec, written)
-    container = next((each for each in (*written.init_containers, *written.containers) if each.name == name), None)
+    container = next((each for each in written.all_containers if each.name == name), None)
     if container is None or resource in container.resources.requests:
         return
     if resource in container.resources.limits:
@@ -104,7 +104,7 @@ def _largest_request(resource: str, spec: PodSpec, written: PodSpec) -> tuple[st
     """Return the container with the largest request. Defaulted requests count together, as sidecars add up."""
     amounts = {
         each.name: amount
-        for each in (*spec.init_containers, *spec.containers)
+        for each in spec.all_containers
         if (amount := parse_quantities(each.resources.requests).get(resource)) is not None
     }
     unset = (each.name for each in written.containers if resource not in each.resources.requests)

@@ -21,6 +21,7 @@ from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass, TopologySelectorLabelRequirement
 from kschedctl.objects.tolerations import is_tolerated, tolerates
 from kschedctl.objects.well_known import INSTANCE_TYPE
@@ -179,7 +180,7 @@ def _with_defaults_of(item: LimitRangeItem, resources: ResourceRequirements) -> 
 
 def _required_labels(spec: PodSpec) -> list[tuple[str, str]]:
     """Return the labels that every node of a pod must have."""
-    required = spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
+    required = required_node_affinity(spec)
     terms = required.node_selector_terms if required else ()
     expressions = terms[0].match_expressions if len(terms) == 1 else ()
     single_values = (

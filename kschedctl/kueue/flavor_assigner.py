@@ -14,7 +14,7 @@ from kschedctl.kueue.waiting import FlavorMismatch, FlavorProblem, Shortage, Wai
 from kschedctl.kueue.workload_info import AssignedPodSet, FlavorResource, PodSetInfo, Usage, WorkloadInfo
 from kschedctl.objects.kueue import ResourceFlavor
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.selectors import Requirement
+from kschedctl.objects.selectors import Requirement, required_node_affinity
 from kschedctl.objects.tolerations import is_tolerated
 
 NO_FIT, NO_CANDIDATES, PREEMPT, RECLAIM, FIT = range(5)
@@ -223,8 +223,7 @@ def check_flavor(spec: PodSpec, flavor: ResourceFlavor) -> FlavorMismatch | None
     labels = flavor.spec.node_labels
     if spec.node_selector and any(labels.get(key, value) != value for key, value in spec.node_selector.items()):
         return FlavorMismatch(flavor.name)
-    affinity = spec.affinity and spec.affinity.node_affinity
-    required = affinity and affinity.required_during_scheduling_ignored_during_execution
+    required = required_node_affinity(spec)
     if not required or not required.node_selector_terms:
         return None
     for term in required.node_selector_terms:

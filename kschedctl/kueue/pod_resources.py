@@ -50,10 +50,8 @@ class PodResources:
         """Unlike the API server, Kueue applies the LimitRange defaults before it copies limits to requests."""
         spec = apply_limit_ranges(spec, limit_ranges)
         return replace(
-            spec,
+            spec.map_containers(_container_with_requests),
             overhead=spec.overhead or self._overheads.get(spec.runtime_class_name or "", {}),
-            containers=tuple(map(_container_with_requests, spec.containers)),
-            init_containers=tuple(map(_container_with_requests, spec.init_containers)),
             resources=spec.resources and _with_requests(spec.resources),
         )
 
@@ -70,7 +68,7 @@ def _problems(spec: PodSpec, pod_total: Amounts, limit_ranges: list[LimitRange])
     """Follow ValidateResources, then ValidateLimitRange."""
     containers = [
         (f"container {c.name}", to_amounts(c.resources.requests), to_amounts(c.resources.limits))
-        for c in (*spec.init_containers, *spec.containers)
+        for c in spec.all_containers
     ]
     pod_level = spec.resources or ResourceRequirements()
     pod = ("the pod", to_amounts(pod_level.requests), to_amounts(pod_level.limits))

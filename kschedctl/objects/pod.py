@@ -1,6 +1,6 @@
 """Pods: the fields of `spec` and `status` that scheduling, preemption or admission read."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Self
 
 from msgspec.structs import replace
@@ -83,6 +83,17 @@ class PodSpec(KubeObject, frozen=True):
         if self.scheduling_group is not None:
             return self.scheduling_group.pod_group_name
         return self.workload_ref.pod_group if self.workload_ref is not None else ""
+
+    def indexed_containers(self) -> Iterator[tuple[str, int, Container]]:
+        """Yield the containers and then the init containers, each with its list's field name and its index."""
+        for field_name, containers in (("containers", self.containers), ("initContainers", self.init_containers)):
+            for index, container in enumerate(containers):
+                yield field_name, index, container
+
+    @property
+    def all_containers(self) -> tuple[Container, ...]:
+        """The init containers, followed by the containers."""
+        return (*self.init_containers, *self.containers)
 
     def map_containers(self, transform: Callable[[Container], Container]) -> Self:
         """Return the spec with `transform` applied to its containers and init containers."""

@@ -14,6 +14,7 @@ from kschedctl.objects.field_errors import invalid_value, unsupported_value
 from kschedctl.objects.go_semantics import parse_int, quote
 from kschedctl.objects.meta import LabelSelector, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.name_validation import label_key_problems, label_value_problems
+from kschedctl.objects.pod import PodSpec
 
 NODE_NAME_FIELD: Final = "metadata.name"
 
@@ -167,6 +168,11 @@ def lenient_node_terms(selector: NodeSelector) -> tuple[NodeTerm, ...]:
     for term in selector.node_selector_terms:
         _parse_into(terms, [], term, "")
     return tuple(terms)
+
+
+def required_node_affinity(spec: PodSpec) -> NodeSelector | None:
+    """Return a pod's required node affinity, if it has one."""
+    return spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
 
 
 def parse_preferred_terms(

@@ -17,7 +17,6 @@ from msgspec.structs import replace
 
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.objects.apps import Deployment
-from kschedctl.objects.containers import Container
 from kschedctl.objects.karpenter import NodeClaim, NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import TopLevel
@@ -151,7 +150,7 @@ class Contradictions:
         yield workload
         yield from (Scope("Namespace", "", namespace), Scope("Binding", "", namespace))
         yield Scope("PriorityClass", namespace, pod.spec.priority_class_name)
-        yield from (Scope("Image", namespace, container.image) for container in _containers(pod))
+        yield from (Scope("Image", namespace, container.image) for container in pod.spec.all_containers)
         for name in pvc_names(pod):
             loaded_pvc = self.records.store.find(PersistentVolumeClaim, name, namespace)
             pvc = loaded_pvc or session.cluster.objects.find(PersistentVolumeClaim, name, namespace)
@@ -213,7 +212,9 @@ class Contradictions:
         if _IMAGE_FAILURE.search(record.reason):
             statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
             names = {status.name for status in statuses if _IMAGE_FAILURE.search(status.waiting_reason)}
-            images = [Scope("Image", pod.namespace, each.image) for each in _containers(pod) if each.name in names]
+            images = [
+                Scope("Image", pod.namespace, each.image) for each in pod.spec.all_containers if each.name in names
+            ]
             scopes = images or scopes
         return [scope for scope in scopes if not self._has_recovered(scope, created)]
 
@@ -236,7 +237,8 @@ class Contradictions:
             case "Node":  # a pod on the host's network starts without the CNI plugin, and so proves nothing
                 return (pod for pod in store.pods_on([name]) if is_ready(pod) and not pod.spec.host_network)
             case "Image":
-                return (pod for pod in store.pods_in(scope.namespace) if is_ready(pod) and name in _images(pod))
+                ready_pods = filter(is_ready, store.pods_in(scope.namespace))
+                return (pod for pod in ready_pods if any(each.image == name for each in pod.spec.all_containers))
             case "StorageClass":
                 pvcs = store.all(PersistentVolumeClaim)
                 return (pvc for pvc in pvcs if pvc.spec.volume_name and claim_class_name(pvc) == name)
@@ -375,11 +377,3 @@ def _has_run(pod: Pod, record: Record) -> bool:
 def _is_declined_scale_up(record: Record) -> bool:
     is_unfamiliar = record.is_warning and record.component in AUTOSCALER_COMPONENTS
     return record.reason in _DECLINED_SCALE_UPS or (is_unfamiliar and may_concern_new_nodes(record.reason))
-
-
-def _containers(pod: Pod) -> Iterator[Container]:
-    yield from (*pod.spec.init_containers, *pod.spec.containers)
-
-
-def _images(pod: Pod) -> list[str]:
-    return [container.image for container in _containers(pod)]

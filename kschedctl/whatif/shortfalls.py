@@ -399,7 +399,7 @@ def _with_injector(shortfall: Shortfall, session: Session, controller: Workload)
     from kschedctl.scheduler.cache.mutation.injected_containers import likely_injectors
 
     template, text = pod_template(controller), shortfall.reason.text
-    own_names = {container.name for container in (*template.spec.init_containers, *template.spec.containers)}
+    own_names = {container.name for container in template.spec.all_containers}
     names = (name for match in _NAMED_CONTAINERS.findall(text) for name in "".join(match).split(","))
     if not own_names or (name := next((name for name in names if name not in own_names), None)) is None:
         return shortfall

@@ -12,7 +12,7 @@ from kschedctl.objects.constraints import Affinity, NodeAffinity, Toleration
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.selectors import lenient_node_terms
+from kschedctl.objects.selectors import lenient_node_terms, required_node_affinity
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.workloads.names import generated_names, template_hash
 from kschedctl.workloads.pod_template import pod_from_template
@@ -69,7 +69,7 @@ def matches_node(spec: PodSpec, node: Node) -> bool:
     labels = node.metadata.labels
     if any(labels.get(key) != value for key, value in (spec.node_selector or {}).items()):
         return False
-    required = spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
+    required = required_node_affinity(spec)
     return required is None or any(t.matches(labels, node.name) for t in lenient_node_terms(required))
 
 
@@ -111,8 +111,7 @@ def pin_to_node(spec: PodSpec, node: str) -> PodSpec:
 
 def pinned_node(pod: Pod | AdmittedPod) -> str:
     """Return the node that a DaemonSet pod is pinned to, or an empty string."""
-    affinity = pod.spec.affinity
-    required_affinity = affinity.node_affinity.required if affinity and affinity.node_affinity else None
+    required_affinity = required_node_affinity(pod.spec)
     terms = required_affinity.node_selector_terms if required_affinity else ()
     pins = [each for term in terms for each in term.match_fields if each.key == _NODE_NAME and each.operator == "In"]
     return pins[0].values[0] if len(pins) == 1 and pins[0].values else pod.spec.node_name

@@ -44,10 +44,8 @@ def _remove_ports_step(context: FixContext, ports: set[HostPort]) -> FixStep:
 
 def _port_locations(context: FixContext, ports: set[HostPort]) -> Iterator[tuple[str, int, int]]:
     """Yield the container list, container index and port index of each host port."""
-    spec = context.spec
-    for containers_field, containers in (("containers", spec.containers), ("initContainers", spec.init_containers)):
-        for container_index, container in enumerate(containers):
-            for port_index, port in enumerate(container.ports):
-                host_port = (port.host_ip or "0.0.0.0", port.protocol or "TCP", port.host_port)
-                if port.host_port and host_port in ports:
-                    yield containers_field, container_index, port_index
+    for containers_field, container_index, container in context.spec.indexed_containers():
+        for port_index, port in enumerate(container.ports):
+            host_port = (port.host_ip or "0.0.0.0", port.protocol or "TCP", port.host_port)
+            if port.host_port and host_port in ports:
+                yield containers_field, container_index, port_index

@@ -17,7 +17,7 @@ from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSe
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.selectors import Requirement, lenient_node_terms
+from kschedctl.objects.selectors import Requirement, lenient_node_terms, required_node_affinity
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.mutation.platform_admission import platform_with_default_label
 from kschedctl.scheduler.plugins.node_affinity import required_node_mask
@@ -93,7 +93,7 @@ def _required_labels(spec: PodSpec) -> Iterator[tuple[str, Sequence[str]]]:
     """Yield the key and values of each label that the nodeSelector or the node affinity requires."""
     for label_key, label_value in (spec.node_selector or {}).items():
         yield label_key, (label_value,)
-    required_affinity = _required_affinity(spec)
+    required_affinity = required_node_affinity(spec)
     for term in required_affinity.node_selector_terms if required_affinity else ():
         for requirement in term.match_expressions:
             if requirement.operator in ("In", "Exists"):
@@ -103,7 +103,7 @@ def _required_labels(spec: PodSpec) -> Iterator[tuple[str, Sequence[str]]]:
 def _pod_spec_fixes(context: FixContext, node: Node) -> Iterator[FixSteps]:
     """Relax or remove the requirements that a node does not meet."""
     selector_steps = tuple(_selector_fixes(context, node))
-    required_affinity = _required_affinity(context.spec)
+    required_affinity = required_node_affinity(context.spec)
     if required_affinity is None or _affinity_matches_node(required_affinity, node):
         if selector_steps:
             yield selector_steps
@@ -233,7 +233,7 @@ def _requirement_accepts_node(requirement: NodeSelectorRequirement, node: Node, 
 def _missing_labels(spec: PodSpec, node: Node) -> dict[str, str]:
     """Return the labels that would make a node match, or none if labels are not enough."""
     missing_labels = {k: v for k, v in (spec.node_selector or {}).items() if node.metadata.labels.get(k) != v}
-    if (required_affinity := _required_affinity(spec)) is None or _affinity_matches_node(required_affinity, node):
+    if (required_affinity := required_node_affinity(spec)) is None or _affinity_matches_node(required_affinity, node):
         return missing_labels
     for term in required_affinity.node_selector_terms:
         if not all(_requirement_accepts_node(field, node, is_field=True) for field in term.match_fields):
@@ -251,10 +251,6 @@ def _missing_labels(spec: PodSpec, node: Node) -> dict[str, str]:
         if unmatched and len(labels) == len(unmatched) and all(labels.values()):
             return missing_labels | labels
     return {}
-
-
-def _required_affinity(spec: PodSpec) -> NodeSelector | None:
-    return spec.affinity.node_affinity.required if spec.affinity and spec.affinity.node_affinity else None
 
 
 def label_node_step(node: Node, node_row: int | None, labels: dict[str, str]) -> FixStep:

@@ -94,10 +94,8 @@ def _representative_pod(daemon_set: DaemonSet, pod: Pod | None) -> Pod:
     template = daemon_set.spec.template.spec
     pod = pod or Pod(metadata=ObjectMeta(name=daemon_set.name, namespace=daemon_set.namespace), spec=template)
     spec = replace(
-        pod.spec,
+        pod.spec.map_containers(_with_default_requests),
         affinity=template.affinity if PodConstraints.from_spec(template).node_terms else pod.spec.affinity,
-        containers=tuple(map(_with_default_requests, pod.spec.containers)),
-        init_containers=tuple(map(_with_default_requests, pod.spec.init_containers)),
     )
     return replace(pod, spec=spec)
 

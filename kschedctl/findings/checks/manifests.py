@@ -160,6 +160,6 @@ def _millibyte_requests(pods: Iterable[PodRecord]) -> dict[tuple[str, str, str, 
     return {
         (pod_record.namespace, container.name, re.sub("[:@][^/:@]*", "", container.image), request): pod_record
         for pod_record in {pod_record.pod_class.index: pod_record for pod_record in pods}.values()
-        for container in (*pod_record.pod.spec.init_containers, *pod_record.pod.spec.containers)
+        for container in pod_record.pod.spec.all_containers
         if re.fullmatch("[1-9][0-9]{0,4}m", request := str(container.resources.requests.get("memory")))
     }

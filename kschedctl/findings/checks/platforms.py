@@ -127,7 +127,7 @@ def serverless_pods(created: CreatedPods) -> Iterator[Finding]:
 
 
 def _fields_in_use(pod: AdmittedPod, manifest: TopLevel | None) -> Iterator[str]:
-    containers = (*pod.spec.init_containers, *pod.spec.containers)
+    containers = pod.spec.all_containers
     if pod.spec.host_network:
         yield "hostNetwork"
     elif any(port.host_port for container in containers for port in container.ports):

@@ -354,7 +354,7 @@ def _ended_by_defaults(contradiction: Contradiction, pod: Pod, session: Session)
     """
     record = contradiction.record
     unset = re.findall(r"\b(requests\.|limits\.|)(\w+) for: ([\w,-]+)", record.message.partition("must specify ")[2])
-    own_names = {container.name for container in (*pod.spec.init_containers, *pod.spec.containers)}
+    own_names = {container.name for container in pod.spec.all_containers}
     injected = sorted({name for *_, names in unset for name in names.split(",")} - own_names)
     if not injected:
         return None

@@ -151,7 +151,7 @@ def _image_locality_notes(decision: Decision) -> Iterator[str]:
         return
     node_images = decision.cluster.nodes.images
     spec = decision.pod.pod.spec
-    image_names = {container.image for container in (*spec.init_containers, *spec.containers) if container.image}
+    image_names = {container.image for container in spec.all_containers if container.image}
     cached_images = sorted(image_name for image_name in image_names if _with_default_tag(image_name) in node_images)
     if cached_images:
         yield (

@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.suspect import REQUIRED
-from kschedctl.objects.containers import Container
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import parse_quantities
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
@@ -74,29 +73,23 @@ def _matching_fields(cause: Cause, pod: Pod | AdmittedPod) -> Iterator[FieldPath
             yield from (("volumes", i) for i, volume in enumerate(spec.volumes) if volume.name in volume_names)
 
 
-def _containers_with_paths(spec: PodSpec) -> Iterator[tuple[FieldPath, Container]]:
-    for field_name, containers in (("containers", spec.containers), ("initContainers", spec.init_containers)):
-        for index, container in enumerate(containers):
-            yield (field_name, index), container
-
-
 def _largest_request_path(spec: PodSpec, resource: str) -> FieldPath:
     """Find the largest request for a resource. A limit stands in for a missing request."""
     if spec.resources is not None and resource in spec.resources.requests:
         return ("resources", "requests", resource)
     amount_by_path = {}
-    for field_path, container in _containers_with_paths(spec):
+    for list_name, position, container in spec.indexed_containers():
         requests, limits = container.resources.requests, container.resources.limits
         field_name, raw_quantities = ("requests", requests) if resource in requests else ("limits", limits)
         if resource in raw_quantities:
-            path = (*field_path, "resources", field_name, resource)
+            path = (list_name, position, "resources", field_name, resource)
             amount_by_path[path] = parse_quantities(raw_quantities)[resource]
     return max(amount_by_path, key=amount_by_path.__getitem__) if amount_by_path else ()
 
 
 def _host_port_paths(spec: PodSpec, port_and_protocol: str) -> Iterator[FieldPath]:
-    for field_path, container in _containers_with_paths(spec):
+    for list_name, position, container in spec.indexed_containers():
         for index, port in enumerate(container.ports):
             host_port = port.host_port or (port.container_port if spec.host_network else 0)
             if f"{host_port}/{port.protocol or 'TCP'}" == port_and_protocol:
-                yield (*field_path, "ports", index, "hostPort" if port.host_port else "containerPort")
+                yield (list_name, position, "ports", index, "hostPort" if port.host_port else "containerPort")

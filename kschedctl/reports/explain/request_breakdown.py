@@ -7,8 +7,6 @@ from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.request_parts import contributing_containers, quantity_text, request_parts, sum_requests
-from kschedctl.objects.containers import Container
-from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO
 from kschedctl.reports.explain.model import NodeReport
@@ -50,16 +48,10 @@ def _defaulting_notes(resource: str, pod: AdmittedPod) -> Iterator[str]:
         return
     original_spec = pod.source.spec
     contributing_names = {container.name for container in contributing_containers(resource, pod.spec)}
-    for container in _all_containers(original_spec):
+    for container in original_spec.all_containers:
         if resource in container.resources.requests or container.name not in contributing_names:
             continue
         if resource in container.resources.limits:
             yield f"{container.name} sets no request, so its limit applies"
-        elif (
-            sum_requests(resource, [each for each in _all_containers(pod.spec) if each.name == container.name]) != ZERO
-        ):
+        elif sum_requests(resource, [each for each in pod.spec.all_containers if each.name == container.name]) != ZERO:
             yield f"{container.name} sets no request, so the LimitRange default applies"
-
-
-def _all_containers(spec: PodSpec) -> tuple[Container, ...]:
-    return (*spec.init_containers, *spec.containers)

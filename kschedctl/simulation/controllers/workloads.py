@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.selectors import required_node_affinity
 from kschedctl.products.platforms import FARGATE_SCHEDULER
 from kschedctl.simulation.api_state import ApiState, AppliedWorkload, ShutdownMode
 from kschedctl.simulation.apply import pods_left_to_roll
@@ -209,8 +210,7 @@ def _max_pods(api_state: ApiState, workload: Workload) -> int | None:
     It has an effect if a gang waits for it, or if PreFilter narrows its nodes, which moves the next search's start.
     """
     pod_spec = pod_template(workload).spec
-    affinity = pod_spec.affinity.node_affinity if pod_spec.affinity else None
-    required_affinity = affinity.required_during_scheduling_ignored_during_execution if affinity else None
+    required_affinity = required_node_affinity(pod_spec)
     selects_by_name = required_affinity is not None and any(
         term.match_fields for term in required_affinity.node_selector_terms
     )

@@ -41,14 +41,12 @@ class PodDraft(Struct):
 
     def replace_container(self, container: Container) -> None:
         """Replace the container or init container of the same name."""
-        containers = tuple(container if old.name == container.name else old for old in self.spec.containers)
-        init_containers = tuple(container if old.name == container.name else old for old in self.spec.init_containers)
-        self.spec = replace(self.spec, containers=containers, init_containers=init_containers)
+        self.spec = self.spec.map_containers(lambda old: container if old.name == container.name else old)
 
 
 def containers_by_name(spec: PodSpec) -> dict[str, Container]:
     """Return the init containers and containers by name."""
-    return {container.name: container for container in (*spec.init_containers, *spec.containers)}
+    return {container.name: container for container in spec.all_containers}
 
 
 def container_requests(container: Container) -> dict[str, RawQuantity]:

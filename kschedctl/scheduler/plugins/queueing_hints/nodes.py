@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.selectors import NodeTerm, lenient_node_terms
+from kschedctl.objects.selectors import NodeTerm, lenient_node_terms, required_node_affinity
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -70,10 +70,8 @@ def matches_required_node_affinity(spec: PodSpec, node: Node) -> bool:
     labels = node.metadata.labels
     if any(labels.get(label_key) != label_value for label_key, label_value in (spec.node_selector or {}).items()):
         return False
-    affinity = spec.affinity.node_affinity if spec.affinity else None
-    if affinity is None or affinity.required is None:
-        return True
-    return _matches_any_term(lenient_node_terms(affinity.required), node)
+    required = required_node_affinity(spec)
+    return required is None or _matches_any_term(lenient_node_terms(required), node)
 
 
 def _matches_any_term(terms: tuple[NodeTerm, ...], node: Node) -> bool:
