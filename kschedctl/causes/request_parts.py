@@ -43,13 +43,10 @@ def _parts_without_overhead(resource: str, spec: PodSpec) -> _RequestParts:
     init_names = {container.name for container in spec.init_containers}
     parts: dict[str, Quantity] = {}
     for container in contributing_containers(resource, spec):
-        part_label = _init_container_label(container) if container.name in init_names else "containers"
+        init_label = "sidecars" if container.is_sidecar else f"init container {container.name}"
+        part_label = init_label if container.name in init_names else "containers"
         parts[part_label] = parts.get(part_label, ZERO) + sum_requests(resource, [container])
     return [(part_label, amount) for part_label, amount in parts.items() if amount != ZERO]
-
-
-def _init_container_label(container: Container) -> str:
-    return "sidecars" if container.is_sidecar else f"init container {container.name}"
 
 
 def contributing_containers(resource: str, spec: PodSpec) -> list[Container]:

@@ -51,7 +51,7 @@ class WhatChanged:
     """Finds suspects in a cluster, a `release` for it, and the `base` revision of that release."""
 
     def __init__(self, session: Session, cluster: Store, release: ManifestSet, base: ManifestSet | None) -> None:
-        self._session, self._cluster, self._release = session, cluster, release
+        self._cluster, self._release = cluster, release
         self._vocabulary = Vocabulary(session, (*release.objects, *names_of(release.skipped_objects)))
         self._witnesses = Witnesses(session, cluster)
         self._manifests = {_key(each): each for each in release.objects}

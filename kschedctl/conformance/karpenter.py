@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Any, Final, Literal
 
 from msgspec import Struct, field
@@ -70,14 +69,12 @@ def replay_karpenter(scenario: KarpenterScenario) -> dict[str, Any]:
     provisioner.run()
     return {
         "nodeClaims": [_golden_node_claim(claim) for claim in provisioner.new_claims],
-        "existing": {host.state.name: _pod_names(host.pods) for host in provisioner.existing_nodes if host.pods},
+        "existing": {
+            host.state.name: [pod.full_name for pod in host.pods] for host in provisioner.existing_nodes if host.pods
+        },
         "errors": {pod: {"reasons": sorted(set(map(str, steps)))} for pod, steps in provisioner.errors.items()},
         "ignored": provisioner.batch.ignored,
     }
-
-
-def _pod_names(pods: Iterable[Pod]) -> list[str]:
-    return [pod.full_name for pod in pods]
 
 
 def _is_usable(pool: NodePool) -> bool:
@@ -92,7 +89,7 @@ def _golden_node_claim(claim: PlannedClaim) -> dict[str, Any]:
     requests = sum_amounts([claim.requested, claim.template.min_overhead(claim.options)])
     return {
         "nodePool": claim.template.pool.name,
-        "pods": _pod_names(claim.pods),
+        "pods": [pod.full_name for pod in claim.pods],
         "requirements": {
             key: _golden_requirement(values)
             for key, values in sorted(claim.labels.requirements.items())

@@ -99,7 +99,8 @@ def _format_bytes(amount: int, extra_precision: int) -> str:
     if not unit_index:
         unit = "" if not amount else " byte" if abs(amount) == 1 else " bytes"
         return f"{amount}{unit}"
-    return f"{_sign(amount)}{f'{abs(amount) / 1024**unit_index:.1f}'.removesuffix('.0')}{_BINARY_SUFFIXES[unit_index]}"
+    sign = "-" if amount < 0 else ""
+    return f"{sign}{f'{abs(amount) / 1024**unit_index:.1f}'.removesuffix('.0')}{_BINARY_SUFFIXES[unit_index]}"
 
 
 def _default_unit_index(byte_count: int) -> int:
@@ -108,7 +109,3 @@ def _default_unit_index(byte_count: int) -> int:
     while unit_index < len(_BINARY_SUFFIXES) - 1 and round(byte_count / 1024**unit_index, 1) >= 1024:
         unit_index += 1
     return unit_index
-
-
-def _sign(amount: int) -> str:
-    return "-" if amount < 0 else ""

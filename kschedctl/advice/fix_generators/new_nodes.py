@@ -111,7 +111,8 @@ def _add_nodes_step(
         edits.append(ObjectCreation(_new_node_objects(context, template, source_node, node_count)))
         changed_labels = {key: value for key, value in labels.items() if source_node.metadata.labels.get(key) != value}
         additions.append(AddNode(node_count, source_node.name, labels=changed_labels, first=True))
-        location = labels.get(ZONE) if ZONE in changed_labels or not changed_labels else _labels_text(changed_labels)
+        labels_text = " and ".join(f"{label_key}={label_value}" for label_key, label_value in changed_labels.items())
+        location = labels.get(ZONE) if ZONE in changed_labels or not changed_labels else labels_text
         if location:
             locations.append(location if node_count == new_node_count else f"{location} ({node_count})")
     fix_text = add_nodes_text(templates[0][1], new_node_count)
@@ -241,10 +242,6 @@ def _with_topology(node: Node, topology: Mapping[str, str]) -> Node:
         for key, value in old_labels.items()
     }
     return replace(node, metadata=replace(node.metadata, labels=labels | dict(topology)))
-
-
-def _labels_text(labels: Mapping[str, str]) -> str:
-    return " and ".join(f"{label_key}={label_value}" for label_key, label_value in labels.items())
 
 
 def _new_node_objects(

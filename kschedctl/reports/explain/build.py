@@ -141,9 +141,6 @@ def explanation_and_symptom(
         event=scheduler_event(decision),
         blocked_by=blocked_by(decision_reason(decision)),
         preemption=preemption_report(decision),
-        suggestions=[],
-        searched=None,
-        stories=[],
     )
     return explanation, symptom
 
@@ -186,8 +183,6 @@ def _explanation_without_nodes(outcome: Outcome, header: ReportHeader, pod: PodS
         pod=pod,
         outcome=outcome.value,
         message="",
-        fault=None,
-        group=None,
         problems=[],
         selected_node=None,
         ties=None,
@@ -199,15 +194,9 @@ def _explanation_without_nodes(outcome: Outcome, header: ReportHeader, pod: PodS
         background=[],
         requests=[],
         closest=None,
-        holders=[],
-        room=[],
-        surprises=[],
         advice=None,
         event=None,
         preemption=None,
-        suggestions=[],
-        searched=None,
-        stories=[],
     )
 
 

@@ -24,7 +24,7 @@ from kschedctl.reports.document import (
     TextLines,
 )
 from kschedctl.reports.explain import sentences
-from kschedctl.reports.explain.model import Explanation, Failure, Holder, NodeReport, PreemptionCandidate
+from kschedctl.reports.explain.model import Explanation, Holder, NodeReport, PreemptionCandidate
 from kschedctl.reports.explain.node_details import node_detail_blocks
 from kschedctl.reports.explain.not_started import not_started_document
 from kschedctl.reports.explain.notes import event_notes, notes, pod_steps
@@ -217,7 +217,8 @@ def _failures_table(report: Explanation) -> Table:
     rows = []
     for node in sorted(rejected_nodes, key=lambda node: natural_key(node.name)):
         for failure in node.all_failures:
-            rows += [Row([node.name, failure.plugin, failure_text]) for failure_text in _failure_texts(failure)]
+            failure_texts = [detail.text for detail in failure.details] or failure.reasons
+            rows += [Row([node.name, failure.plugin, failure_text]) for failure_text in failure_texts]
         if not node.all_failures:
             rows.append(Row([node.name, "", "not evaluated"]))
     columns = [
@@ -226,10 +227,6 @@ def _failures_table(report: Explanation) -> Table:
         Column("reason"),
     ]
     return Table(columns, rows, row_noun="line", limits=UNLIMITED)
-
-
-def _failure_texts(failure: Failure) -> list[str]:
-    return [detail.text for detail in failure.details] or failure.reasons
 
 
 def _background_section(background: BackgroundReport) -> Section:

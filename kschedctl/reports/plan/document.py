@@ -55,8 +55,9 @@ def names(reports: Iterable[NodePlan]) -> Iterator[str]:
 
 def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
+    preempted_text = f", {plural(len(report.evictions), 'running pod')} preempted" if report.evictions else ""
     report_document = ReportDocument(
-        Headline(Tone.YES if report.possible else Tone.NO, _verdict_text(report) + _preempted_text(report)),
+        Headline(Tone.YES if report.possible else Tone.NO, _verdict_text(report) + preempted_text),
         lead_lines=list(_lead_lines(report)),
         header_line=header_line(report, context.now),
         nodes=report.rooms,
@@ -106,10 +107,6 @@ def _verdict_text(report: NodePlan) -> str:
             f"Scheduling {pod_count_text} takes {added_text}, over the limit of {format_price(report.max_cost or 0)}"
         )
     return f"Add {added_text} to schedule {pod_count_text}"
-
-
-def _preempted_text(report: NodePlan) -> str:
-    return f", {plural(len(report.evictions), 'running pod')} preempted" if report.evictions else ""
 
 
 def _added_nodes_text(report: NodePlan) -> str:

@@ -11,7 +11,7 @@ from kschedctl.reports.explain.events import scheduler_event
 from kschedctl.reports.explain.pod_group_report import group_report
 from kschedctl.reports.model import PodSummary
 from kschedctl.reports.preempt.candidates import candidate_nodes
-from kschedctl.reports.preempt.model import Aftermath, EvictedPod, OutcomeName, Preemption
+from kschedctl.reports.preempt.model import Aftermath, EvictedPod, Preemption
 from kschedctl.reports.preempt.non_candidates import group_non_candidates
 from kschedctl.reports.preempt.victims import PodAgeAndOwnerLookup, cascade_victim_report, victim_report
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
@@ -32,7 +32,7 @@ def build_preemption_report(
         scheduler=header.scheduler,
         cluster=header.cluster,
         pod=pod,
-        outcome=_outcome_name(decision),
+        outcome="Preempts" if _nominated_node(decision) is not None else decision.outcome.value,
         eligible=decision.preemption is not None and decision.preemption.eligible,
         message=_status_message(decision),
         problems=[],
@@ -70,12 +70,7 @@ def invalid_pod_report(admission_rejection: AdmissionRejection, header: ReportHe
         no_candidates=[],
         aftermath=None,
         event=None,
-        group=None,
     )
-
-
-def _outcome_name(decision: Decision) -> OutcomeName:
-    return "Preempts" if _nominated_node(decision) is not None else decision.outcome.value
 
 
 def _status_message(decision: Decision) -> str:

@@ -72,15 +72,13 @@ def _reason_text(accumulator: _ReasonAccumulator) -> str:
         case NonCandidateReason.NO_VICTIMS:
             return "No lower-priority pods"
         case NonCandidateReason.NOT_HELPFUL:
-            return _shortage_text(accumulator) if accumulator.shortages else _missing_text(accumulator)
+            if accumulator.shortages:
+                return shortage_text(accumulator.subject, accumulator.shortages, len(accumulator.nodes))
+            return _missing_text(accumulator)
         case NonCandidateReason.STILL_UNFIT:
             return f"{_missing_text(accumulator)} even after evicting {_lower_priority_pods_text(accumulator)}"
         case NonCandidateReason.UNFIT_BY_EVICTION:
             return f"{_missing_text(accumulator)} after evicting {_lower_priority_pods_text(accumulator)}"
-
-
-def _shortage_text(accumulator: _ReasonAccumulator) -> str:
-    return shortage_text(accumulator.subject, accumulator.shortages, len(accumulator.nodes))
 
 
 def _missing_text(accumulator: _ReasonAccumulator) -> str:

@@ -158,19 +158,15 @@ def outcome_phrase(victims: Sequence[Displaced]) -> str:
                 f"the nomination and may put {word} back on {first_victim.evicted_from} first"
             )
         case "Pending":
-            return f"{_conjugate(victims, 'stay')} pending: {first_victim.message}"
+            return f"stay{_verb_suffix(len(victims))} pending: {first_victim.message}"
         case "Gone":
             return f"{'is' if is_single else 'are'} deleted permanently (no controller)"
         case "Leaving":
             return f"{'was' if is_single else 'were'} already terminating"
         case "Static":
-            return f"{_conjugate(victims, 'keep')} running (static pod)"
+            return f"keep{_verb_suffix(len(victims))} running (static pod)"
         case _:
             return f"{_is_or_are(len(victims))} not simulated further"
-
-
-def _conjugate(victims: Sequence[Displaced], verb: str) -> str:
-    return f"{verb}s" if len(victims) == 1 else verb
 
 
 def candidate_verdict(node: CandidateNode, report: Preemption) -> str:

@@ -192,9 +192,7 @@ class RecreateRollout(WorkloadRollout):
         if old_pods := self._old_pods():
             self._delete_pods(old_pods)
             return True
-        if self._stuck_pods:
-            return False
-        if self._is_scaled:
+        if self._stuck_pods or self._is_scaled:
             return False
         # The new ReplicaSet keeps the pods that it got before the strategy changed.
         self._is_scaled, updated_pods, size = True, self._updated_pods(), len(self._pods_to_create)

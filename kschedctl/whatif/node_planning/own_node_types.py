@@ -15,7 +15,8 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS, ZONE
 from kschedctl.products.accelerators import names_accelerator
-from kschedctl.products.platforms import EKS_COMPUTE_TYPE, FARGATE, is_fault_domain
+from kschedctl.products.platforms import is_fault_domain
+from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.simulation.nodes import lasting_taints
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES, is_tainted_control_plane
 from kschedctl.whatif.node_planning.shared_faults import shared_faults
@@ -34,7 +35,7 @@ def own_node_types(nodes: Sequence[Node], pods: Iterable[Pod], *, may_waste_devi
     from kschedctl.whatif.node_planning.node_type_catalog import NodeType, NodeTypeCatalog  # slow, and rarely needed
 
     pod_specs = msgspec.json.encode([pod.spec for pod in pods]).decode()
-    workers = [node for node in nodes if _can_be_copied(node)]
+    workers = [node for node in nodes if not is_tainted_control_plane(node) and not is_fargate_node(node)]
     workers = [node for node in workers if CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels)] or workers
     faults = shared_faults(nodes)
     workers = [node for node in workers if node.name not in faults]
@@ -71,10 +72,6 @@ def selectable_zones(nodes: Iterable[Node]) -> set[str]:
 
 def _type_name(node: Node) -> str:
     return pool_or_instance_type(node) or f"like-{node.name}"
-
-
-def _can_be_copied(node: Node) -> bool:
-    return not is_tainted_control_plane(node) and node.metadata.labels.get(EKS_COMPUTE_TYPE) != FARGATE
 
 
 def _has_accelerator(node: Node) -> bool:

@@ -157,19 +157,15 @@ def _validate_default_constraint(constraint: TopologySpreadConstraint, path: str
     if topology_key:
         problems += validate_label_name(f"{path}.topologyKey", topology_key)
     else:
-        problems.append(_empty_field_error(f"{path}.topologyKey"))
+        problems.append(required(f"{path}.topologyKey", "can not be empty"))
     if not when_unsatisfiable:
-        problems.append(_empty_field_error(f"{path}.whenUnsatisfiable"))
+        problems.append(required(f"{path}.whenUnsatisfiable", "can not be empty"))
     elif when_unsatisfiable not in _WHEN_UNSATISFIABLE_VALUES:
         problems.append(unsupported(f"{path}.whenUnsatisfiable", when_unsatisfiable, _WHEN_UNSATISFIABLE_VALUES))
     if constraint.label_selector is not None:
         error_detail = "constraint must not define a selector, as they deduced for each pod"
         problems.append(forbidden(f"{path}.labelSelector", error_detail))
     return problems
-
-
-def _empty_field_error(path: str) -> str:
-    return required(path, "can not be empty")
 
 
 def _validate_volume_binding_args(args: VolumeBindingArgs, path: str, feature_gates: FeatureGates) -> list[str]:

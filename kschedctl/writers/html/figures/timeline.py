@@ -25,9 +25,7 @@ def render_timeline(chart: TimelineChart) -> Markup:
     duration = max(chart.seconds, *span_end_times, 0.0) or 1.0
     colors = _state_colors([tone for _, tone in chart.states])
     used_states = {span.state for lane in chart.lanes for span in lane.spans}
-    lane_rows = [
-        _render_lane(lane, chart, colors, duration, is_first=index == 0) for index, lane in enumerate(chart.lanes)
-    ]
+    lane_rows = [_render_lane(lane, colors, duration, is_first=index == 0) for index, lane in enumerate(chart.lanes)]
     time_axis = element("div", element("span"), x_axis(ticks(0, duration), "seconds"))
     legend = [(label, colors[index], "") for index, (label, _) in enumerate(chart.states) if index in used_states]
     notes = [element("p", chart.note, class_="dim")] if chart.note else []
@@ -48,9 +46,7 @@ def _state_colors(tones: Sequence[Tone]) -> list[int]:
     return [next(unused_colors[tone], 10) for tone in tones]
 
 
-def _render_lane(
-    lane: TimeLane, chart: TimelineChart, colors: Sequence[int], duration: float, *, is_first: bool
-) -> Markup:
+def _render_lane(lane: TimeLane, colors: Sequence[int], duration: float, *, is_first: bool) -> Markup:
     lane_rects = [element("rect", class_="track", width=_WIDTH, height=10)]
     for span in lane.spans:
         start, end = (_WIDTH * seconds / duration for seconds in (span.start, span.end))
