@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import re
 import sys
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 from msgspec import Struct
 
 from kschedctl.errors import UsageError
 from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS
+from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.writers.report_kinds import REPORT_KINDS
 
 from .base_command import HELP_SETTINGS
@@ -27,9 +28,6 @@ from .options import (
     output_formats,
 )
 from .save_fix import SaveFix, check_fix_path, save_first_fix
-
-if TYPE_CHECKING:
-    from kschedctl.whatif.changes.changes import AddNode
 
 WRITERS = REPORT_KINDS["Capacity"].writers
 
@@ -69,7 +67,6 @@ class TargetOptions(Struct, frozen=True):
         """Parse `--shape` into node types, each with its label for the report."""
         from kschedctl.whatif.changes.change_context import ChangeContext
         from kschedctl.whatif.changes.change_text import parse_change
-        from kschedctl.whatif.changes.changes import AddNode
 
         return [
             (f"like {change.like or (change.template.name if change.template else '')}", change)

@@ -7,16 +7,13 @@ import sys
 from collections.abc import Callable
 from datetime import UTC, datetime
 from threading import Event
-from typing import TYPE_CHECKING
 
 from kschedctl.errors import UsageError
+from kschedctl.reports.check.model import Check
 from kschedctl.writers.prometheus import Gauge, Gauges, client, report_gauges
 
 from .errors import ExitCode, run_guarded
 from .messages import print_stderr
-
-if TYPE_CHECKING:
-    from kschedctl.reports.check.model import Check
 
 
 def parse_address(text: str) -> tuple[str, int]:

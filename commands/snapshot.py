@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from collections import Counter
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -314,8 +315,6 @@ def write_output(snapshot: Snapshot, target: ConversionTarget, output: str) -> N
 
 def summary_lines(snapshot: Snapshot, output: str) -> list[str]:
     """Return lines that summarize what was read and what is missing."""
-    from collections import Counter
-
     from kschedctl.objects.node import Node
     from kschedctl.objects.pod import Pod
 

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.causes.base import named
 from kschedctl.errors import UsageError
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
@@ -266,7 +267,6 @@ def _merged_by_fix(report: Check, found: Sequence[Sequence[ReportedFix]]) -> Che
 
 def _verified_together(found: Sequence[ReportedFix], cluster: Cluster, question: CheckQuestion) -> FixReport:
     """Ask the whole question again with the first fix of each group that fails it."""
-    from kschedctl.advice.best_effort import candidate_errors
     from kschedctl.operations.apply_changes import with_changes_applied
 
     found = list({repr(each.fix.changes): each for each in found}.values())

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.diagnose import diagnose
-from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.facts import PodFacts, index_workloads
 from kschedctl.causes.pools import with_pool_reasons
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.storage import StorageClass
@@ -48,7 +48,6 @@ def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, s
     from kschedctl.advice.change_commands import Definitions
     from kschedctl.advice.patch_target import patch_target_for_pod
     from kschedctl.advice.screen import pod_screen
-    from kschedctl.causes.facts import index_workloads
     from kschedctl.reports.suggest.build import suggestion_reports
 
     searches, definitions = iter(range(_MAX_SEARCHES)), Definitions(ManifestSet(), Store(cluster.objects))

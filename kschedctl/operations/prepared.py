@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import Any, BinaryIO
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import NodeAutoscaling, SettledCluster, Subject
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
@@ -17,15 +18,12 @@ from kschedctl.operations.options import SimulationOptions
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.scale_up.build import with_scale_up
+from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.change_text import describe_change
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
-
-if TYPE_CHECKING:
-    from kschedctl.findings.required_kinds import Effects
-    from kschedctl.scheduler.cycle.options import SchedulingOptions
 
 
 class PreparedSimulation(Struct, frozen=True, dict=True):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 from msgspec.structs import replace
 
@@ -19,11 +19,8 @@ from kschedctl.reports.model import (
     StageName,
     failure,
 )
-from kschedctl.simulation.stages import BlockCode
+from kschedctl.simulation.stages import BlockCode, BlockReason
 from kschedctl.workloads import WorkloadKey
-
-if TYPE_CHECKING:
-    from kschedctl.simulation.stages import BlockReason
 
 
 class BlockedBy(ReportObject, frozen=True, kw_only=True):

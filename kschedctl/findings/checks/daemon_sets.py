@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
@@ -14,13 +14,11 @@ from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import TRANSIENT_TAINTS
 from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
+from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.utilization import is_tainted_control_plane
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.daemon_set import daemon_pod_spec, matches_node, should_continue_running, should_run_on
-
-if TYPE_CHECKING:
-    from kschedctl.simulation.session import Session
 
 DAEMONSET_SKIPS_NODES = register(
     "daemonset-skips-nodes",

@@ -3,24 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, SettledCluster
+from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.changes import FailDomain
 from kschedctl.whatif.changes.utilization import ZONE_KEYS, is_tainted_control_plane
+from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import HASH_LABEL
-
-if TYPE_CHECKING:
-    from kschedctl.objects.node import Node
-    from kschedctl.objects.pod import Pod
-    from kschedctl.workloads import WorkloadKey
 
 ALL_REPLICAS_LOST = register(
     "all-replicas-lost",

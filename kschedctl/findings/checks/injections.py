@@ -22,6 +22,7 @@ from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.products.sidecar_injectors import INJECTED_CONTAINERS
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.mutation.pod_draft import containers_by_name
+from kschedctl.simulation.store import Store
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.replica_sets import template_changed
 
@@ -69,8 +70,6 @@ def _injections(cluster: ClusterInput) -> list[Injection]:
 
 def _has_uninjected_pods(created: CreatedPods, workload: WorkloadKey) -> bool:
     """Return whether the webhook has already let pods of this template pass, whatever their images."""
-    from kschedctl.simulation.store import Store
-
     loaded = created.session.autoscaling.loaded
     store = loaded.cached(Store, lambda: Store(loaded.objects))
     for manifest in created.manifests:

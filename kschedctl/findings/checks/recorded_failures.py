@@ -29,6 +29,7 @@ from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.stages import Stage
+from kschedctl.sources.evidence import bounded
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.daemon_set import should_run_on
 from kschedctl.workloads.replica_sets import template_changed
@@ -303,8 +304,6 @@ def _binding_findings(
     manifests: Sequence[TopLevel],
 ) -> Iterator[Finding]:
     """Report a webhook that fails bindings once, unless the change takes it out of their way."""
-    from kschedctl.sources.evidence import bounded
-
     record = failures[0][0].record
     is_unreachable = "failed calling webhook" in record.message
     old_webhook, (owner, webhook) = find_webhook(before, name)[1], find_webhook(after, name)
@@ -378,8 +377,6 @@ def _is_about_old_template(contradiction: Contradiction, cluster: ClusterInput) 
 
 
 def _finding(check: CheckResult, contradiction: Contradiction, weight: Weight | None = None) -> Finding:
-    from kschedctl.sources.evidence import bounded
-
     record, scope = contradiction.record, contradiction.scope
     clause = {
         "Pool": f"pool {scope.name} may get no new node",

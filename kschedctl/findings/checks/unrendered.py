@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import PurePosixPath
 from string import Formatter
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
@@ -18,10 +18,8 @@ from kschedctl.simulation.stages import Stage
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.sources.untyped_data import mapping_at
+from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WorkloadKey
-
-if TYPE_CHECKING:
-    from kschedctl.whatif.manifests import ManifestSet
 
 NOT_RENDERED = register(
     "not-rendered",
