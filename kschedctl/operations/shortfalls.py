@@ -153,6 +153,7 @@ class StuckWorkloads:
         self._records: Records = cluster.records
         self._fixes_by_rivals: dict[tuple[WorkloadKey, ...], list[ReportedFix]] = {}
         self._fixes_by_workload: dict[WorkloadKey, list[ReportedFix]] = {}
+        self._counts_by_workload: dict[WorkloadKey, tuple[int, int | None]] = {}
 
     @cached_property
     def pending(self) -> list[PodEvaluationRequest]:
@@ -281,10 +282,6 @@ class StuckWorkloads:
         report = self._report(shortfalls)
         fixes = [each.fix for each in self._fixes_by_workload.get(workload, ()) if report.remedies]
         return replace(shortfall_explanation(report, header, pod), records=records, fixes=fixes)
-
-    @cached_property
-    def _counts_by_workload(self) -> dict[WorkloadKey, tuple[int, int | None]]:
-        return {}
 
     def pod_counts(self, key: WorkloadKey) -> tuple[int, int | None]:
         """Return a workload's ready pods, and its desired ones if they are known."""

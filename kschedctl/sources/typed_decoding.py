@@ -79,6 +79,8 @@ class _TypeChecker:
 
     def value(self, raw_value: Any, type_: inspect.Type, field_path: FieldPath) -> Any:
         match type_:
+            case inspect.StructType() | inspect.DictType() if not isinstance(raw_value, Mapping):
+                return self._record_mismatch(field_path, f"expected a mapping, got {describe(raw_value)}")
             case inspect.StructType():
                 return self._check_struct(raw_value, type_, field_path)
             case inspect.DictType():
@@ -93,8 +95,6 @@ class _TypeChecker:
                 return raw_value
 
     def _check_struct(self, raw_value: Any, type_: inspect.StructType, field_path: FieldPath) -> Any:
-        if not isinstance(raw_value, Mapping):
-            return self._record_mismatch(field_path, f"expected a mapping, got {describe(raw_value)}")
         return {
             field.encode_name: self.value(raw_value[field.encode_name], field.type, (*field_path, field.encode_name))
             for field in type_.fields
@@ -102,8 +102,6 @@ class _TypeChecker:
         }
 
     def _check_dict(self, raw_value: Any, type_: inspect.DictType, field_path: FieldPath) -> Any:
-        if not isinstance(raw_value, Mapping):
-            return self._record_mismatch(field_path, f"expected a mapping, got {describe(raw_value)}")
         return {
             key: self._check_element(element, type_.value_type, (*field_path, key))
             for key, element in raw_value.items()

@@ -46,7 +46,8 @@ class _YamlLines:
         if isinstance(yaml_event, MappingStartEvent):
             self._read_mapping_entries(node_line_map)
         elif isinstance(yaml_event, SequenceStartEvent):
-            self._read_sequence_items(node_line_map)
+            while not isinstance(item_event := next(self._stream), SequenceEndEvent):
+                node_line_map.put(None, self.node(item_event, None))
         return node_line_map
 
     def _read_mapping_entries(self, node_line_map: LineMap) -> None:
@@ -60,10 +61,6 @@ class _YamlLines:
                 _merge(node_line_map, value_line_map)
             else:
                 node_line_map.put(event_key(yaml_event), value_line_map)
-
-    def _read_sequence_items(self, node_line_map: LineMap) -> None:
-        while not isinstance(yaml_event := next(self._stream), SequenceEndEvent):
-            node_line_map.put(None, self.node(yaml_event, None))
 
     def _event_line(self, yaml_event: Any) -> int:
         return self._first_line + int(yaml_event.start_mark.line)

@@ -19,7 +19,6 @@ from kschedctl.scheduler.framework.plugin_spec import Reads
 from kschedctl.scheduler.framework.runtime import PreFilterPhase
 from kschedctl.scheduler.framework.scoring import MAX_NODE_SCORE
 from kschedctl.scheduler.framework.status import Status
-from kschedctl.scheduler.framework.verdicts import Verdicts
 from kschedctl.simulation.session import Session
 from kschedctl.testing.sample_cluster import CANDIDATES, SAMPLE, Data, add_pending_pod, session_with_plugins
 
@@ -100,7 +99,6 @@ class _ContractCheck:
     """The contract checks for one candidate pod."""
 
     def __init__(self, plugin: type[AnyPlugin], session: Session, candidate: Data) -> None:
-        self._points = plugin.spec.points
         self._spec = plugin.spec
         self._session = session
         self._cluster: ClusterState = session.cluster
@@ -110,15 +108,15 @@ class _ContractCheck:
 
     def problems(self) -> Iterator[str]:
         before = self._cluster.journal.revision
-        if P.PRE_ENQUEUE in self._points:
+        if P.PRE_ENQUEUE in self._spec.points:
             yield from self._check_repeatable(
                 "pre_enqueue", lambda: self._plugin.pre_enqueue(self._pod, self._cluster)
             )
-        if P.QUEUE_SORT in self._points:
+        if P.QUEUE_SORT in self._spec.points:
             yield from self._check_queue_order()
-        if P.FILTER in self._points:
+        if P.FILTER in self._spec.points:
             yield from self._check_filter()
-        if P.SCORE in self._points:
+        if P.SCORE in self._spec.points:
             yield from self._check_score()
         if self._cluster.journal.revision != before:
             yield "evaluating the pod changes the cluster"
@@ -146,7 +144,9 @@ class _ContractCheck:
         if self._plugin.name in phase.skipped:
             return [()] * len(rows)
         state = self._framework.filter_state(self._plugin, self._pod, phase, self._cluster)
-        return _verdicts_by_row(self._plugin.filter(state, rows), len(rows))
+        verdicts = self._plugin.filter(state, rows)
+        codes = [0] * len(rows) if verdicts.codes is None else verdicts.codes.tolist()
+        return [(str(code), *verdicts.reasons_of(row)) if code else () for row, code in enumerate(codes)]
 
     def _check_filter(self) -> Iterator[str]:
         phase, cluster = self._run_pre_filter(), self._cluster
@@ -263,10 +263,3 @@ class _ContractCheck:
 
 def _as_list(scores: object) -> object:
     return scores.tolist() if isinstance(scores, np.ndarray) else scores
-
-
-def _verdicts_by_row(verdicts: Verdicts, rows: int) -> list[tuple[str, ...]]:
-    if verdicts.codes is None:
-        return [()] * rows
-    codes = verdicts.codes.tolist()
-    return [(str(code), *verdicts.reasons_of(row)) if code else () for row, code in enumerate(codes)]

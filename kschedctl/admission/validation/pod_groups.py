@@ -10,7 +10,7 @@ from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.rejection import FieldProblem
 from kschedctl.admission.validation.field import Field, Problems, validate_enum, validate_required
 from kschedctl.admission.validation.labels import label_key_errors
-from kschedctl.admission.validation.syntax import validate_dns_subdomain
+from kschedctl.admission.validation.syntax import validate_dns_label, validate_dns_subdomain
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.name_validation import dns_label_problems, dns_subdomain_problems
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
@@ -127,12 +127,9 @@ def _validate_embedded_groups(groups: Field) -> Problems:
         return
     seen_names: set[str] = set()
     for group in groups.items:
-        name, policy = group["name"], group["policy"]
-        yield from name.invalid_each(dns_label_problems(name.text))
-        if name.text in seen_names:
-            yield name.duplicate()
-        seen_names.add(name.text)
-        yield from _validate_gang_policy(policy)
+        yield from validate_dns_label(group["name"])
+        yield from _duplicate_name_errors([group], seen_names)
+        yield from _validate_gang_policy(group["policy"])
 
 
 def _validate_gang_policy(policy: Field) -> Problems:

@@ -11,6 +11,7 @@ from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, SettledCluster, SinglePod
 from kschedctl.objects.apps import Job
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.state import ClusterState
@@ -91,10 +92,7 @@ def _count_pods_by_job(pods: Iterable[Pod | AdmittedPod]) -> _JobCounts:
 
 def _worst_losses(pods_per_domain: Iterable[Iterable[AdmittedPod]], simultaneous_failures: int) -> _JobCounts:
     """Return the most pods that each Job loses if that many nodes or zones fail at once."""
-    losses_by_job: dict[tuple[str, str], list[int]] = {}
-    for pods in pods_per_domain:
-        for job, lost_pod_count in _count_pods_by_job(pods).items():
-            losses_by_job.setdefault(job, []).append(lost_pod_count)
+    losses_by_job = group_pairs(loss for pods in pods_per_domain for loss in _count_pods_by_job(pods).items())
     return Counter(
         {job: sum(sorted(losses, reverse=True)[:simultaneous_failures]) for job, losses in losses_by_job.items()}
     )

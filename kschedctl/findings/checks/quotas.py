@@ -19,6 +19,7 @@ from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SinglePod
 from kschedctl.objects.core import ResourceQuota
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.stages import Stage
@@ -55,10 +56,8 @@ def limit_range_of_pod(single_pod: SinglePod) -> Iterator[Finding]:
 
 def exceeded_quotas(pods: Iterable[PodRecord], cluster: ClusterState) -> Iterator[Finding]:
     """Yield a finding for each quota that would reject those `pods` that do not exist yet."""
-    new_pods_by_namespace: dict[str, list[PodRecord]] = {}
-    for pod_record in pods:
-        if not pod_record.pod.metadata.creation_timestamp:
-            new_pods_by_namespace.setdefault(pod_record.namespace, []).append(pod_record)
+    new_records = (record for record in pods if not record.pod.metadata.creation_timestamp)
+    new_pods_by_namespace = group_pairs((record.namespace, record) for record in new_records)
     for (namespace, _), quota in cluster.objects.all(ResourceQuota).items():
         new_pods = new_pods_by_namespace.get(namespace)
         if new_pods and (finding := _rejection(quota, new_pods, cluster)):

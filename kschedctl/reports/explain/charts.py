@@ -119,7 +119,8 @@ def _node_groups(report: Explanation) -> Iterator[NodeGroup]:
     other_feasible_nodes = [node for node in feasible_nodes if node.name != report.selected_node]
     for label, nodes in (("selected", selected_nodes), ("feasible", other_feasible_nodes)):
         if nodes:
-            yield NodeGroup(label, True, [(node.name, _score_text(node)) for node in nodes])
+            scores = [(node.name, "" if node.total is None else f"score {node.total}") for node in nodes]
+            yield NodeGroup(label, True, scores)
     for node in feasible_nodes:
         del ungrouped_nodes[node.name]
     for reason in sorted(report.reasons, key=lambda reason: reason.plugin == NodeResourcesFit.spec.name):
@@ -131,10 +132,6 @@ def _node_groups(report: Explanation) -> Iterator[NodeGroup]:
             yield NodeGroup(label, False, [(node.name, _failures_text(node)) for node in nodes])
     if ungrouped_nodes:
         yield NodeGroup("not evaluated", False, [(node_name, "") for node_name in ungrouped_nodes], is_neutral=True)
-
-
-def _score_text(node: NodeReport) -> str:
-    return f"score {node.total}" if node.total is not None else ""
 
 
 def _failures_text(node: NodeReport) -> str:

@@ -78,10 +78,12 @@ def _blocks(report: Gate) -> Iterator[Block]:
         blocks += _facts(visible_rows, shown_rows, 3 * _MAX_VISIBLE)
         if (impact := scenario.impact) is not None and impact not in shown_impacts:
             shown_impacts.append(impact)
-            blocks += [workload_table(impact.workloads, _limit(_MAX_VISIBLE))] if impact.workloads else []
-            blocks += [pool_table(scenario, _limit(_MAX_VISIBLE))] if impact.pools else []
+            blocks += (
+                [workload_table(impact.workloads, {OutputMedium.MARKDOWN: _MAX_VISIBLE})] if impact.workloads else []
+            )
+            blocks += [pool_table(scenario, {OutputMedium.MARKDOWN: _MAX_VISIBLE})] if impact.pools else []
             if other_workloads := impact.workloads[_MAX_VISIBLE:]:
-                table = workload_table(other_workloads, _limit(_MAX_FOLDED))
+                table = workload_table(other_workloads, {OutputMedium.MARKDOWN: _MAX_FOLDED})
                 blocks.append(Section(plural(len(other_workloads), "more workload"), [table], is_folded=True))
         blocks += _facts(sentences.scope_rows(scenario), shown_rows, _MAX_VISIBLE)
         if other_causes := all_causes[_MAX_VISIBLE:]:
@@ -96,10 +98,6 @@ def _blocks(report: Gate) -> Iterator[Block]:
             f", and {plural(excused_count, 'finding')} that the base revision already has" if excused_count else ""
         )
         yield Section(f"Details{suffix}", details, is_folded=True)
-
-
-def _limit(row_count: int) -> dict[OutputMedium, int]:
-    return {OutputMedium.MARKDOWN: row_count}
 
 
 def _titled(title: str, blocks: list[Block]) -> list[Block]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.charts import Chart, StackedBars
 from kschedctl.reports.free_capacity.eligible_nodes import eligible_for_any_pod
@@ -30,10 +31,8 @@ def build_charts(report: Simulation) -> list[Chart]:
         charts += timeline_charts(report.timeline, report.seconds)
     allocatable = {load.resource: load.after.allocatable for load in report.load if load.after is not None}
     charts += allocation_charts(report.allocation, allocatable)
-    pods_by_node: dict[str, list[str]] = {}
-    for pod in report.pods:
-        if pod.node is not None:
-            pods_by_node.setdefault(pod.node, []).append(f"{pod.namespace}/{pod.name}")
+    placements = ((pod.node, f"{pod.namespace}/{pod.name}") for pod in report.pods if pod.node is not None)
+    pods_by_node = group_pairs(placements)
     node_groups = [("receives pods", {node: f"receives {', '.join(pods)}" for node, pods in pods_by_node.items()})]
     eligible = eligible_for_any_pod(report.pending)
     return [*charts, *capacity_charts("Nodes by result", node_groups, report.rooms, eligible=eligible)]

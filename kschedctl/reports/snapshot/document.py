@@ -58,15 +58,10 @@ def _content_blocks(report: SnapshotInfo) -> Iterator[Block]:
             Column("allocatable", CellKind.NUMBER),
             Column("requested", CellKind.NUMBER),
         ]
-        rows = [
-            Row(
-                [
-                    total.resource,
-                    *(_amount_text(total.resource, each) for each in (total.allocatable, total.requested)),
-                ]
-            )
-            for total in report.resources
-        ]
+        rows = []
+        for total in report.resources:
+            amounts = [_amount_text(total.resource, each) for each in (total.allocatable, total.requested)]
+            rows.append(Row([total.resource, *amounts]))
         yield Table(columns, rows, limits=UNLIMITED)
     if self_check := report.self_check:
         fact_text = f"{self_check.same} of {plural(self_check.compared, 'pending pod')} explained as the cluster did"

@@ -275,12 +275,9 @@ def _choose_map_axes(report: SweepReport) -> tuple[int, int] | None:
     unassigned = [index for index, axis in enumerate(report.axes) if len(axis.values) > 1 and index not in requested]
     unassigned.sort(key=lambda index: -len(report.axes[index].values))
     if requested == [None, None]:
-        longest_axes = sorted(unassigned[:2], key=lambda index: _label_width(report.axes[index]))
+        label_widths = [sum(len(value) + 2 for value in axis.values) for axis in report.axes]
+        longest_axes = sorted(unassigned[:2], key=lambda index: label_widths[index])
         return (longest_axes[1], longest_axes[0]) if len(longest_axes) == 2 else None
     longest_axis = next(iter(unassigned), None)
     rows, columns = (longest_axis if index is None else index for index in requested)
     return None if rows is None or columns is None else (rows, columns)
-
-
-def _label_width(axis: SweepAxis) -> int:
-    return sum(len(value) + 2 for value in axis.values)

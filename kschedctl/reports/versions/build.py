@@ -85,16 +85,13 @@ def _differing_nodes(first_report: Explanation, second_report: Explanation) -> I
         if second_version_node is None:
             continue
         versions = node, second_version_node
-        verdicts, total_scores = [_filter_reasons_text(each) for each in versions], [each.total for each in versions]
+        verdicts = ["" if each.status is None else ", ".join(each.status.reasons) for each in versions]
+        total_scores = [each.total for each in versions]
         plugin_names = {**node.scores, **second_version_node.scores}
         scores = {plugin: [_weighted_score(each, plugin) for each in versions] for plugin in plugin_names}
         differing_scores = {plugin: pair for plugin, pair in scores.items() if pair[0] != pair[1]}
         if verdicts[0] != verdicts[1] or total_scores[0] != total_scores[1] or differing_scores:
             yield VersionNode(node=node.name, verdicts=verdicts, totals=total_scores, plugins=differing_scores)
-
-
-def _filter_reasons_text(node: NodeReport) -> str:
-    return "" if node.status is None else ", ".join(node.status.reasons)
 
 
 def _weighted_score(node: NodeReport, plugin: str) -> int:

@@ -116,7 +116,8 @@ def _scores_table(nodes: Sequence[VersionNode], report: ExplanationVersions, reg
     rows = []
     for node in sorted(nodes, key=lambda node: -max(total or 0 for total in node.totals)):
         plugin_texts = [" -> ".join(map(str, node.plugins.get(plugin, ()))) for plugin in plugins]
-        cells = [node.node, *map(_score_text, node.totals), *plugin_texts]
+        total_texts = ["-" if total is None else str(total) for total in node.totals]
+        cells = [node.node, *total_texts, *plugin_texts]
         rows.append(Row(cells, is_highlighted=node.node in report.selected_nodes))
     return Table(columns, rows, row_noun="node", limits=_ROW_LIMITS)
 
@@ -204,7 +205,3 @@ def _notes(
 
 def _node_or_outcome(outcome: str, node: str | None) -> str:
     return node or node_placeholder(outcome)
-
-
-def _score_text(score: int | None) -> str:
-    return "-" if score is None else str(score)

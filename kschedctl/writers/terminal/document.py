@@ -294,10 +294,7 @@ def render_to_string(renderables: Iterable[RenderableType], display: DisplayOpti
         legacy_windows=False,
     )
     for renderable in renderables:
-        console.print(renderable, soft_wrap=_has_long_word(renderable, display.width), crop=False)
+        words = renderable.plain.split() if isinstance(renderable, Text) else []
+        console.print(renderable, soft_wrap=any(len(word) > display.width for word in words), crop=False)
     text = "\n".join(line.rstrip() for line in output_buffer.getvalue().splitlines())
     return text if display.unicode else "".join(_ASCII.get(char, char) for char in text)
-
-
-def _has_long_word(renderable: RenderableType, width: int) -> bool:
-    return isinstance(renderable, Text) and any(len(word) > width for word in renderable.plain.split())

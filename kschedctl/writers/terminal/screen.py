@@ -127,7 +127,8 @@ class _Screen:
         for part in facts:
             self._grow(part, _FIRST_ENTRIES)
         for part in self._parts:
-            if part.facts or _is_divisible(self._blocks[part.block_index]):
+            block = self._blocks[part.block_index]
+            if part.facts or isinstance(block, ReasonsTable) or (isinstance(block, Table) and block.is_essential):
                 self._grow(part, part.size)
             else:
                 self._show(part, part.size)
@@ -208,7 +209,3 @@ def _parts(index: int, block: RenderableBlock) -> list[_Part]:
 def _entries(facts: Iterable[Fact]) -> Iterator[Fact]:
     for fact in facts:
         yield from [fact] if fact.has_details else (Fact(fact.label, [text]) for text in fact.texts)
-
-
-def _is_divisible(block: RenderableBlock) -> bool:
-    return isinstance(block, ReasonsTable) or (isinstance(block, Table) and block.is_essential)
