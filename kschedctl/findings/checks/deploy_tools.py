@@ -235,7 +235,8 @@ def helm_resources(settled: SettledCluster) -> Iterator[Finding]:
             is_used = any(_uses(pod, obj) for pod in api_state.pods_in(obj.namespace))
             is_late = any(key in controller.unbound_claims for controller in _controllers(settled))
             if not is_used and (is_late or waits_for_consumer(api_state, key)):
-                text = f"no pod uses {key}{' before the post hooks' * is_late}, so it stays Pending (WaitForFirstConsumer)"
+                timing = " before the post hooks" if is_late else ""
+                text = f"no pod uses {key}{timing}, so it stays Pending (WaitForFirstConsumer)"
                 yield WAIT_TIMES_OUT.finding(text, [key], place=_manifests(settled).locate_field(key))
 
 
