@@ -35,7 +35,7 @@ from kschedctl.whatif.scenarios.context import CheckContext, ScenarioInputs
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.impact import Impact
 from kschedctl.whatif.scenarios.registry import expectation_types
-from kschedctl.whatif.scenarios.release_scope import ReleaseScope
+from kschedctl.whatif.scenarios.release_scope import ReleaseScope, as_upgrade
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
@@ -155,16 +155,16 @@ class Baseline(Struct, frozen=True, dict=True):
             text = f"{format_names(list(map(str, stuck)))} already lacks pods, and is in the same Helm release"
             step = "Repair that workload in this change. If you deploy without --wait, accept this finding"
             yield WAIT_TIMES_OUT.finding(text, stuck, place=self.release.locate_field(stuck[0]), next_step=step)
-        if passes and (hooks := sorted(self._scope.upgrade_hooks)) and self._base_fails():
-            text = f"after a failed install of the base revision, Helm also runs {format_names(list(map(str, hooks)))}"
-            yield HISTORY_UNKNOWN.finding(
-                text, hooks, next_step="If helm history shows no release, accept this finding"
-            )
+        hooks = sorted(self._scope.upgrade_hooks) if passes else []
+        if hooks and self._base_fails() and not replace(self, release=as_upgrade(self.release))._passes(caveats):
+            text = "if the install of the base revision has failed, Helm runs the upgrade hooks, and that may fail too"
+            step = "Uninstall the failed release first, and accept this finding"
+            yield HISTORY_UNKNOWN.finding(text, hooks, next_step=step)
         # Helm prunes what the last successful revision had. Try the history that could reverse the verdict.
         doubtful = self._scope.pruned if passes else self._scope.leftovers
         if doubtful and self._base_fails():
             pruned = [obj for obj in self.question.pruned if obj not in doubtful] + ([] if passes else doubtful)
-            if replace(self, question=replace(self.question, pruned=tuple(pruned)))._passes() != passes:
+            if replace(self, question=replace(self.question, pruned=tuple(pruned)))._passes(caveats) != passes:
                 keys = sorted(set(map(user_facing_key, doubtful)))
                 names = format_names(list(map(str, keys)))
                 outcome = f"fails if Helm keeps {names}" if passes else f"passes if Helm deletes {names}"
@@ -177,13 +177,14 @@ class Baseline(Struct, frozen=True, dict=True):
         refusals = (each for each in self._caveats_of_base if each.blocks or each.code in _HELM_FAILURES)
         return any(map(self._scope.includes, keys)) or any(map(self.stops_change, refusals))
 
-    def _passes(self) -> bool:
-        """Return whether the change meets the expectations in every order of events, and adds no blocker."""
+    def _passes(self, known: Sequence[Caveat]) -> bool:
+        """Return whether the change passes in every order of events, without an unknown beyond `known`."""
         result = simulate_without_report(self.cluster, self.question, self.release)
         results, _ = self.check(result)
         caveats = self.cluster.caveats(SettledCluster(self.cluster.input, result, self.release))
-        blockers = [caveat for caveat in caveats if caveat.blocks]
-        if self.excused(blockers) != blockers or not all(each.passed for each in results):
+        codes = {caveat.code for caveat in known if caveat.is_open}
+        problems = [caveat for caveat in caveats if caveat.blocks or (caveat.is_open and caveat.code not in codes)]
+        if self.excused(problems) != problems or not all(each.passed for each in results):
             return False
         repeats = repeat_scenario(self.inputs(self.release), self.expectations, self.release, result, results)
         return not any(each.comparison for each in repeats)

@@ -208,6 +208,8 @@ KUSTOMIZATION: Final = OrderedBundle(
 CHART_LABEL: Final = ("app.kubernetes.io/managed-by", "Helm")
 RELEASE_LABEL: Final = "app.kubernetes.io/instance"
 """Helm requires the first, and charts name their release in the second."""
+ASSUMED_UPGRADE: Final = "kschedctl.dev/assumed-upgrade"
+"""On any loaded manifest: Helm upgrades the release, although none of its workloads exists."""
 BUNDLE_DEPTH: Final = "kschedctl.dev/bundle-depth"
 BUNDLE_OPTIONS: Final = "kschedctl.dev/bundle-options"
 """On a loaded manifest: how many bundles its own waits for in a row, and the names of the options that it sets."""

@@ -16,6 +16,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.products.deploy_tools import (
+    ASSUMED_UPGRADE,
     BUNDLE_DEPTH,
     BUNDLE_OPTIONS,
     DEPLOY_TOOLS,
@@ -73,7 +74,7 @@ class Release:
         resources: The applied objects that are not hooks.
         skipped_hooks: The hooks that do not run.
         skipped: Those, and the other objects that are not applied.
-        upgrade_hooks: If this is taken for an install, the hooks that an upgrade would run in a further phase.
+        upgrade_hooks: If this is taken for an install, the hooks that an upgrade would run differently.
         kept: The objects of `pruned` that an annotation keeps.
         namespaces_in_use: The Namespaces of `pruned` that the manifests still have objects in. They are not deleted.
     """
@@ -198,6 +199,8 @@ class Release:
         """
         workloads = (obj for obj in self.resources if isinstance(obj, WORKLOAD_TYPES))
         usual_actions = {"upgrade" if _identity(obj) in self._live else "install" for obj in workloads}
+        if any(ASSUMED_UPGRADE in obj.metadata.annotations for obj in self.resources):
+            usual_actions = {"upgrade"}
         installed = {
             (obj.namespace, obj.metadata.annotations.get(HELM.markers[0]))
             for obj in (existing_objects if hooks else ())
@@ -210,7 +213,7 @@ class Release:
             is_upgrade = any(release == name and hook.metadata.namespace in ("", each) for each, release in installed)
             phases = self._phases(hook, {"upgrade"} if is_upgrade else usual_actions)
             self.skipped_hooks += [] if phases else [hook]
-            if not phases >= self._phases(hook, {"upgrade"}):
+            if usual_actions == {"install"} and phases != self._phases(hook, {"upgrade"}):
                 self.upgrade_hooks.append(hook)
             for phase in phases:
                 step = self._step(phase, self._weight(hook), 0 if self.tool.has_waves else position)

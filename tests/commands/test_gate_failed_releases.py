@@ -122,9 +122,11 @@ def test_post_hook_can_use_what_a_job_frees(verdict, cpu, expected):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("base_cpu", "codes"), [(9000, {"helm-history-unknown"}), (20, set())])
-def test_release_after_a_failed_install_is_an_upgrade(verdict, base_cpu, codes):
-    backup = job("backup", m.pod_spec(9000), **{"helm.sh/hook": "pre-upgrade"})
+@pytest.mark.parametrize(
+    ("base_cpu", "backup_cpu", "codes"), [(9000, 9000, {"helm-history-unknown"}), (20, 9000, set()), (9000, 10, set())]
+)
+def test_release_after_a_failed_install_is_an_upgrade(verdict, base_cpu, backup_cpu, codes):
+    backup = job("backup", m.pod_spec(backup_cpu), **{"helm.sh/hook": "pre-upgrade"})
     base, head = (chart(app("web"), backup, job("migrate", m.pod_spec(cpu), **PRE_HOOK)) for cpu in (base_cpu, 10))
 
     assert verdict(base, head, []) == (2 * bool(codes), codes)

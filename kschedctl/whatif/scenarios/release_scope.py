@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from msgspec.structs import replace
+
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
-from kschedctl.products.deploy_tools import CHART_LABEL, FLUX, HELM, RELEASE_LABEL
+from kschedctl.products.deploy_tools import ASSUMED_UPGRADE, CHART_LABEL, FLUX, HELM, RELEASE_LABEL
 from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WorkloadKey
@@ -21,7 +23,7 @@ class ReleaseScope:
     Attributes:
         is_helm: Whether Helm deploys the change. It fails a release as a whole.
         hooks: The hooks that run with the change.
-        upgrade_hooks: Those that run only if an earlier install has failed.
+        upgrade_hooks: Those that run differently if an earlier install has failed.
         awaited: The workloads that `helm --wait` waits for.
         pruned: The manifests of the live objects that Helm deletes, if the base is its last successful revision.
         leftovers: The live workloads of those Helm releases that neither revision has.
@@ -61,6 +63,15 @@ class ReleaseScope:
             for other_namespace, other_names in self._changed_places
             if namespace == other_namespace or not (namespace and other_namespace)
         )
+
+
+def as_upgrade(manifests: ManifestSet) -> ManifestSet:
+    """Make Helm run the hooks of an upgrade, as it does after a failed install."""
+    objects = (
+        replace(obj, metadata=replace(obj.metadata, annotations={**obj.metadata.annotations, ASSUMED_UPGRADE: ""}))
+        for obj in manifests.objects
+    )
+    return replace(manifests, objects=tuple(objects))
 
 
 def _place(manifest: TopLevel, live: TopLevel) -> tuple[str, frozenset[str]]:
