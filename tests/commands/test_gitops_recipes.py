@@ -175,7 +175,7 @@ def follow(in_tmp_path):
     def shell(script):
         return subprocess.run(["bash", "-ec", script], cwd="repo", env=environment, capture_output=True, text=True)
 
-    def run(section, *revisions):
+    def run(section, *revisions, setup=":"):
         for directory in ("repo", "base"):
             shutil.rmtree(directory, ignore_errors=True)
         Path("repo").mkdir()
@@ -185,6 +185,7 @@ def follow(in_tmp_path):
             for path, documents in files.items():
                 save(f"repo/{path}", documents)
             shell("git add .; git commit -q --allow-empty -m a")
+        shell(setup)
         blocks = (
             re.search(r"```sh\n(.*?)```", text, re.DOTALL)[1] for text in (GUIDE, GUIDE.split(f"## {section}\n")[1])
         )
@@ -211,6 +212,14 @@ def test_application_may_be_added_or_deleted_but_not_mistyped(follow, name):
 
     assert [follow(section, {}, files(cpu, "")) for cpu in (200, 9000)] == [0, 1]
     assert [follow(section, files(200, ""), {}), follow(section, {}, {})] == [0, 2]
+
+
+@pytest.mark.parametrize(("prefix", "code"), [("heads", 1), ("remotes/origin", 1), ("tags", 0)])
+def test_branch_that_is_named_like_a_version_is_not_pinned(follow, prefix, code):
+    source = {"path": "chart", "targetRevision": "release-1.2.0"}
+    base, head = (argo(source) | {"chart/values.yaml": [{"cpu": cpu}]} for cpu in (200, 9000))
+
+    assert follow("Argo CD", base, head, setup=f"git update-ref refs/{prefix}/release-1.2.0 main") == code
 
 
 def test_unchanged_application_is_not_written_despite_random_values(follow):
