@@ -433,3 +433,16 @@ def test_manifest_without_namespace_is_unknown_if_its_namesake_runs_elsewhere(
     done = run(command, "-c", "cluster.json", "-f", path, *flags, "--strict-caveats", "-o", "json")
 
     assert ('"namespace-guessed"' in done.out, done.code) == (is_guessed, 2 * is_guessed)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "expect",
+    [
+        {"onNodes": [{"workload": key("api"), "nodes": "*"}]},
+        {"spread": [{"workload": key("api"), "over": m.ZONE, "minDomains": 2}]},
+    ],
+)
+@pytest.mark.parametrize(("others", "replicas", "code"), [([], 3, 2), ([], 2, 0), ([STUCK], 2, 0)])
+def test_placement_is_uncertain_while_pods_of_its_workload_are_pending(gate, expect, others, replicas, code):
+    assert gate([], [app("api", replicas, 3000), *others], "--strict-caveats", expect=expect)[0].code == code

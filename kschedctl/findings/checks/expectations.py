@@ -50,6 +50,8 @@ def unscheduled_pods(scenario: CheckedScenario) -> Iterator[Finding]:
     from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 
     scheduled_only_rules = (
+        ExpectationRule.ON_NODES,
+        ExpectationRule.SPREAD,
         ExpectationRule.HEADROOM,
         ExpectationRule.SURVIVES,
         ExpectationRule.DRAINABLE,
@@ -61,7 +63,7 @@ def unscheduled_pods(scenario: CheckedScenario) -> Iterator[Finding]:
         (str(outcome.field[0]), tracked_pod.workload)
         for outcome in scenario.outcomes
         for tracked_pod in ignored_pods_by_rule.get(outcome.rule, ())
-        if not tracked_pod.was_pending
+        if not tracked_pod.was_pending and outcome.workload in (None, tracked_pod.workload)
     }
     if field_workload_pairs:
         expectation_fields = sorted({field for field, _ in field_workload_pairs})

@@ -102,6 +102,7 @@ class ExpectationResult(Struct, frozen=True):
         with_new_nodes: A simulation with the nodes that it added, which has caveats of its own.
         tight_trials: The drains or failures that it passed narrowly, to repeat in other orders.
         excused: The violations that the base revision has too, and that are no worse.
+        workload: The workload that it is about, if it is about one.
     """
 
     rule: ExpectationRule
@@ -114,6 +115,7 @@ class ExpectationResult(Struct, frozen=True):
     with_new_nodes: SimulationResult | None = None
     tight_trials: tuple[Question, ...] = ()
     excused: tuple[Violation, ...] = ()
+    workload: WorkloadKey | None = None
 
     @property
     def passed(self) -> bool:

@@ -33,7 +33,7 @@ def _check_on_nodes(index: int, expectation: OnNodesExpectation, context: CheckC
             )
         )
     title = f"{key} runs only on {expectation.nodes}"
-    return ExpectationResult(ExpectationRule.ON_NODES, title, ("onNodes", index), tuple(violations))
+    return ExpectationResult(ExpectationRule.ON_NODES, title, ("onNodes", index), tuple(violations), workload=key)
 
 
 def _check_spread(expectation_index: int, expectation: SpreadExpectation, context: CheckContext) -> ExpectationResult:
@@ -76,7 +76,8 @@ def _check_spread(expectation_index: int, expectation: SpreadExpectation, contex
     limit_phrases = [f"skew at most {expectation.max_skew}"] if expectation.max_skew is not None else []
     limit_phrases += [f"at least {expectation.min_domains} domains"] if expectation.min_domains is not None else []
     title = f"{workload_key} is spread over {expectation.topology_key}, {', '.join(limit_phrases)}"
-    return ExpectationResult(ExpectationRule.SPREAD, title, ("spread", expectation_index), tuple(violations))
+    field = "spread", expectation_index
+    return ExpectationResult(ExpectationRule.SPREAD, title, field, tuple(violations), workload=workload_key)
 
 
 ON_NODES: Final = ExpectationType[tuple[OnNodesExpectation, ...]](
