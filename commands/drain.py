@@ -21,10 +21,12 @@ from .options import (
     Filename,
     Jobs,
     Namespace,
+    Recursive,
     ReportOptions,
     SchedulerOptions,
     Timeline,
     TimingOptions,
+    mark_recursive,
     output_formats,
 )
 from .save_fix import SaveFix, check_fix_path, save_first_fix
@@ -60,6 +62,7 @@ def drain(
         typer.Option("--selector", "-l", metavar="SELECTOR", help="Select nodes by label; repeatable."),
     ] = None,
     filename: Filename = None,
+    recursive: Recursive = False,
     namespace: Namespace = None,
     replace: Annotated[
         bool, typer.Option("--replace", help="Simulate a node pool upgrade: replace the nodes batch by batch.")
@@ -141,7 +144,7 @@ def drain(
         loaded_cluster = load_cluster(cluster, scheduler, observer, timings=timings, allowed=report.allowed, jobs=jobs)
         request = DrainQuestion(
             nodes=node_targets,
-            **changes.simulation(change_args, list(map(str, filename or ())), namespace),
+            **changes.simulation(change_args, mark_recursive(filename or (), recursive=recursive), namespace),
             force=force,
             preemption=preemption,
             effects=effects,

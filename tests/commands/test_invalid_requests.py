@@ -3,7 +3,8 @@
 import pytest
 
 import kschedctl
-from tests.commands.test_gate_pull_requests import app, deploy, key
+from tests.commands.test_gate_pull_requests import app, deploy, key, write
+from tests.consistency import manifests as m
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -24,3 +25,25 @@ def test_quiet_gate_still_prints_its_error(run, arguments):
     done = run("gate", "-q", "-c", "cluster.json", "-f", *arguments)
 
     assert (done.code, done.err.count("error: ")) == (2, 1)
+
+
+@pytest.mark.parametrize(
+    "change", [lambda mode: kschedctl.FailDomain(m.ZONE, "a", mode), lambda mode: kschedctl.RemoveNode("a1", mode)]
+)
+def test_fail_mode_may_be_a_string(change):
+    deploy([m.stateful_set("db", 2, m.pod_spec(1500), zonal=False)])
+    cluster = kschedctl.Cluster.load("cluster.json")
+    questions = [kschedctl.SimulationQuestion(changes=[change(mode)]) for mode in ("gone", "unreachable")]
+
+    assert [kschedctl.simulate(cluster, each).verdict for each in questions] == ["yes", "no"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["simulate", "gate", "drain a1"])
+def test_unread_subdirectory_can_be_read_as_advised(run, command):
+    deploy([])
+    write("release/web.yaml", [app("web")])
+    write("release/more/big.yaml", [app("big", 1, 9000)])
+    arguments = (*command.split(), "-f", "release", "-c", "cluster.json")
+
+    assert [run(*arguments, flag).code for flag in ("--strict-caveats", "-R")] == [2, 1]

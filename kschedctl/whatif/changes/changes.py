@@ -134,7 +134,7 @@ class RemoveNode(Change):
 
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
-        remove_nodes(world, find_nodes(world, self.nodes), self.mode)
+        remove_nodes(world, find_nodes(world, self.nodes), FailMode(self.mode))
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,7 +150,7 @@ class FailDomain(Change):
         """See `Change.apply`."""
         nodes_by_name = {node.name: node for node in (*world.loaded.all(Node), *world.all(Node))}  # some may be gone
         nodes = select_nodes([nodes_by_name[name] for name in sorted(nodes_by_name)], f"{self.key}={self.value}")
-        fail_domain(world, self.key, self.value, nodes, self.mode)
+        fail_domain(world, self.key, self.value, nodes, FailMode(self.mode))
 
 
 @dataclass(frozen=True, slots=True)
