@@ -175,7 +175,7 @@ def follow(in_tmp_path):
     def shell(script):
         return subprocess.run(["bash", "-ec", script], cwd="repo", env=environment, capture_output=True, text=True)
 
-    def run(section, *revisions, setup=":"):
+    def run(section, *revisions, setup=":", flags=""):
         for directory in ("repo", "base"):
             shutil.rmtree(directory, ignore_errors=True)
         Path("repo").mkdir()
@@ -190,7 +190,8 @@ def follow(in_tmp_path):
             re.search(r"```sh\n(.*?)```", text, re.DOTALL)[1] for text in (GUIDE, GUIDE.split(f"## {section}\n")[1])
         )
         # The cluster is a List, which has no timestamp.
-        done = shell("".join(blocks).replace("prod.json.gz", "../cluster.json").replace("--max-age 3d", "--no-fixes"))
+        script = "".join(blocks).replace("../render ", f"../render {flags} ")
+        done = shell(script.replace("prod.json.gz", "../cluster.json").replace("--max-age 3d", "--no-fixes"))
         assert shell("git status --short; git -C ../base status --short").stdout == ""
         print(done.stdout, done.stderr)
         return done.returncode
@@ -220,6 +221,12 @@ def test_branch_that_is_named_like_a_version_is_not_pinned(follow, prefix, code)
     base, head = (argo(source) | {"chart/values.yaml": [{"cpu": cpu}]} for cpu in (200, 9000))
 
     assert follow("Argo CD", base, head, setup=f"git update-ref refs/{prefix}/release-1.2.0 main") == code
+
+
+def test_set_overrides_the_values_files(follow):
+    files = REPOSITORIES["Helm"](200, "")
+
+    assert [follow("Helm", {}, files, flags=f"--set cpu={cpu}") for cpu in (300, 9000)] == [0, 1]
 
 
 def test_unchanged_application_is_not_written_despite_random_values(follow):
