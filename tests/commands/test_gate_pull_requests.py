@@ -446,3 +446,11 @@ def test_manifest_without_namespace_is_unknown_if_its_namesake_runs_elsewhere(
 @pytest.mark.parametrize(("others", "replicas", "code"), [([], 3, 2), ([], 2, 0), ([STUCK], 2, 0)])
 def test_placement_is_uncertain_while_pods_of_its_workload_are_pending(gate, expect, others, replicas, code):
     assert gate([], [app("api", replicas, 3000), *others], "--strict-caveats", expect=expect)[0].code == code
+
+
+@pytest.mark.slow
+def test_pods_that_a_quota_refuses_anyway_lose_no_margin(gate):
+    running = [app("web"), m.quota({"pods": "3"})]
+    _, result = gate(running, [app("web", 4)], expect={"maxPending": 0}, with_base=False)
+
+    assert margins(result) == []

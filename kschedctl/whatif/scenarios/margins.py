@@ -77,6 +77,7 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
         if change.before is None and change.workload in after and not _lacks_only_capacity(after[change.workload][1])
     }
     pending = {pod.workload for pod in impact.before.tasks if pod.pending}  # nor did one that lacked pods anyway
+    pending |= {pod.workload for pod in impact.after.not_created}
     if not (workloads := sorted(after.keys() - before.keys() - added - pending)):
         return
     domain, cause = after[workloads[0]]
