@@ -256,7 +256,9 @@ def is_expected(impact: RiskImpact[Obstacle], pods: Sequence[Pod], store: Store)
     if all(node and not CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels) for node in nodes) and not pods[1:]:
         return True
     if event is RiskEvent.ZONE_LOSS:
-        return impact.effect is RiskEffect.DEGRADED or not pods[1:]
+        # Its other pods run in the remaining zones, so a cordon or taint there came later.
+        is_kept_out = obstacle.confined_by in (CauseCode.CORDONED, CauseCode.UNTOLERATED_TAINT)
+        return (impact.effect is RiskEffect.DEGRADED and not is_kept_out) or not pods[1:]
     own_pods = [pod for pod in pods if pod.spec.node_name == impact.disruption.target]
     is_one_per_node = obstacle.confined_by in _ONE_PER_DOMAIN or any(_has_local_volume(p, store) for p in own_pods)
     return bool(impact.running) and is_one_per_node

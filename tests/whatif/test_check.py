@@ -236,3 +236,17 @@ def test_nodes_for_a_lost_zone_also_cover_a_lost_node(tmp_path):
     first = checked(tmp_path, *nodes(), *web, fixes=True, fail_on="degraded").fixes[0]
 
     assert (first.proof, sum(change.entry["add-node"]["count"] for change in first.changes)) == ("passes", 4)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fail_mode", ["gone", "unreachable"])
+@pytest.mark.parametrize("spec", [{"unschedulable": True}, TAINT, {}])
+def test_cordon_or_taint_on_the_other_zone_is_no_design(tmp_path, spec, fail_mode):
+    db = running(m.stateful_set("db", 2, m.pod_spec(500), zonal=True), "a1", "b1") if fail_mode == "gone" else []
+    spread = app("spread", "a1", "a2", "b1", "b2", pod=m.one_per_node("spread"), strategy=NO_SURGE)
+    gpu = m.node("gpu", "b") | {"spec": TAINT}
+    report = checked(
+        tmp_path, *nodes(b1=spec, b2=spec), gpu, *WEB, *([] if spec else db + spread), fail_mode=fail_mode
+    )
+
+    assert {name for name, event, _ in risks(report) if event == "zone-loss"} == ({"web"} if spec else set())
