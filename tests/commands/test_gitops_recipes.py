@@ -223,10 +223,11 @@ def test_branch_that_is_named_like_a_version_is_not_pinned(follow, prefix, code)
     assert follow("Argo CD", base, head, setup=f"git update-ref refs/{prefix}/release-1.2.0 main") == code
 
 
-def test_set_overrides_the_values_files(follow):
+@pytest.mark.parametrize("flag", ["--set", "--set-string"])
+def test_set_overrides_the_values_files(follow, flag):
     files = REPOSITORIES["Helm"](200, "")
 
-    assert [follow("Helm", {}, files, flags=f"--set cpu={cpu}") for cpu in (300, 9000)] == [0, 1]
+    assert [follow("Helm", {}, files, flags=f"{flag} cpu={cpu}") for cpu in (300, 9000)] == [0, 1]
 
 
 def test_unchanged_application_is_not_written_despite_random_values(follow):
