@@ -42,4 +42,4 @@ def expand(
         case Job():
             return expand_job(workload, taken, most)
         case CronJob():
-            return expand_cron_job(workload, most)
+            return expand_cron_job(workload, most, taken)

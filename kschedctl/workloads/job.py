@@ -91,7 +91,7 @@ def concurrent_pods(job: Job) -> int:
     return max(min(parallelism, completions - succeeded_count), 0)
 
 
-def expand_cron_job(cron_job: CronJob, max_pods: int | None = None) -> Expansion:
+def expand_cron_job(cron_job: CronJob, max_pods: int | None = None, used_names: Container[str] = ()) -> Expansion:
     """Create a CronJob's next Job and its pods. See `split_pod_count` for `max_pods`."""
     if cron_job.spec.suspend:
         return Expansion()
@@ -109,7 +109,7 @@ def expand_cron_job(cron_job: CronJob, max_pods: int | None = None) -> Expansion
         ),
         spec=template.spec,
     )
-    expansion = expand_job(job, max_pods=max_pods)
+    expansion = expand_job(job, used_names, max_pods)
     return Expansion(expansion.pods, (job,), expansion.counted)
 
 

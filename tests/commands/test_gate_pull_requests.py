@@ -454,3 +454,11 @@ def test_pods_that_a_quota_refuses_anyway_lose_no_margin(gate):
     _, result = gate(running, [app("web", 4)], expect={"maxPending": 0}, with_base=False)
 
     assert margins(result) == []
+
+
+@pytest.mark.slow
+def test_cron_job_runs_again_on_a_saved_state(gate):
+    run = {"spec": {"template": {"spec": m.pod_spec(10, restartPolicy="Never")}}}
+    report = m.manifest("batch/v1", "CronJob", "report", m.NAMESPACE, spec={"schedule": "@daily", "jobTemplate": run})
+
+    assert gate([report], [report], with_base=False)[0].code == 0

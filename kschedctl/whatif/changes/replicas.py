@@ -90,7 +90,7 @@ def _expand_source(api_state: ApiState, pod_or_workload: Pod | Workload, replica
             job_template = pod_or_workload.spec.job_template
             job = _with_parallelism(Job(metadata=pod_or_workload.metadata, spec=job_template.spec), replica_count)
             spec = replace(pod_or_workload.spec, suspend=False, job_template=replace(job_template, spec=job.spec))
-            return expand_cron_job(replace(pod_or_workload, spec=spec))
+            return expand_cron_job(replace(pod_or_workload, spec=spec), None, used_names)
         case DaemonSet():
             raise UsageError(f"cannot count replicas of {workload_key(pod_or_workload)}: it runs one pod per node")
 
