@@ -96,7 +96,7 @@ class Suppliers:
         removed = [each for each in base_records if _key(each) not in kept]
         release = Release([*manifests.objects, *records], cluster.objects, removed)
         self._steps = release.steps
-        self._pruned = {_key(obj) for step in self._steps for obj in step.pruned if type(obj) is ObjectNames}
+        self.pruned = {_key(obj) for step in self._steps for obj in step.pruned if type(obj) is ObjectNames}
         self._lasting = {
             _key(each)
             for each in (records if manifests.base_objects is None else base_records)
@@ -132,7 +132,7 @@ class Suppliers:
     def _cluster_problem(self, namespace: str, reference: str, manifest: TopLevel | None) -> tuple[Weight, str] | None:
         """Return why a reference may be missing if the release has not created it by then."""
         keys, (kind, _, name) = {(namespace, reference), ("", reference)}, reference.partition("/")
-        if keys & self._pruned:
+        if keys & self.pruned:
             return blocker_if(not self._may_be_generated(kind, name)), PRUNED
         names = self._cluster.cached(ClusterNames)
         if reference in (listed := names.listed(namespace)):

@@ -15,9 +15,10 @@ def run(in_tmp_path, capsys, monkeypatch):
     """Return a function that runs a command and returns its exit code and stdout."""
     monkeypatch.setenv("COLUMNS", "200")
 
-    def run_command(command, cluster, manifests, *flags, drain=None, expectations=None):
+    def run_command(command, cluster, manifests, *flags, drain=None, expectations=None, scenario_fields=None):
         changes = {"changes": [{"drain": drain}]} if drain else {}
         gate = scenario(expectations or {"schedulable": "all"}, manifests=["m.json"], **changes)
+        gate |= scenario_fields or {}
         files = {
             "c": m.as_list(cluster),
             "m": m.as_list(manifests),

@@ -4,21 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 from difflib import get_close_matches
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from kschedctl.findings.finding import CheckResult, Finding, Weight
 from kschedctl.findings.missing_references import PRUNED, Suppliers, template_references
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, CreatedPods
+from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, CreatedPods, SettledCluster
+from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.core import PriorityClass, RuntimeClass
+from kschedctl.objects.kinds import is_upstream_group, object_key
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.references import AUTOMATIC_NAMES, required_references
+from kschedctl.objects.references import AUTOMATIC_NAMES, required_references, stored_form
 from kschedctl.objects.report_object import Setting
+from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.manifests import ManifestSet
-from kschedctl.workloads import Ownership, WorkloadKey, workload_key
+from kschedctl.workloads import WORKLOAD_TYPES, Ownership, Workload, WorkloadKey, workload_key
 from kschedctl.workloads.workload import pod_template, user_facing_key
 
 SERVICE_ACCOUNT_MISSING = register(
@@ -51,10 +54,23 @@ PRIORITY_CLASS_MISSING = register(
     "priority-class-missing",
     Stage.CREATE,
     Weight.BLOCKER,
-    "A new pod names a PriorityClass that is not among those of the cluster.",
+    "A new or replacement pod names a PriorityClass that is not among those of the cluster.",
     "{} does not exist",
     "Correct priorityClassName, or create that PriorityClass before the release",
 )
+PVC_MISSING = register(
+    "pvc-missing",
+    Stage.SCHEDULE,
+    Weight.BLOCKER,
+    "The release prunes a PVC that a remaining workload uses. Its running pods stay, but cannot be replaced.",
+    "{} would be deleted",
+)
+_CHECK_BY_KIND: Final = {
+    "ServiceAccount": SERVICE_ACCOUNT_MISSING,
+    "RuntimeClass": RUNTIME_CLASS_MISSING,
+    "PriorityClass": PRIORITY_CLASS_MISSING,
+    "PersistentVolumeClaim": PVC_MISSING,
+}
 
 
 class _Missing(NamedTuple):
@@ -107,6 +123,56 @@ def references_of_live_workloads(created: CreatedPods) -> Iterator[Finding]:
     return _findings(missing, manifests.release)
 
 
+@runs_on(SettledCluster)
+def pruned_references(settled: SettledCluster) -> Iterator[Finding]:
+    """Check that the workloads which stay can still replace their pods after pruning."""
+    release, api_state = settled.release, settled.result.api_state
+    if release is None or release.base_objects is None:
+        return iter(())
+    suppliers = Suppliers(AppliedObjects(settled.cluster, release))
+    pruned = {(namespace or release.namespace, stored_form(name)): name for namespace, name in suppliers.pruned}
+    for obj in settled.result.spec.pruned:
+        (namespace, name), kind = object_key(obj), type(obj)
+        is_deleted = api_state.original.find(kind, name, namespace) and not api_state.find(kind, name, namespace)
+        if is_deleted and isinstance(obj, PersistentVolumeClaim | PriorityClass | RuntimeClass):
+            pruned[namespace, f"{obj.kind}/{name}"] = f"{obj.kind}/{name}"
+    applied, failing = set(map(workload_key, release.objects)), {pod.workload for pod in settled.result.unscheduled}
+    missing = []
+    for obj in (obj for obj in (api_state.objects if pruned else ()) if isinstance(obj, WORKLOAD_TYPES)):
+        key = workload_key(obj)
+        for place, path in _references(obj, with_configuration=key not in applied).items():
+            if place not in pruned or key in failing or obj.metadata.controller or isinstance(obj, Job):
+                continue
+            has_pods = not obj.spec.suspend if isinstance(obj, CronJob) else api_state.descendant_pods(key)
+            if has_pods and (key in applied or not _changes_custom_resources(release)):
+                problem = suppliers.problem(obj.namespace, pruned[place], None)
+                weight = problem[0] if problem and problem[1] == PRUNED else Weight.BLOCKER
+                missing.append(_Missing(key, pruned[place], path, weight, PRUNED))
+    return _findings(missing, release)
+
+
+def _references(workload: Workload, *, with_configuration: bool) -> dict[tuple[str, str], str]:
+    """Return the namespace and stored name of each object that a workload's pods need, with the pod's field."""
+    template, namespace = pod_template(workload), workload.namespace
+    references = {
+        ("", f"PriorityClass/{template.spec.priority_class_name}"): "/spec/priorityClassName",
+        ("", f"RuntimeClass/{template.spec.runtime_class_name}"): "/spec/runtimeClassName",
+    }
+    for index, volume in enumerate(template.spec.volumes):
+        if claim := volume.persistent_volume_claim:
+            references[namespace, f"PersistentVolumeClaim/{claim.claim_name}"] = f"/spec/volumes/{index}"
+    if with_configuration:
+        references |= {(namespace, name): "" for name in template.kschedctl_references}
+        references[namespace, f"ServiceAccount/{template.spec.service_account_name}"] = "/spec/serviceAccountName"
+    return references
+
+
+def _changes_custom_resources(release: ManifestSet) -> bool:
+    """Return whether an operator or an unrendered chart may change workloads that the manifests do not have."""
+    documents = [each.data for each in release.skipped_objects]
+    return any(not is_upstream_group(o.api_version) and o.data not in documents for o in release.base_objects or ())
+
+
 def new_pods(created: CreatedPods) -> list[Pod]:
     """Return one of each group of equivalent pods that the API server has yet to create."""
     pods = {each.pod_class.index: each.pod for each in created.pods if not each.pod.metadata.creation_timestamp}
@@ -126,13 +192,16 @@ def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Fin
     for group in groups.values():
         workload, reference, path, weight, text = group[0]
         parts = ((each.workload.namespace, *each.reference.split("/", 1)) for each in group)
-        keys = dict.fromkeys(WorkloadKey(kind, namespace, name) for namespace, kind, name in parts)
-        yield (SERVICE_ACCOUNT_MISSING if reference.startswith("ServiceAccount/") else CONFIG_MISSING).finding(
+        keys = dict.fromkeys(
+            WorkloadKey(kind, "" if kind.endswith("Class") else namespace, name) for namespace, kind, name in parts
+        )
+        yield _CHECK_BY_KIND.get(reference.partition("/")[0], CONFIG_MISSING).finding(
             text.replace("{}", format_names(list(map(str, keys)))),
             keys,
             weight=weight,
             place=release.locate_field(workload),
             blocks=dict.fromkeys(each.workload for each in group if weight is Weight.BLOCKER),
+            next_step=f"Restore {reference}, or remove it from {workload}" if text == PRUNED else "",
             settings=[Setting(path=path)] if path and weight is not Weight.NOTE else (),
         )
 

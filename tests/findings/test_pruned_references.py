@@ -1,0 +1,68 @@
+"""Pruning an object that a remaining workload needs is a no, although its running pods stay."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.consistency import manifests as m
+from tests.findings.test_known_failures import BASE, MOUNTS, SPEC, runtime_class, volume, web
+from tests.findings.test_references import NEEDS, annotated, named
+
+CLAIM = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC)
+CASES = {
+    "PVC": ("pvc-missing", CLAIM, SPEC | MOUNTS),
+    "PriorityClass": ("priority-class-missing", m.priority_class("a", 0), SPEC | {"priorityClassName": "a"}),
+    "RuntimeClass": ("runtime-class-missing", runtime_class("a"), SPEC | {"runtimeClassName": "a"}),
+    "ServiceAccount": ("service-account-missing", named("ServiceAccount"), NEEDS["ServiceAccount"]),
+    "ConfigMap": ("config-missing", named("ConfigMap"), NEEDS["ConfigMap"]),
+    "Secret": ("config-missing", named("Secret"), NEEDS["Secret"]),
+}
+STORAGE = volume()[:-1]
+PASSES = (0, set())
+
+
+@pytest.fixture
+def gate(run):
+    def run_on(cluster, base, head):
+        other = named("ConfigMap", "other")
+        Path("base.json").write_text(json.dumps(m.as_list([other, *base])))
+        flags = ("--strict-caveats", "--no-fixes", "-o", "json")
+        scenario = {"base": ["base.json"]}
+        code, out = run("gate", [*BASE, *STORAGE, *cluster], [other, *head], *flags, scenario_fields=scenario)
+        return code, {each["code"] for each in json.loads(out)["findings"] if each["weight"] != "note"}
+
+    return run_on
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize("is_in_release", [True, False])
+@pytest.mark.parametrize("kind", CASES)
+def test_pruned_object_blocks_only_while_a_workload_needs_it(gate, kind, is_in_release):
+    code, needed, spec = CASES[kind]
+    cluster, manifest = [*web(spec), *([needed] if needed is not CLAIM else [])], m.deployment("web", 1, spec)
+    kept = [manifest] if is_in_release else []
+
+    assert gate(cluster, [*kept, needed], kept) == (1, {code})
+    assert gate(cluster, [*kept, needed], [*kept, needed]) == PASSES
+    assert gate(cluster, [manifest, needed], []) == PASSES
+    assert gate(cluster, [manifest, needed], [m.deployment("web", 1, SPEC)]) == PASSES
+
+
+def test_pvc_may_be_kept_or_unused(gate):
+    assert gate(web(SPEC | MOUNTS), [annotated(CLAIM, {"helm.sh/resource-policy": "keep"})], []) == PASSES
+    assert gate([m.deployment("web", 0, SPEC | MOUNTS)], [CLAIM], []) == PASSES
+
+
+def test_workload_may_go_with_a_removed_custom_resource(gate):
+    widget = m.manifest("example.com/v1", "Widget", "web", m.NAMESPACE)
+
+    assert gate(web(SPEC | MOUNTS), [CLAIM, widget], []) == PASSES
+    assert gate(web(SPEC | MOUNTS), [CLAIM, widget], [widget]) == (1, {"pvc-missing"})
+
+
+@pytest.mark.parametrize("namespace", ["other", None])
+def test_namesake_in_another_namespace_is_not_pruned(gate, namespace):
+    assert (
+        gate([*web(NEEDS["ConfigMap"]), named("ConfigMap")], [named("ConfigMap", namespace=namespace)], []) == PASSES
+    )
