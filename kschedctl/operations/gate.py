@@ -252,8 +252,8 @@ def _run_scenario(
         from kschedctl.operations.blocked_drains import with_drain_advice  # slow to import
 
         check_results = [with_drain_advice(check, expectations.upgradable, result, cluster) for check in check_results]
-    # With noUnread, unknown fields are violations of that expectation.
-    caveats = [each for each in summary.caveats if not (expectations.no_unread and each.code == "unknown-fields")]
+    violation_codes = ("api-removed", "unknown-fields") if expectations.no_unread else ("api-removed",)
+    caveats = [each for each in summary.caveats if each.code not in violation_codes]  # expectations report those
     excused_caveats = baseline.excused(caveats)
     skipped = [skipped_document(problem, cluster.allowed_caveats) for problem in revisions.shared_problems]
     helm_findings = list(baseline.helm_findings(check_results, caveats, excused_caveats))

@@ -24,6 +24,9 @@ class RemovedVersion(Struct, frozen=True):
     removed_in: str
     replacement: str = ""
 
+    def __str__(self) -> str:
+        return f"was removed in Kubernetes {self.removed_in}{self.replacement and f': use {self.replacement}'}"
+
 
 _RBAC: Final = RemovedVersion("1.22", "rbac.authorization.k8s.io/v1")
 _REVIEWS: Final = RemovedVersion("1.22", "authorization.k8s.io/v1")

@@ -9,7 +9,7 @@ from typing import Final
 
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, CreatedPods
+from kschedctl.findings.subjects import AppliedObjects, AppliedRelease, AppliedWorkloads, CreatedPods
 from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.dra import ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.kinds import KIND_BY_TYPE
@@ -19,6 +19,7 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import Stage
+from kschedctl.sources.removed_api_versions import REMOVED_VERSIONS
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.workload import user_facing_key
 
@@ -38,6 +39,14 @@ UNKNOWN_FIELDS = register(
     "the manifests have unknown fields",
     "Correct or remove the unknown fields",
     is_mistake=True,
+)
+API_REMOVED = register(
+    "api-removed",
+    Stage.APPLY,
+    Weight.BLOCKER,
+    "A manifest that is not simulated, such as an Ingress, has an API version that Kubernetes has removed.",
+    "the manifests use a removed API version",
+    "Move the manifests to an API version that the cluster serves",
 )
 MEMORY_IN_MILLIBYTES = register(
     "memory-in-millibytes",
@@ -89,6 +98,14 @@ def unknown_fields(applied_workloads: AppliedWorkloads) -> Iterator[Finding]:
             f"ignored unknown fields that the API server would reject: {format_names(descriptions, _MAX_FIELDS)}",
             place=fields[0].place,
         )
+
+
+@runs_on(AppliedRelease)
+def removed_versions(applied: AppliedRelease) -> Iterator[Finding]:
+    """Report the skipped objects that the API server would refuse."""
+    for obj in applied.release.skipped_objects:
+        if (removed := REMOVED_VERSIONS.get((obj.api_version, obj.kind))) and not obj.is_unchanged:
+            yield API_REMOVED.finding(f"{obj.kind} in version {obj.api_version} {removed}", place=obj.place)
 
 
 @runs_on(AppliedWorkloads)

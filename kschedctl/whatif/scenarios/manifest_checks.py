@@ -33,8 +33,7 @@ def _api_version_findings(manifest_set: ManifestSet) -> Iterator[Violation]:
     for skipped in manifest_set.skipped_objects:
         api_version, kind_name = skipped.api_version, skipped.kind
         if (removed_version := REMOVED_VERSIONS.get((api_version, kind_name))) is not None:
-            replacement_text = f": use {removed_version.replacement}" if removed_version.replacement else ""
-            problem_text = f"was removed in Kubernetes {removed_version.removed_in}{replacement_text}"
+            problem_text = str(removed_version)
         elif is_upstream_group(api_version) and (kind := kind_of(api_version, kind_name)):
             problem_text = f"is not supported: use {join_with_or(kind.api_versions)}"
         else:

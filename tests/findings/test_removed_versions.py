@@ -1,0 +1,18 @@
+"""A release fails on a removed API version, even of a kind that is not simulated."""
+
+import json
+
+import pytest
+
+from tests.consistency import manifests as m
+from tests.findings.test_known_failures import BASE, SPEC
+
+
+@pytest.mark.parametrize(("command", "code"), [("simulate", "api-removed"), ("gate", "served")])
+def test_removed_version_is_one_blocker(run, command, code):
+    def ask(version):
+        manifests = [m.deployment("web", 1, SPEC), m.manifest(f"networking.k8s.io/{version}", "Ingress", "web")]
+        exit_code, out = run(command, BASE, manifests, "--strict-caveats", "--no-fixes", "-o", "json")
+        return exit_code, [each["code"] for each in json.loads(out)["findings"] if each["weight"] != "note"]
+
+    assert [ask("v1beta1"), ask("v1")] == [(1, [code]), (0, [])]
