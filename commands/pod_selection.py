@@ -311,14 +311,17 @@ def _other_namespaces_hint(cluster: Cluster, namespace: str | None) -> str:
     """Say where pods are pending, given a namespace that has none.
 
     Raises:
-        UsageError: Pods are pending, and the input has no trace of that namespace, which suggests a wrong `-n`.
+        UsageError: The input has no trace of that namespace, but has other Namespaces or pending pods.
     """
     namespaces = sorted({request.pod.namespace for request in requests_for_pending_pods(cluster)})
-    if namespace is None or not namespaces:
+    if namespace is None:
         return ""
-    hint = f"Pods are pending in {format_names(namespaces)}. Use -A, or pass a file or pod name."
+    hint = f"Pods are pending in {format_names(namespaces)}. Use -A, or pass a file or pod name." if namespaces else ""
     if all(namespace != (obj.name if type(obj) is Namespace else obj.metadata.namespace) for obj in cluster.objects):
-        raise UsageError(f"no pending pods in namespace {namespace}", hint=hint)
+        if hint:
+            raise UsageError(f"no pending pods in namespace {namespace}", hint=hint)
+        if namespace != "default" and any(type(obj) is Namespace for obj in cluster.objects):
+            raise UsageError(f"namespace {namespace!r} not found", hint="Check -n, or use -A.")
     return hint
 
 

@@ -215,6 +215,13 @@ def test_namespace_without_pending_pods_exits_2(asked, verb, namespace, message)
     assert message in result.err
 
 
+@pytest.mark.parametrize("verb", VERBS)
+def test_namespace_that_the_cluster_lacks_exits_2(asked, verb):
+    cluster = [*NODES, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop"}}]
+
+    assert [asked(cluster, verb, "-n", name).code for name in ("shpo", "shop", "default")] == [2, 0, 0]
+
+
 def with_scheduler_message(data, message):
     condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}
     return data | {"status": {"conditions": [condition]}} if message else data
