@@ -260,6 +260,28 @@ def test_repair_is_compared_with_the_last_commit_that_renders(follow):
     assert [follow("Argo CD", working, broken), follow("Argo CD", working, broken, dict(working))] == [2, 0]
 
 
+@pytest.mark.parametrize("broken_count", [2, 5, 12])
+def test_repair_finds_the_newest_commit_that_renders(follow, broken_count):
+    def files(size):
+        return (
+            argo({"path": "apps/a"}) | PLAIN | {"apps/a/web.yaml": [m.manifest("a.io/v1", "Widget", "a", size=size)]}
+        )
+
+    broken = files(2) | {"apps/a/kustomization.yaml": [{"resources": ["missing.yaml"]}]}
+
+    assert follow("Argo CD", *[files(1)] * 4, files(2), *[broken] * broken_count, files(2)) == 0
+
+
+def test_objects_of_a_broken_application_are_not_pruned(follow):
+    child = application({"path": "apps/a"}, name="child")
+    parent = {"parent/kustomization.yaml": [{"resources": ["all.yaml"]}], "parent/all.yaml": [child, CONFIG_MAP]}
+    working = argo({"path": "parent"}) | PLAIN | parent
+
+    assert follow("Argo CD", working, working | {"parent/kustomization.yaml": [{"resources": ["missing.yaml"]}]}) == 2
+    base = [each for path in Path("rendered/base").iterdir() for each in yaml.safe_load_all(path.read_text())]
+    assert [(each["kind"], each["metadata"]["name"]) for each in base] == [("Application", "shop")]
+
+
 def test_invalid_manifest_in_a_directory_is_not_skipped(follow):
     files = argo({"path": "apps"}) | {"apps/all.yaml": [CONFIG_MAP]}
 
