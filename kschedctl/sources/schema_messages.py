@@ -74,6 +74,8 @@ class SchemaMessages:
             case "maxProperties":
                 field_names = " and ".join(actual_value)
                 yield path, f'expected one field, got {field_names}; start each with "- "'
+            case "maxItems" if schema["maxItems"]:
+                yield path, f"expected at most {schema['maxItems']} entries, got {len(actual_value)}"
             case _:
                 actual_text = _describe_value(actual_value) + _quoting_hint(error)
                 yield path, f"expected {self.describe_expected(schema)}, got {actual_text}"

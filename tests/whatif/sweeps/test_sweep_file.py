@@ -192,6 +192,7 @@ KINDS = "loseNodes, loseDomains, addNodes, weight, schedulers, versions, seeds, 
             'axes[0].seeds[0]: expected a whole number from 0 to 100000, got the string "1"; write it without quotes',
             id="a number in quotes",
         ),
+        pytest.param([{"seeds": [1]}] * 9, {}, "axes: expected at most 8 entries, got 9", id="too many axes"),
         pytest.param([{"seeds": [1]}], {"kind": "Scenario"}, "None: expected a Sweep, got kind Scenario", id="kind"),
     ],
 )
