@@ -119,8 +119,8 @@ def take(
 ) -> int:
     """Save a live cluster to a file, using only GET requests.
 
-    Secrets, environment variables and commands are never stored. Kinds that you cannot list are skipped, and the
-    summary on stderr explains how that affects results.
+    Secrets are never stored. Nor are environment variables and commands, except for a few autoscaler settings. Kinds
+    that you cannot list are skipped, and the summary on stderr explains how that affects results.
     """
     from kschedctl.live import TakeOptions, take_snapshot
 
@@ -230,7 +230,7 @@ def convert(
 @app.command(cls=KubectlStyleCommand, epilog=RBAC_EXAMPLES)
 @expand_option_groups
 def rbac(output_options: ViewOutputOptions) -> int:
-    """Print the ClusterRole with the minimum permissions needed to read a cluster."""
+    """Print a read-only ClusterRole for reading a cluster."""
     from kschedctl.sources.missing_kinds import cluster_role
     from kschedctl.writers import cluster_role as role
 

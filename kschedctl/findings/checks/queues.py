@@ -38,7 +38,7 @@ QUEUE_FEATURE = register(
     "queue-feature-ignored",
     Stage.HOLD,
     Weight.UNKNOWN,
-    "A feature of Kueue that is not simulated has a say: fair sharing, topology-aware scheduling, admission checks, "
+    "A feature of Kueue that is not simulated applies: fair sharing, topology-aware scheduling, admission checks, "
     "MultiKueue, resource transformations, or a default of a version after 0.17.",
     "Kueue may decide otherwise for {}",
     "Check the status of its Workload with kubectl describe workloads.kueue.x-k8s.io",

@@ -25,7 +25,7 @@ class ChangeSyntax(Struct, frozen=True):
 
 CHANGE_SYNTAXES: Final[Mapping[str, ChangeSyntax]] = MappingProxyType(
     {
-        "drain": ChangeSyntax("NODE|SELECTOR", "zone=eu-1b", "Cordon nodes and evict their pods, all at once."),
+        "drain": ChangeSyntax("NODE|SELECTOR", "zone/eu-1b", "Cordon nodes and evict their pods, all at once."),
         "remove-node": ChangeSyntax("NODE|SELECTOR", "n4", "Remove nodes without draining them (see --fail-mode)."),
         "cordon": ChangeSyntax("NODE|SELECTOR", "n4", "Mark nodes as unschedulable."),
         "uncordon": ChangeSyntax("NODE|SELECTOR", "n4", "Mark nodes as schedulable."),
