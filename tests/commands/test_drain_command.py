@@ -110,3 +110,13 @@ def test_json_report_records_effects_flag(run, effects):
     result = run("drain", "w1", "-c", "fixtures/release-shop/cluster.yaml", "--effects", effects, "-o", "json")
 
     assert json.loads(result.out)["effects"] == effects
+
+
+def test_headline_does_not_call_a_new_pod_a_replacement(run, tmp_path):
+    (cluster := tmp_path / "cluster.yaml").write_text(NODE)
+    (manifest := tmp_path / "pod.yaml").write_text(BARE.replace("nodeName: n1, ", "") % 1)
+
+    result = run("drain", "n1", "-c", str(cluster), "-f", str(manifest), "-q")
+
+    assert result.code == 1
+    assert ": 1 pod would stay pending" in result.out

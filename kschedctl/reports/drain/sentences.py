@@ -51,9 +51,10 @@ def _drain_verdict(report: Drain) -> str:
         return f"{nodes_text} can be emptied, but {' and '.join(clauses)}"
     other_scheduler_count = len(other_scheduler_pods(report.pending))
     pending_count = report.without_node - len(report.not_judged) - other_scheduler_count
+    is_from_drain = pending_count <= sum(not pod.placed_on for pod in report.evicted)
     others = _count_phrases(
         (other_scheduler_count, "pod", "left to another scheduler"),
-        (pending_count, "replacement pod", "would stay pending"),
+        (pending_count, "replacement pod" if is_from_drain else "pod", "would stay pending"),
         (sum(group.count for group in report.not_created), "replacement pod", "would not be created"),
         (len(report.not_judged), "pod", "not evaluated"),
         (len(report.returning), "pod", "would return despite the cordon"),
