@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterable, Iterator
 from functools import cached_property
 from typing import Final
 
+from kschedctl.admission.validation.field import Field
 from kschedctl.findings.finding import Weight, blocker_if
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput
 from kschedctl.objects.apps import CronJob
@@ -15,8 +17,10 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE, ObjectNames, stored_form
 from kschedctl.products.deploy_tools import Option, Phase
+from kschedctl.products.generated_secrets import secret_generator
 from kschedctl.simulation.records import is_status_outdated
 from kschedctl.sources.completeness import PARTIAL_INPUT
+from kschedctl.sources.provenance import SkippedObject
 from kschedctl.sources.stored_kinds import unstored_kinds
 from kschedctl.whatif.manifests import names_of
 from kschedctl.workloads import WORKLOAD_TYPES, Ownership, Workload, workload_key
@@ -48,6 +52,7 @@ class ClusterNames:
     def __init__(self, cluster: ClusterInput) -> None:
         self._cluster, records = cluster, cluster.session.cluster.objects.all(ObjectNames).values()
         self._listed = {each.namespace: set(each.names) for each in records}
+        self.managed_by_helm = {each.namespace: each.managed_by_helm for each in records}
         self.is_redacted = any(header.redacted for header in cluster.headers)
         self.is_old = any(ObjectNames in unstored_kinds(header) for header in cluster.headers)
 
@@ -91,9 +96,12 @@ class Suppliers:
         self._ignored_ids = ignored_hooks(manifests.objects, cluster.objects)
         records = names_of(manifests.skipped_objects)
         self._declared = set(map(_key, records))
-        kept = self._declared | {("", name) for _, name in self._declared}
+        kept = self._declared.union(map(_key, _generated_secrets(manifests.skipped_objects)))
+        kept |= {("", name) for _, name in kept}
         base_records = names_of(manifests.base_objects or ())
-        removed = [each for each in base_records if _key(each) not in kept]
+        owned = _generated_secrets(manifests.base_objects or (), only_owned=True)
+        lost = [each for each in owned if _key(each) not in kept and not self._may_be_generated("Secret", each.name)]
+        removed = [each for each in base_records if _key(each) not in kept] + lost
         release = Release([*manifests.objects, *records], cluster.objects, removed)
         self._steps = release.steps
         self.pruned = {_key(obj) for step in self._steps for obj in step.pruned if type(obj) is ObjectNames}
@@ -162,6 +170,18 @@ class Suppliers:
             not each.object_indexes and not is_upstream_group(each.data["apiVersion"]) and _has_value(each.data, name)
             for each in documents
         )
+
+
+def _generated_secrets(objects: Iterable[SkippedObject], *, only_owned: bool = False) -> Iterator[ObjectNames]:
+    """Yield the Secrets that custom resources stand for, with the annotations that decide about their pruning."""
+    for obj in objects:
+        row, fields = secret_generator(obj.api_version, obj.kind), Field("", obj.data)
+        if row is None or (only_owned and not row.is_owner):
+            continue
+        if all(fields.at(path).text in values for path, values in row.requires.items()):
+            name = next(filter(None, (fields.at(path).text for path in row.names)), "")
+            metadata = {**fields["metadata"].mapping, "name": name}
+            yield from names_of([SkippedObject("v1", "Secret", obj.place, {"metadata": metadata})])
 
 
 def _has_value(data: object, text: str, depth: int = 4) -> bool:

@@ -17,13 +17,15 @@ from kschedctl.live.listing import Listing
 from kschedctl.live.parallel import run_all
 from kschedctl.live.retry import RetryingReader
 from kschedctl.objects.kinds import NAMED_KINDS, Kind
-from kschedctl.objects.references import IN_EVERY_NAMESPACE, object_names
+from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE, object_names
+from kschedctl.products.deploy_tools import CHART_LABEL
 from kschedctl.sources import missing_kinds
 from kschedctl.sources.snapshot import MissingKind
 
 MAX_NAMESPACES = 250
 MAX_NAMES = 5_000
 """Beyond these limits, a namespace counts as not listed."""
+_HELM_SELECTOR = "=".join(CHART_LABEL)
 
 
 def names_of_kind(connection: Connection, kind: Kind, namespace: str | None, timeout: float) -> list[str]:
@@ -39,10 +41,10 @@ def list_names(reader: RetryingReader, namespaces: Sequence[str], workers: int) 
     """Return a record for each namespace, and the kinds that could not be listed. The first failure ends a kind."""
     namespaces, failures = namespaces[:MAX_NAMESPACES], dict[Kind, MissingKind]()
 
-    def names_of(kind: Kind, namespace: str) -> list[str]:
+    def names_of(kind: Kind, namespace: str, **query: str) -> list[str]:
         path = f"/api/v1/namespaces/{namespace}/{kind.plural}"
         try:
-            response = reader.get(path, {"includeObject": "None", "limit": str(MAX_NAMES)}, optional=True)
+            response = reader.get(path, {"includeObject": "None", "limit": str(MAX_NAMES), **query}, optional=True)
             if response.status == 200:
                 table = TABLE_DECODER.decode(response.body)
                 names = [f"{kind.kind}/{row.cells[0]}" for row in table.rows or ()]
@@ -54,8 +56,13 @@ def list_names(reader: RetryingReader, namespaces: Sequence[str], workers: int) 
             failures[kind] = missing_kinds.unavailable(kind, str(error))
         return []
 
-    def names_in(namespace: str) -> set[str]:
-        return {name for kind in NAMED_KINDS if kind not in failures for name in names_of(kind, namespace)}
+    def names_in(namespace: str) -> dict[str, bool | None]:
+        names: dict[str, bool | None] = {}
+        for kind in NAMED_KINDS:
+            listed = set(() if kind in failures else names_of(kind, namespace))
+            labeled = set(names_of(kind, namespace, labelSelector=_HELM_SELECTOR) if listed - AUTOMATIC_NAMES else ())
+            names |= {name: name in labeled if labeled else None for name in listed}
+        return names
 
     # The first goes alone, so that a role without these permissions is refused only once.
     names = [*map(names_in, namespaces[:1])]

@@ -1,6 +1,6 @@
 """The ServiceAccounts, ConfigMaps and Secrets that pods need. Only their names are read, written as `Kind/name`."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any, Final
 from zlib import crc32
 
@@ -15,12 +15,15 @@ class ObjectNames(TopLevel, frozen=True):
     """Objects of one namespace. One record for all keeps snapshots small, and has no place for their data."""
 
     names: tuple[str, ...] = ()
+    managed_by_helm: dict[str, bool] = {}
+    """Whether each has the label that Helm puts on its objects, if that is known."""
 
 
-def object_names(namespace: str, names: set[str]) -> ObjectNames:
-    """Return the record of a namespace."""
+def object_names(namespace: str, names: Mapping[str, bool | None]) -> ObjectNames:
+    """Return the record of a namespace, given whether Helm manages each name."""
     metadata = ObjectMeta(name="names", namespace=namespace)
-    return ObjectNames("kschedctl.dev/v1alpha1", "ObjectNames", metadata, tuple(sorted(names)))
+    known = {name: flag for name, flag in sorted(names.items()) if flag is not None and name not in AUTOMATIC_NAMES}
+    return ObjectNames("kschedctl.dev/v1alpha1", "ObjectNames", metadata, tuple(sorted(names)), known)
 
 
 def stored_form(reference: str) -> str:

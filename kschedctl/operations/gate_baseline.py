@@ -160,6 +160,10 @@ class Baseline(Struct, frozen=True, dict=True):
             text = "if the install of the base revision has failed, Helm runs the upgrade hooks, and that may fail too"
             step = "Uninstall the failed release first, and accept this finding"
             yield HISTORY_UNKNOWN.finding(text, hooks, next_step=step)
+        if passes and (dropped := self._scope.dropped) and self._base_fails():
+            names = format_names(list(map(str, dropped)))
+            text = f"pods need {names}, which Helm deletes if the last successful revision of this release had it"
+            yield HISTORY_UNKNOWN.finding(text, dropped)
         # Helm prunes what the last successful revision had. Try the history that could reverse the verdict.
         doubtful = self._scope.pruned if passes else self._scope.leftovers
         if doubtful and self._base_fails():

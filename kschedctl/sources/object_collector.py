@@ -23,6 +23,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.template_digest import with_digest
 from kschedctl.products.bundles import bundle_kind
+from kschedctl.products.generated_secrets import secret_generator
 from kschedctl.sources.auxiliary_objects import decode_auxiliary, evidence_note, malformed_note
 from kschedctl.sources.cluster_autoscaler import CONFIG_MAP_MARKER, is_autoscaler_config_map, with_autoscaler_command
 from kschedctl.sources.collected_objects import CollectedObjects
@@ -315,7 +316,8 @@ class ObjectCollector(CollectedObjects):
         self.skipped[type_meta.api_version, type_meta.kind] += 1
         if self.check_fields:
             place = self.provenance.origins[-1].position.place_of_object(object_path)
-            fields = ("metadata", "spec") if bundle_kind(type_meta.api_version, type_meta.kind) else ("metadata",)
+            needs_spec = any(find(type_meta.api_version, type_meta.kind) for find in (bundle_kind, secret_generator))
+            fields = ("metadata", "spec") if needs_spec else ("metadata",)
             data = {name: raw_object.get(name) for name in fields}
             self.skipped_objects.append(SkippedObject(type_meta.api_version, type_meta.kind, place, data))
 

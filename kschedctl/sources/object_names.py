@@ -9,6 +9,7 @@ import msgspec
 
 from kschedctl.objects.kinds import NAMED_KINDS, OBJECT_NAMES
 from kschedctl.objects.references import ObjectNames, object_names
+from kschedctl.products.deploy_tools import CHART_LABEL
 from kschedctl.sources.cluster_autoscaler import CONFIG_MAP_MARKER, is_autoscaler_config_map
 
 NAMED_TYPES: Final = frozenset((kind.api_versions[0], kind.kind) for kind in (*NAMED_KINDS, OBJECT_NAMES))
@@ -17,15 +18,18 @@ NAMED_TYPES: Final = frozenset((kind.api_versions[0], kind.kind) for kind in (*N
 class _Name(msgspec.Struct):
     name: str
     namespace: str | None = None
+    uid: Any = None
+    labels: dict[str, Any] | None = None
 
 
-class _Named(msgspec.Struct):
+class _Named(msgspec.Struct, rename="camel"):
     metadata: _Name
     names: tuple[str, ...] = ()
+    managed_by_helm: dict[str, bool] = msgspec.field(default_factory=dict)
 
 
-class NamesByNamespace(dict[str, set[str]]):
-    """The `Kind/name` of the objects in each namespace."""
+class NamesByNamespace(dict[str, dict[str, bool | None]]):
+    """The `Kind/name` of the objects in each namespace, and whether Helm manages them."""
 
     def add(self, kind: str, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> bool:
         """Add an object of one of the `NAMED_TYPES`. Return False if it is malformed or has to be read whole."""
@@ -40,8 +44,11 @@ class NamesByNamespace(dict[str, set[str]]):
                 named = msgspec.convert(source, _Named)
         except msgspec.ValidationError:
             return False
-        names = named.names if kind == OBJECT_NAMES.kind else [f"{kind}/{named.metadata.name}"]
-        self.setdefault(named.metadata.namespace or "default", set()).update(names)
+        metadata, names = named.metadata, self.setdefault(named.metadata.namespace or "default", {})
+        if kind == OBJECT_NAMES.kind:
+            names |= {name: named.managed_by_helm.get(name) for name in named.names}
+        else:  # a file that was written by hand may omit the labels
+            names[f"{kind}/{metadata.name}"] = CHART_LABEL in (metadata.labels or {}).items() if metadata.uid else None
         return True
 
     @property

@@ -1,10 +1,13 @@
 """A failure of the base revision is not excused if the change retries it, or cannot be deployed past it."""
 
+from pathlib import Path
+
 import pytest
 
-from tests.commands.test_gate_pull_requests import CONFIG_MAP, NODES, STUCK, app, gate  # noqa: F401
+from tests.commands.test_gate_pull_requests import CONFIG_MAP, NODES, STUCK, app, gate, write  # noqa: F401
 from tests.commands.test_gate_unchanged import SYSTEM, job
 from tests.consistency import manifests as m
+from tests.findings.test_references import LISTED_KINDS, NEEDS, named
 
 PRE_HOOK = {"helm.sh/hook": "pre-install,pre-upgrade"}
 POST_HOOK = {"helm.sh/hook": "post-install,post-upgrade"}
@@ -29,8 +32,9 @@ def installed(*objects, release="shop"):
 def verdict(gate):  # noqa: F811
     """Return the exit code of a strict gate, and the ids of the blockers and unknowns that checks found."""
 
-    def run(base, head, running):
-        done, result = gate(base, head, "--strict-caveats", "--no-fixes", running=running, nodes=[*NODES, *SYSTEM])
+    def run(base, head, running, existing=()):
+        nodes = [*NODES, *SYSTEM, *(obj | {"metadata": obj["metadata"] | {"uid": "1"}} for obj in existing)]
+        done, result = gate(base, head, "--strict-caveats", "--no-fixes", running=running, nodes=nodes)
         caveats = result["simulation"]["cluster"]["caveats"]
         return done.code, {each["code"] for each in caveats if each["weight"] != "note"}
 
@@ -151,3 +155,41 @@ def test_delete_policy_shows_whether_a_hook_secret_exists(verdict, policy, weigh
     base = chart(app("web"), *hooks * is_in_base)
 
     assert verdict(base, chart(BUMPED, *hooks), installed(app("web"))) == (2 * bool(codes), codes)
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize("kind", LISTED_KINDS)
+@pytest.mark.parametrize(
+    ("hook_cpu", "is_from_helm", "is_restored", "codes"),
+    [
+        (9000, True, False, {"helm-history-unknown"}),
+        (9000, True, True, set()),
+        (9000, False, False, set()),
+        (10, True, False, set()),
+    ],
+)
+def test_reference_that_a_failed_revision_dropped_may_go(verdict, kind, hook_cpu, is_from_helm, is_restored, codes):
+    web, needed = m.deployment("web", 1, NEEDS[kind]), [named(kind)]
+    base, head = (chart(web, job("migrate", m.pod_spec(cpu), **PRE_HOOK)) for cpu in (hook_cpu, 20))
+    existing = installed(*needed) if is_from_helm else needed
+
+    assert verdict(base, head + chart(*needed) * is_restored, installed(web), existing) == (2 * bool(codes), codes)
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize("kind", LISTED_KINDS)
+def test_helm_adopts_only_its_own_configuration(verdict, kind):
+    revisions = chart(app("web")), chart(app("web"), named(kind)), installed(app("web"))
+
+    assert verdict(*revisions, [named(kind)]) == (2, {"object-exists"})
+    assert verdict(*revisions, installed(named(kind))) == verdict(*revisions) == (0, set())
+
+
+def test_redaction_drops_the_names_that_helm_manages(run, in_tmp_path):
+    (config,) = installed(named("ConfigMap", "payroll"))
+    write("cluster.yaml", [*NODES, config | {"metadata": config["metadata"] | {"uid": "1"}}])
+
+    run("snapshot", "convert", "cluster.yaml", "-o", "plain.json")
+    run("snapshot", "convert", "plain.json", "--redact", "names", "-o", "shared.json")
+
+    assert [Path(name).read_text().count("payroll") for name in ("plain.json", "shared.json")] == [2, 0]

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+from kschedctl import Cluster
+from kschedctl.objects.references import ObjectNames
 from tests.consistency import manifests as m
 
 from .cluster import Pods
@@ -31,3 +33,15 @@ def test_predicts_missing_service_account_and_config_map(cluster):
     cluster.expect(web=Pods(running=1))
     prediction.check(passed=True)
     assert "do-not-store-me" not in Path(snapshot.path).read_text()
+
+
+def test_snapshot_shows_which_config_maps_helm_manages(cluster):
+    cluster.add_nodes("a1")
+    own, foreign = (m.manifest("v1", "ConfigMap", name, m.NAMESPACE) for name in ("own", "foreign"))
+    own["metadata"]["labels"] = {"app.kubernetes.io/managed-by": "Helm"}
+    cluster.apply(own, foreign)
+
+    records = (obj for obj in Cluster.load(str(cluster.snapshot().path)).objects if isinstance(obj, ObjectNames))
+
+    (managed,) = (each.managed_by_helm for each in records if each.namespace == cluster.namespace)
+    assert (managed["ConfigMap/own"], managed["ConfigMap/foreign"]) == (True, False)

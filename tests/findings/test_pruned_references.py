@@ -66,3 +66,39 @@ def test_namesake_in_another_namespace_is_not_pruned(gate, namespace):
     assert (
         gate([*web(NEEDS["ConfigMap"]), named("ConfigMap")], [named("ConfigMap", namespace=namespace)], []) == PASSES
     )
+
+
+def external_secret(name="orders", namespace=m.NAMESPACE, **target):
+    return m.manifest("external-secrets.io/v1", "ExternalSecret", name, namespace, spec={"target": target})
+
+
+CERTIFICATE = m.manifest("cert-manager.io/v1", "Certificate", "tls", m.NAMESPACE, spec={"secretName": "orders"})
+SEALED = m.manifest("bitnami.com/v1alpha1", "SealedSecret", "orders", m.NAMESPACE)
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize(
+    ("before", "after", "code"),
+    [
+        (named("Secret"), [external_secret()], 0),
+        (named("Secret"), [external_secret("vault") | {"spec": {"target": {"name": "orders"}}}], 0),
+        (named("Secret"), [CERTIFICATE], 0),
+        (named("Secret"), [external_secret(creationPolicy="Merge")], 2),
+        (named("Secret"), [external_secret(namespace="other")], 2),
+        (named("Secret"), [SEALED], 2),
+        (named("Secret"), [external_secret("other")], 1),
+        (external_secret(), [], 1),
+        (external_secret(), [external_secret("other")], 1),
+        (external_secret(), [named("Secret")], 0),
+        (external_secret(), [external_secret(creationPolicy="Orphan")], 0),
+        (external_secret(creationPolicy="Orphan"), [], 0),
+        (annotated(external_secret(), {"helm.sh/resource-policy": "keep"}), [], 0),
+        (CERTIFICATE, [], 0),
+    ],
+)
+def test_generated_secret_follows_its_custom_resource(gate, before, after, code):
+    manifest = m.deployment("web", 1, NEEDS["Secret"])
+
+    result = gate(web(NEEDS["Secret"]), [manifest, before], [manifest, *after])
+
+    assert result == (code, {"config-missing"} if code else set())

@@ -43,3 +43,13 @@ def test_first_failure_ends_a_kind_and_weakens_nothing(admin, server, reply):
     assert names(snapshot) == {"default": ("ServiceAccount/default",)}
     assert [each.weakens for each in snapshot.header.missing if each.resource == "configmaps"] == [""]
     assert sum(seen.path.endswith("/configmaps") for seen in server.seen) == 1
+
+
+@pytest.mark.parametrize(
+    ("labeled", "expected"),
+    [(table("a"), {"ConfigMap/a": True, "ConfigMap/b": False}), (Reply(404, {}), {})],
+)
+def test_second_table_shows_what_helm_manages(admin, server, labeled, expected):
+    server.plan(PATH.format("configmaps"), table("a", "b"), labeled)
+
+    assert [obj.managed_by_helm for obj in take(admin).objects if isinstance(obj, ObjectNames)] == [expected]

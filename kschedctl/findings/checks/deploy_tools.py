@@ -223,12 +223,18 @@ def helm_resources(settled: SettledCluster) -> Iterator[Finding]:
     release, api_state = settled.cached(_release), settled.result.api_state
     if release.tool is not HELM or release.managers == [FLUX]:
         return
+    step = "Give it another name. If you deploy with --take-ownership, accept this finding"
+    for record in names_of(_manifests(settled).skipped_objects):
+        namespace, reference = record.metadata.namespace or _manifests(settled).namespace, record.names[0]
+        is_managed = settled.cluster.cached(ClusterNames).managed_by_helm.get(namespace, {}).get(reference, True)
+        if not (is_managed or is_hook(record)) and CHART_LABEL in record.metadata.labels.items():
+            key = WorkloadKey(reference.partition("/")[0], namespace, record.name)
+            yield OBJECT_EXISTS.finding(f"{key} exists, and lacks {'='.join(CHART_LABEL)}", [key], next_step=step)
     for obj in (obj for obj in release.resources if CHART_LABEL in obj.metadata.labels.items()):
         key, live = WorkloadKey(obj.kind, *object_key(obj)), release.live_object(obj)
         is_foreign = live and live.metadata.uid and HELM.markers[0] not in live.metadata.annotations
         # One with the label may come from `helm template | kubectl apply`, if no other object shows Helm.
         if live and is_foreign and (release.managers == [HELM] or CHART_LABEL not in live.metadata.labels.items()):
-            step = "Give it another name. If you deploy with --take-ownership, accept this finding"
             yield OBJECT_EXISTS.finding(f"{key} exists, and lacks {HELM.markers[0]}", [key], next_step=step)
         if isinstance(obj, PersistentVolumeClaim) and settled.result.succeeds:
             api_state.commit_claims()

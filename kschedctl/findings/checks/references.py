@@ -195,13 +195,14 @@ def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Fin
         keys = dict.fromkeys(
             WorkloadKey(kind, "" if kind.endswith("Class") else namespace, name) for namespace, kind, name in parts
         )
+        is_deleted = text == PRUNED and weight is Weight.BLOCKER  # otherwise, a custom resource may replace it
         yield _CHECK_BY_KIND.get(reference.partition("/")[0], CONFIG_MISSING).finding(
             text.replace("{}", format_names(list(map(str, keys)))),
             keys,
             weight=weight,
             place=release.locate_field(workload),
             blocks=dict.fromkeys(each.workload for each in group if weight is Weight.BLOCKER),
-            next_step=f"Restore {reference}, or remove it from {workload}" if text == PRUNED else "",
+            next_step=f"Restore {reference}, or remove it from {workload}" if is_deleted else "",
             settings=[Setting(path=path)] if path and weight is not Weight.NOTE else (),
         )
 

@@ -28,6 +28,7 @@ from kschedctl.objects import pod as p
 from kschedctl.objects.cluster_autoscaler import AutoscalerCommand
 from kschedctl.objects.kinds import KIND_BY_TYPE, kind_of
 from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS
+from kschedctl.objects.references import ObjectNames
 from kschedctl.sources.kept_annotations import KEPT_ANNOTATIONS, NODE_SELECTOR_ANNOTATIONS
 from kschedctl.sources.redaction.cluster_autoscaler import redact_command
 from kschedctl.sources.redaction.rewriting import Rule, rewrite
@@ -213,5 +214,6 @@ RULES: Final[dict[type, Rule]] = {
     platforms.AksSchedulerSpec: redact_aks_scheduler,
     karpenter.NodeClaimTemplate: _clear_template_identity,
     karpenter.NodeClaimRequirement: _node_claim_requirement,
+    ObjectNames: lambda names, _: replace(names, managed_by_helm={}),
 }
 """The rule for each type that needs more than `field_policy.FIELD_RULES`."""

@@ -7,14 +7,17 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from kschedctl.objects.kinds import object_key
+from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.references import ObjectNames, required_references
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.products.deploy_tools import ASSUMED_UPGRADE, CHART_LABEL, FLUX, HELM, RELEASE_LABEL
 from kschedctl.sources.untyped_data import mapping_at
-from kschedctl.whatif.manifests import ManifestSet
-from kschedctl.workloads import WorkloadKey
+from kschedctl.whatif.manifests import ManifestSet, names_of
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.release import Release
-from kschedctl.workloads.workload import user_facing_key
+from kschedctl.workloads.workload import pod_template, user_facing_key
 
 
 class ReleaseScope:
@@ -27,6 +30,7 @@ class ReleaseScope:
         awaited: The workloads that `helm --wait` waits for.
         pruned: The manifests of the live objects that Helm deletes, if the base is its last successful revision.
         leftovers: The live workloads of those Helm releases that neither revision has.
+        dropped: Helm's ConfigMaps and ServiceAccounts that their pods need, but that neither revision has.
     """
 
     def __init__(
@@ -54,6 +58,8 @@ class ReleaseScope:
             if isinstance(obj, ROLLOUT_KINDS) and HELM.markers[0] in obj.metadata.annotations
             if user_facing_key(obj) not in self._places and _place(obj, obj) in self._changed_places
         ]
+        applied = (obj for step in release.steps for obj in step.objects if self.includes(user_facing_key(obj)))
+        self.dropped = sorted(set(_dropped_references(applied, manifests, live))) if is_waiting else []
 
     def includes(self, key: WorkloadKey) -> bool:
         """Return whether an object may be in the same release as a changed one."""
@@ -72,6 +78,19 @@ def as_upgrade(manifests: ManifestSet) -> ManifestSet:
         for obj in manifests.objects
     )
     return replace(manifests, objects=tuple(objects))
+
+
+def _dropped_references(
+    applied: Iterable[TopLevel], manifests: ManifestSet, live: Iterable[TopLevel]
+) -> Iterable[WorkloadKey]:
+    managed_by_helm = {obj.namespace: obj.managed_by_helm for obj in live if isinstance(obj, ObjectNames)}
+    declared = {each.names[0] for each in names_of([*manifests.skipped_objects, *(manifests.base_objects or ())])}
+    for obj in (obj for obj in applied if isinstance(obj, (Pod, *WORKLOAD_TYPES))):
+        spec = (obj if isinstance(obj, Pod) else pod_template(obj)).spec
+        for reference in required_references(spec.written) if isinstance(spec, ManifestPodSpec) else ():
+            if reference not in declared and managed_by_helm.get(obj.namespace, {}).get(reference):
+                kind, _, name = reference.partition("/")
+                yield WorkloadKey(kind, obj.namespace, name)
 
 
 def _place(manifest: TopLevel, live: TopLevel) -> tuple[str, frozenset[str]]:
