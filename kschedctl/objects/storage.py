@@ -124,6 +124,12 @@ class HostPathVolumeSource(KubeObject, frozen=True):
     unread_fields = "type"
 
 
+class NfsVolumeSource(KubeObject, frozen=True):
+    """An NFS share. Only its presence is read."""
+
+    unread_fields = "path readOnly server"
+
+
 class PersistentVolumeSpec(KubeObject, frozen=True):
     """`spec` of a PersistentVolume."""
 
@@ -137,6 +143,7 @@ class PersistentVolumeSpec(KubeObject, frozen=True):
     csi: CsiPersistentVolumeSource | None = None
     local: LocalVolumeSource | None = None
     host_path: HostPathVolumeSource | None = None
+    nfs: NfsVolumeSource | None = None
     gce_persistent_disk: GcePersistentDisk | None = None
     aws_elastic_block_store: AwsElasticBlockStore | None = None
     azure_disk: AzureDisk | None = None
@@ -148,7 +155,7 @@ class PersistentVolumeSpec(KubeObject, frozen=True):
     portworx_volume: PortworxVolume | None = None
 
     unread_fields = (
-        "cephfs fc flexVolume flocker glusterfs mountOptions nfs persistentVolumeReclaimPolicy "
+        "cephfs fc flexVolume flocker glusterfs mountOptions persistentVolumeReclaimPolicy "
         "photonPersistentDisk quobyte scaleIO storageos"
     )
 

@@ -125,8 +125,9 @@ def _object_change(name: str, old_object: TopLevel, new_object: TopLevel) -> Obj
     field_changes = [
         FieldChange(field=path_text(path), before=old_value, after=new_value)
         for path, old_value, new_value in _differences(_comparable_data(old_object), _comparable_data(new_object), ())
-        if {"kschedctlDigest", "kschedctlDigests"}.isdisjoint(path)  # they cover only fields that scheduling ignores
+        if {"kschedctlDigest", "kschedctlDigests", "managedByHelm"}.isdisjoint(path)  # scheduling ignores these
         if path[-1] != "kschedctlSecurity" or (old_value and new_value)  # an earlier release did not store it
+        if path != ("spec", "nfs")  # nor this, which cannot change
     ]
     return ObjectChange(name=name, fields=field_changes)
 

@@ -70,7 +70,7 @@ def requires_attachment(cluster: ClusterState, namespace: str, name: str) -> boo
         driver_name = storage_class.provisioner if storage_class else ""
     elif volume.spec.csi is None:
         spec = volume.spec
-        if spec.local or spec.host_path or spec.azure_file:
+        if spec.local or spec.host_path or spec.nfs or spec.azure_file:
             return False
         cloud_disks = (spec.aws_elastic_block_store, spec.gce_persistent_disk, spec.azure_disk, spec.cinder)
         return any((*cloud_disks, spec.iscsi, spec.rbd, spec.vsphere_volume)) or None
