@@ -344,3 +344,24 @@ def test_empty_options_do_not_choose_the_source_type(follow):
         return PLAIN | {"argocd/shop.yaml": [resource], "apps/a/web.yaml": [app("web", cpu=cpu)]}
 
     assert [follow("Argo CD", files(1), files(cpu)) for cpu in (2, 9000)] == [0, 1]
+
+
+@pytest.mark.parametrize("section", ["Argo CD", "Flux"])
+def test_directory_of_an_application_must_stay(follow, section):
+    working = (flux() if section == "Flux" else argo({"path": "apps"})) | {"apps/all.yaml": [app("web")]}
+    broken = {path: documents for path, documents in working.items() if path != "apps/all.yaml"}
+
+    assert [follow(section, working, broken), follow(section, working, broken, dict(broken))] == [1, 0]
+
+
+@pytest.mark.parametrize("option", ["ServerSideApply=true", "Replace=true"])
+def test_client_side_apply_limits_the_size_of_an_object(follow, option):
+    def files(size, *options, own="", cpu=1):
+        resource, large = application({"path": "apps"}), CONFIG_MAP | {"data": {"a": "a" * size}}
+        resource["spec"]["syncPolicy"] = {"syncOptions": list(options)}
+        large["metadata"] = large["metadata"] | {"annotations": {"argocd.argoproj.io/sync-options": own}}
+        return {"argocd/shop.yaml": [resource], "apps/all.yaml": [app("web", cpu=cpu), large]}
+
+    heads = files(270_000), files(250_000), files(270_000, option), files(270_000, own=option)
+    assert [follow("Argo CD", files(1), head) for head in heads] == [1, 0, 0, 0]
+    assert follow("Argo CD", files(270_000), files(280_000, "PruneLast=true", cpu=2)) == 0

@@ -30,6 +30,16 @@ NOT_RENDERED = register(
     "Render them, and pass the result with -f",
     former_id="kinds-not-evaluated",
 )
+SYNC_FAILS = register(
+    "sync-fails",
+    Stage.APPLY,
+    Weight.BLOCKER,
+    "The GitOps script `render` found that an application's directory is deleted, or that an object is too large for "
+    "Argo CD's client-side apply.",
+    "{} cannot be synced",
+)
+_SYNC_ERROR: Final = "kschedctl.dev/sync-error"
+"""The annotation with which a renderer says why a sync must fail and, on a second line, what to do."""
 _RENDERED: Final = "kschedctl.dev/rendered"
 """The annotation with which a renderer says whether it has added a resource's objects."""
 
@@ -45,7 +55,14 @@ def unrendered_bundles(manifests: AppliedObjects) -> Iterator[Finding]:
             continue
         rendered_objects = rendered_objects or _RenderedObjects(manifests.release)
         bundle, stated = _Bundle(row, skipped), mapping_at(mapping_at(skipped.data, "metadata"), "annotations")
-        if not (stated[_RENDERED] == "true" if _RENDERED in stated else rendered_objects.include(bundle)):
+        if _SYNC_ERROR in stated:
+            text, _, step = str(stated[_SYNC_ERROR]).partition("\n")
+            yield SYNC_FAILS.finding(f"{bundle.key}: {text}", [bundle.key], place=skipped.place, next_step=step)
+        elif stated.get(_RENDERED, "true") != "true":
+            step = "Read the warning of render in the job's log. A broken build fails in the cluster too"
+            text = f"{bundle.key} could not be rendered, so its pods are not counted"
+            yield NOT_RENDERED.finding(text, [bundle.key], place=skipped.place, next_step=step)
+        elif _RENDERED not in stated and not rendered_objects.include(bundle):
             bundles_by_kind[row.kind].append(bundle)
     for bundles in bundles_by_kind.values():
         first, keys = bundles[0], [bundle.key for bundle in bundles]

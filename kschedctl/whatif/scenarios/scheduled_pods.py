@@ -33,7 +33,7 @@ def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext
     if isinstance(expectation, str):
         title = "all pods are scheduled" if expectation == ALL else "all pods from the manifests are scheduled"
         selected = set(context.manifests) if expectation == MANIFEST_PODS else None
-        if expectation == MANIFEST_PODS and context.release.raw_input is None and not context.result.spec.pruned:
+        if expectation == MANIFEST_PODS and context.release.raw_input is None and context.release.base_objects is None:
             violations.append(Violation("the scenario has no manifests; pass them with -f"))
     else:
         selected = {context.workload_key(reference) for reference in expectation}
