@@ -157,8 +157,9 @@ def _with_modes(
 ) -> Scenario:
     """Apply the caller's settings to a scenario's own changes and expectations."""
     context, expectations = scenario.context, scenario.expectations
-    context = replace(context, rollout=rollout or context.rollout, namespace=namespace)
+    context = replace(context, rollout=RolloutMode(rollout or context.rollout), namespace=namespace)
     if fail_mode is not None:
+        fail_mode = FailMode(fail_mode)
         context = replace(context, fail_mode=fail_mode, is_fail_mode_assumed=False)
         expectations = replace(expectations, fail_mode=fail_mode, is_fail_mode_assumed=False)
     return replace(scenario, context=context, expectations=expectations)

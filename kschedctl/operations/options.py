@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Self
 
-from msgspec import Struct
 from msgspec.structs import fields, replace
 
+from kschedctl.objects.choices import WithChoices
 from kschedctl.objects.meta import TopLevel
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
@@ -16,7 +16,7 @@ from kschedctl.whatif.changes.object_changes import cluster_changes
 from kschedctl.whatif.simulate import SimulationSpec
 
 
-class ChangeSet(Struct, frozen=True, kw_only=True):
+class ChangeSet(WithChoices, frozen=True, kw_only=True):
     """What to apply to a cluster before asking about it.
 
     Attributes:

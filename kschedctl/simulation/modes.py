@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from enum import StrEnum
+from kschedctl.objects.choices import OptionChoice
 
 
-class EffectsModel(StrEnum):
+class EffectsModel(OptionChoice):
     """How long evicted pods hold their resources."""
 
     IN_FLIGHT = "in-flight"
@@ -14,7 +14,7 @@ class EffectsModel(StrEnum):
     """Not at all: the preemptor is scheduled in the same cycle."""
 
 
-class QueueMode(StrEnum):
+class QueueMode(OptionChoice):
     """When pods enter the scheduling queue."""
 
     AT_ONCE = "at-once"
@@ -23,7 +23,7 @@ class QueueMode(StrEnum):
     """At their creation times."""
 
 
-class FailMode(StrEnum):
+class FailMode(OptionChoice):
     """What happens to the Node object of a failed node."""
 
     GONE = "gone"
@@ -37,7 +37,7 @@ class FailMode(StrEnum):
         return "Node objects deleted" if self is FailMode.GONE else "nodes unreachable"
 
 
-class RolloutMode(StrEnum):
+class RolloutMode(OptionChoice):
     """What happens to the running pods of a workload that a manifest updates."""
 
     RECREATE = "recreate"
@@ -48,7 +48,7 @@ class RolloutMode(StrEnum):
     """They keep running in addition to the new pods."""
 
 
-class ReplicaMode(StrEnum):
+class ReplicaMode(OptionChoice):
     """The replica count of workloads that have an HPA or a KEDA ScaledObject."""
 
     CURRENT = "current"

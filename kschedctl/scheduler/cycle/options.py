@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from enum import StrEnum
 from typing import TYPE_CHECKING
 
-from msgspec import Struct
+from kschedctl.objects.choices import OptionChoice, WithChoices
 
 if TYPE_CHECKING:
     from kschedctl.scheduler.framework.timings import Timings
@@ -13,7 +12,7 @@ else:  # help() evaluates field annotations
     Timings = object
 
 
-class TieBreak(StrEnum):
+class TieBreak(OptionChoice):
     """How to choose among nodes tied for the highest score."""
 
     UPSTREAM = "upstream"
@@ -28,7 +27,7 @@ class TieBreak(StrEnum):
     """A random node, determined by the seed."""
 
 
-class Sampling(StrEnum):
+class Sampling(OptionChoice):
     """How many nodes to evaluate."""
 
     OFF = "off"
@@ -37,7 +36,7 @@ class Sampling(StrEnum):
     """As many as `percentageOfNodesToScore` requires, starting where the previous search ended."""
 
 
-class SchedulingOptions(Struct, frozen=True):
+class SchedulingOptions(WithChoices, frozen=True):
     """Simulation options. Those that affect node selection are included in every report.
 
     Attributes:

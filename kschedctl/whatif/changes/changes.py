@@ -366,4 +366,4 @@ class Patch(Change):
         elif isinstance(patched, PersistentVolumeClaim) and not patched.spec.volume_name:
             world.sync_claim(patched)  # unlike an apply, a patch can remove what controllers wrote
         else:
-            apply_object(world, patched, self.rollout)
+            apply_object(world, patched, RolloutMode(self.rollout))

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from enum import StrEnum
 from typing import Literal
+
+from kschedctl.objects.choices import OptionChoice
 
 Likelihood = Literal["certain", "likely", "possible"]
 
 
-class RiskEvent(StrEnum):
+class RiskEvent(OptionChoice):
     """What happens to a cluster, the most frequent first."""
 
     NOW = "now"
@@ -19,7 +20,7 @@ class RiskEvent(StrEnum):
     ZONE_LOSS = "zone-loss"
 
 
-class RiskEffect(StrEnum):
+class RiskEffect(OptionChoice):
     """What an event does to a workload, the worst first."""
 
     STUCK = "stuck"
