@@ -14,13 +14,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.causes.base import named
 from kschedctl.errors import UsageError
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
+from kschedctl.objects.choices import WithChoices
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.selectors import Selector
@@ -61,7 +61,7 @@ _QUEUED_CODES: Final = ("kueue-quota-in-use", "kueue-behind-head")
 """A queue exists to make workloads wait for these reasons."""
 
 
-class CheckQuestion(Struct, frozen=True, kw_only=True):
+class CheckQuestion(WithChoices, frozen=True, kw_only=True):
     """Options for `check`.
 
     Attributes:
@@ -99,7 +99,7 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
 
     prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
     settled = simulate(cluster.session, prepared.scheduling, prepared.plan())
-    risks = ClusterRisks(cluster, settled, selects, FailMode(question.fail_mode))
+    risks = ClusterRisks(cluster, settled, selects, question.fail_mode)
     shortfalls = [
         report
         for report in StuckWorkloads(cluster, question.namespace).reports
@@ -119,7 +119,7 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
     report = Check(
         scheduler=header.scheduler,
         cluster=replace(summary, caveats=[each for each in summary.caveats if _concerns(each, question.namespace)]),
-        fail_on=RiskEffect(question.fail_on),
+        fail_on=question.fail_on,
         fail_mode=risks.fail_mode,
         events=[event for event in RiskEvent if risks.search.has_trials(event)],
         workloads=[
@@ -196,7 +196,7 @@ def _rank(row: tuple[WorkloadRisk, FoundRisk]) -> tuple[object, ...]:
 
 
 def _order_caveats(risks: Iterable[WorkloadRisk], question: CheckQuestion, cluster: Cluster) -> Iterator[Caveat]:
-    severe = (risk for risk in risks if risk.is_open and risk.effect.rank <= RiskEffect(question.fail_on).rank)
+    severe = (risk for risk in risks if risk.is_open and risk.effect.rank <= question.fail_on.rank)
     if names := list(dict.fromkeys(risk.title for risk in severe if risk.likelihood == "possible")):
         finding = ORDER_DEPENDENT.finding(f"in some orders of events, {format_names(names)} may not come back")
         yield caveat_of(finding, cluster.allowed_caveats)
@@ -227,10 +227,6 @@ def _with_fixes(
     is_small = len(risks.cluster.session.loaded_pods) <= _MAX_SMALL_CLUSTER_PODS
     count = (_FIXED_GROUPS if is_small else _FIXED_GROUPS_IF_LARGE) if risks.cluster.transport is None else 0
     found = [fixes_for_group(risks, group) for group in open_groups[:count]]
-    groups = [
-        replace(group, remedies=[each.remedy for each in own])
-        for group, own in zip(report.groups, found, strict=False)
-    ]
     fixes = [replace(each.fix, proof="partial") if report.failing else each.fix for own in found for each in own]
     needed = [
         found[index][0] for index in sorted({risk.group for risk in report.failing}) if found[index:] and found[index]
@@ -243,8 +239,14 @@ def _with_fixes(
         if together.proof != "passes" and additions[1:]:
             together = _verified_together(needed, risks.cluster, question)
         fixes = [together, *(fix for fix in fixes if fix.changes != together.changes)]
+    fix_by_changes = {repr(fix.changes): fix for fix in fixes}
+    proofs = {changes: fix.proof for changes, fix in fix_by_changes.items() if report.failing}
+    groups = [
+        replace(group, remedies=[replace(each.remedy, proof=proofs.get(repr(each.fix.changes))) for each in own])
+        for group, own in zip(report.groups, found, strict=False)
+    ]
     report = replace(report, groups=[*groups, *report.groups[len(groups) :]])
-    return replace(_merged_by_fix(report, found), fixes=list({repr(fix.changes): fix for fix in fixes}.values()))
+    return replace(_merged_by_fix(report, found), fixes=list(fix_by_changes.values()))
 
 
 def _added_nodes(fix: ReportedFix) -> int:

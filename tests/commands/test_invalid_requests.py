@@ -3,6 +3,9 @@
 import pytest
 
 import kschedctl
+from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
+from kschedctl.simulation.modes import EffectsModel, FailMode
+from kschedctl.whatif.risks.effects import RiskEffect
 from tests.commands.test_gate_pull_requests import app, deploy, key, write
 from tests.consistency import manifests as m
 
@@ -47,3 +50,28 @@ def test_unread_subdirectory_can_be_read_as_advised(run, command):
     arguments = (*command.split(), "-f", "release", "-c", "cluster.json")
 
     assert [run(*arguments, flag).code for flag in ("--strict-caveats", "-R")] == [2, 1]
+
+
+@pytest.mark.parametrize(
+    ("options", "field", "member"),
+    [
+        (kschedctl.SimulationQuestion, "rollout", kschedctl.RolloutMode.RECREATE),
+        (kschedctl.SimulationQuestion, "effects", EffectsModel.IMMEDIATE),
+        (kschedctl.PlanQuestion, "fail_mode", FailMode.UNREACHABLE),
+        (kschedctl.ConsolidationQuestion, "fail_mode", FailMode.UNREACHABLE),
+        (kschedctl.CheckQuestion, "fail_on", RiskEffect.DEGRADED),
+        (SchedulingOptions, "tie_break", TieBreak.UPSTREAM),
+    ],
+)
+def test_choice_may_be_a_string_but_must_exist(options, field, member):
+    assert getattr(options(**{field: member.value}), field) is member
+    with pytest.raises(kschedctl.KschedError):
+        options(**{field: "nope"})
+
+
+def test_change_with_an_unknown_mode_is_refused():
+    deploy([])
+    question = kschedctl.SimulationQuestion(changes=[kschedctl.RemoveNode("a1", "nope")])
+
+    with pytest.raises(kschedctl.KschedError):
+        kschedctl.simulate(kschedctl.Cluster.load("cluster.json"), question)

@@ -250,3 +250,13 @@ def test_cordon_or_taint_on_the_other_zone_is_no_design(tmp_path, spec, fail_mod
     )
 
     assert {name for name, event, _ in risks(report) if event == "zone-loss"} == ({"web"} if spec else set())
+
+
+@pytest.mark.slow
+def test_step_is_verified_only_if_the_whole_check_passes_with_it(tmp_path):
+    web = app("web", "a1", "a2", "b1", "b2", cpu=3000)
+    report = checked(tmp_path, *nodes(), *web, fixes=True, fail_on="degraded")
+    steps = [group.remedies[0] for group in report.groups if group.remedies]
+
+    proofs = {sum(each.count for change in step.changes for each in change.nodes): step.proof for step in steps}
+    assert (proofs[1], proofs[4]) == ("partial", "passes")

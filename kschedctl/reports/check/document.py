@@ -131,8 +131,9 @@ def _group_facts(report: Check, risks: Sequence[WorkloadRisk], *, is_brief: bool
     """Return the worst risk of a cause, the other workloads that it hits, the cause and its fix."""
     (worst, *others), group = sentences.worst_by_workload(risks), report.groups[risks[0].group]
     lines = [sentences.risk_text(worst)]
-    if others:
-        lines.append(f"same cause: {format_names([risk.title for risk in others], 1 if is_brief else 10)}")
+    for same in grouped(others, lambda risk: risk.effect):
+        effect = "" if same[0].effect is worst.effect else f", {sentences.EFFECT_LABELS[same[0].effect]}"
+        lines.append(f"same cause{effect}: {format_names([risk.title for risk in same], 1 if is_brief else 10)}")
     problem = Problem(group.facts[: 2 if is_brief else None], hint=group.next_step, cause=group.diagnosis)
     steps = list(step_rows([problem], group.remedies[: 1 if is_brief else None]))
     helped = (each.setting for fix in report.fixes for each in fix.corrects if each.workload == worst.workload)
@@ -147,7 +148,7 @@ def _group_facts(report: Check, risks: Sequence[WorkloadRisk], *, is_brief: bool
 def _risk_table(report: Check) -> Table:
     def row(risk: WorkloadRisk) -> Row:
         effect = ", ".join(filter(None, (sentences.EFFECT_LABELS[risk.effect], sentences.status(risk))))
-        return Row([risk.title, effect, sentences.risk_text(risk), report.groups[risk.group].facts[0]])
+        return Row([risk.title, effect, sentences.risk_text(risk), risk.cause.text])
 
     columns = [Column("workload", CellKind.NAME), Column("effect"), Column("when"), Column("cause")]
     return Table(columns, LazyRows(report.risks, row), row_noun="risk")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Annotated, Final
 
-from kschedctl.advice.fix_kinds import Trait, has_trait
+from kschedctl.advice.fix_kinds import Proof, Trait, has_trait
 from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.cause.model import RootCause
@@ -42,6 +42,7 @@ class RemedyReport(ReportObject, frozen=True, kw_only=True):
     complete: Annotated[bool, doc("Whether the question passes with them. If not, they fix a part of it.")]
     remaining: Annotated[list[str], doc("The workloads that still lack pods.")] = []
     depends_on_order: Annotated[bool, doc("Whether it passes in some orders of events only.")] = False
+    proof: Annotated[Proof | None, doc("In a failing `check`, how far they fix all of it, as in `fixes`.")] = None
 
 
 REMEDIES_DOC: Final = doc("Fixes for the whole question, best first. Empty if none was found.")
@@ -98,6 +99,8 @@ def _remedy_rows(remedies: Sequence[RemedyReport]) -> Iterator[tuple[str, str]]:
 def _verified_text(remedy: RemedyReport) -> str:
     if any(has_trait(change.kind, Trait.ASSUMED) for change in remedy.changes):
         return proof_text("assumed")
+    if remedy.proof:
+        return proof_text(remedy.proof)
     if remedy.remaining:
         return f"{proof_text('passes')}, except for {format_names(remedy.remaining, 2)}"
     return proof_text("partial" if not remedy.complete else "some-orders" if remedy.depends_on_order else "passes")
