@@ -270,7 +270,7 @@ class ContradictingRequirements(FilterRejection, frozen=True, kw_only=True, dict
 
     def text(self) -> str:
         """See `BlockCause.text`."""
-        return f"{self.origin.requirement} contradicts {self.limit_text}: no node satisfies both"
+        return f"no node satisfies both {self.origin.requirement} and {self.limit_text}"
 
     def details(self) -> Iterator[Remark]:
         """See `BlockCause.details`."""

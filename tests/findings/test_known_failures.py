@@ -190,7 +190,8 @@ def test_namespace_is_not_proven_missing_by_a_partial_list(run):
     [
         ({"awsElasticBlockStore": {"volumeID": "vol-1"}}, {"blocker"}),
         ({"hostPath": {"path": "/data"}}, set()),
-        ({"nfs": {"server": "nfs.example.com", "path": "/"}}, {"unknown"}),
+        ({"nfs": {"server": "nfs.example.com", "path": "/"}}, set()),
+        ({"flexVolume": {"driver": "example.com/disk"}}, {"unknown"}),
     ],
 )
 def test_multi_attach_blocks_only_volumes_that_attach(report_of, source, expected):
@@ -276,3 +277,12 @@ def test_snapshot_does_not_prove_absent_what_its_release_did_not_store(ask, writ
     Path("old.json").write_text(json.dumps(snapshot))
     report = kschedctl.simulate(kschedctl.Cluster.load("old.json"), kschedctl.SimulationQuestion(manifests=["m.json"]))
     assert {finding.weight for finding in report.findings if finding.code == "kind-not-stored"} == expected
+
+
+@pytest.mark.parametrize(("status", "expected"), [({}, {"note"}), ({"disruptionsAllowed": 0}, set())])
+def test_preemption_reports_a_pdb_without_a_status(report_of, status, expected):
+    cluster = [*web(), m.pdb("web", maxUnavailable=1) | {"status": status}, m.priority_class("urgent", 1000)]
+    urgent = m.pod("urgent", m.pod_spec(3900, priorityClassName="urgent", nodeSelector={m.HOSTNAME: "a1"}))
+
+    assert weights(report_of("simulate", Input(cluster, [urgent]))[1], "pdb-status-missing") == expected
+    assert weights(report_of("simulate", Input(cluster, [PROBE]))[1], "pdb-status-missing") == set()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from kschedctl.findings.finding import Finding, Weight
@@ -89,7 +89,7 @@ def replicas_lost_together(disruptions: Disruptions) -> Iterator[Finding]:
             f"{format_names(list(texts.values()), _MAX_WORKLOADS)} until they are replaced. To fail a gate on this, "
             f"expect spread: [{{workload: {first}, over: {key}, minDomains: {count + 1}}}]",
             texts,
-            next_step=spread_step(f"{count + 1} {unit}s", key, pods),
+            next_step=spread_step(f"{count + 1} {unit}s", key, pods, list(map(str, texts))),
         )
         replica_nodes = {workload: nodes for workload, nodes in replica_nodes.items() if workload not in texts}
 
@@ -123,12 +123,13 @@ def replicas_on_failed_nodes(settled: SettledCluster) -> Iterator[Finding]:
     )
 
 
-def spread_step(extent: str, topology_key: str, pods: Iterable[Pod]) -> str:
+def spread_step(extent: str, topology_key: str, pods: Iterable[Pod], workloads: Sequence[str] = ()) -> str:
     """Advise a constraint for one revision. If its rollout counts the old pods, all new ones can land together."""
     keys = sorted({key for pod in pods for key in pod.metadata.labels if key.endswith(HASH_LABEL)})
     match_label_keys = f", matchLabelKeys: [{', '.join(keys)}]" if keys else ""
+    owners = f" of {format_names(workloads, 1)}" if workloads else ""
     return (
-        f"Spread the replicas over at least {extent} with a topology spread constraint on {topology_key} "
+        f"Spread the replicas{owners} over at least {extent} with a topology spread constraint on {topology_key} "
         f"(maxSkew: 1, DoNotSchedule, nodeTaintsPolicy: Honor{match_label_keys})"
     )
 

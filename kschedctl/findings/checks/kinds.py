@@ -22,6 +22,12 @@ from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, Scal
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WORKLOAD_TYPES, workload_key
 
+PDB_STATUS_MISSING = register(
+    "pdb-status-missing",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "A PDB has no status, so preemption takes it to allow no disruption. With a status, the victims can differ.",
+)
 KIND_ABSENT = register(
     "kind-absent",
     Stage.SCHEDULE,
@@ -91,6 +97,14 @@ def absent_kinds(created: CreatedPods) -> Iterator[Finding]:
         if kind.type in affects_verdict:
             message = f"no {kind.kind} in the input (kubectl get {kind.plural} -A): {kind.if_missing}"
             yield KIND_ABSENT.finding(message, weight=unknown_if(affects_verdict[kind.type]))
+
+
+@runs_on(CreatedPods)
+def absent_pdb_statuses(created: CreatedPods) -> Iterator[Finding]:
+    """Report the PDBs without a status, which is all that kube-scheduler reads when it chooses victims."""
+    pdbs = created.session.cluster.objects.all(PodDisruptionBudget).values() if created.effects.preempts else ()
+    if names := sorted(pdb.full_name for pdb in pdbs if not pdb.status.is_reported):
+        yield PDB_STATUS_MISSING.finding(f"no status for PDB {format_names(names)}; assuming disruptionsAllowed: 0")
 
 
 @runs_on(CreatedPods)

@@ -120,7 +120,9 @@ def _lead_lines(report: NodePlan) -> Iterator[str]:
         yield f"Without new nodes, {plural(pending_count, 'pod')} cannot be scheduled"
     if report.nodes and not report.priced:
         yield "No prices given: minimizing the number of nodes, then their size"
-    if report.bound is None or not report.nodes:
+    if report.nodes and report.failed:
+        yield "The nodes below were tried, and are not enough"
+    if report.bound is None or report.failed or not report.nodes:
         return
     gap_text = gap_to_lower_bound_text(report.cost, report.bound, report.survives, has_prices=report.priced)
     bound_text = lower_bound_text(report.bound, has_prices=report.priced)
@@ -226,7 +228,7 @@ def _added_nodes_table(report: NodePlan) -> Table:
         return Row([*cells, added_nodes.pods, ", ".join(added_nodes.full), unused_text])
 
     rows = [added_nodes_row(added_nodes) for added_nodes in report.nodes]
-    return Table(columns, rows, row_noun="node type", is_essential=True, min_rows=4)
+    return Table(columns, rows, row_noun="node type", is_essential=True, min_rows=8)
 
 
 def requirement_rows(report: NodePlan | Consolidation, suffix: str = "") -> Iterator[tuple[str, str]]:
