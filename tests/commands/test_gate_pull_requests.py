@@ -462,3 +462,9 @@ def test_cron_job_runs_again_on_a_saved_state(gate):
     report = m.manifest("batch/v1", "CronJob", "report", m.NAMESPACE, spec={"schedule": "@daily", "jobTemplate": run})
 
     assert gate([report], [report], with_base=False)[0].code == 0
+
+
+def test_pods_of_a_pruned_namespace_are_deleted_once(gate):
+    _, result = gate([NAMESPACE, app("web")], [m.priority_class("low", 0)])
+
+    assert len(result["simulation"]["removed"]) == 3  # two of web, and the one that `deploy` adds

@@ -108,7 +108,8 @@ def _prune(api_state: ApiState, manifests: Iterable[TopLevel]) -> None:
             _delete(api_state, [*workloads, *api_state.descendant_pods(owner_key)])
         elif isinstance(live_object, Namespace):
             workloads = [obj for obj in _workloads(api_state) if obj.namespace == name]
-            _delete(api_state, [*workloads, *api_state.pods_in(name), live_object])
+            _delete(api_state, workloads)
+            _delete(api_state, [*(pod for pod in api_state.pods_in(name) if not pod.is_terminating), live_object])
         elif live_object is not None:
             _delete(api_state, [live_object])
 
