@@ -18,7 +18,7 @@ from kschedctl.admission.validation.field import Field, Problems
 from kschedctl.admission.validation.value_types import without_unknown_fields
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.core import PriorityClass
-from kschedctl.objects.field_digests import field_digests
+from kschedctl.objects.field_digests import IMMUTABLE_SETTINGS, field_digests
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import parse_quantities
@@ -87,7 +87,8 @@ def _changed_unread_fields(
     old: TopLevel, new: TopLevel, document: Mapping[str, Any], *, is_complete: bool
 ) -> list[str]:
     """Compare the digests. A field that we do not know may be one that the server drops, or one of a newer version."""
-    if (old_digests := old.metadata.kschedctl_digests) is None or not isinstance(new, Pod | Job | StatefulSet):
+    old_digests = old.metadata.kschedctl_digests
+    if old_digests is None or not isinstance(new, (Pod, Job, StatefulSet, *IMMUTABLE_SETTINGS)):
         return []
     changed = []
     for source in (document, without_unknown_fields(document)):
@@ -109,8 +110,8 @@ def _immutable_error(field: Field, obj: TopLevel, gates: AdmissionGates | None) 
             return Field("spec").forbidden(_POD_MESSAGE)
         case PriorityClass() if field.path == "value":
             return field.forbidden("may not be changed in an update.")
-        case StorageClass() if field.path == "provisioner":
-            return field.forbidden("updates to provisioner are forbidden.")
+        case StorageClass() if field.path != "volumeBindingMode":
+            return field.forbidden(f"updates to {field.path} are forbidden.")
     if isinstance(field.value, list | None):
         return FieldProblem(field.path, "Invalid value: field is immutable")
     return field.invalid_value(msgspec.to_builtins(field.value), "field is immutable")

@@ -14,14 +14,21 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.objects.apps import Job, StatefulSet
+from kschedctl.objects.core import RuntimeClass
 from kschedctl.objects.karpenter import Ec2NodeClass, NodePool
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolume, StorageClass
 from kschedctl.objects.template_digest import CONTAINER_LISTS, TYPED_CONTAINER_FIELDS, TYPED_POD_FIELDS, normalized
 
 _T = TypeVar("_T", bound=TopLevel)
 
-_DIGESTED_TYPES: Final = frozenset({Pod, Job, StatefulSet, NodePool, Ec2NodeClass})
+IMMUTABLE_SETTINGS: Final[Mapping[type, tuple[str, ...]]] = {
+    StorageClass: ("parameters", "reclaimPolicy"),
+    RuntimeClass: ("handler",),
+    PersistentVolume: ("spec.hostPath", "spec.local", "spec.nfs"),
+}
+_DIGESTED_TYPES: Final = frozenset({Pod, Job, StatefulSet, NodePool, Ec2NodeClass, *IMMUTABLE_SETTINGS})
 _TOKEN_VOLUME: Final = "kube-api-access-"
 _DEFAULT_METADATA_OPTIONS: Final = {
     "httpEndpoint": "enabled",
@@ -29,10 +36,6 @@ _DEFAULT_METADATA_OPTIONS: Final = {
     "httpPutResponseHopLimit": 1,
     "httpTokens": "required",
 }
-
-
-class _Source(msgspec.Struct):
-    spec: Any
 
 
 def with_field_digests(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> _T:
@@ -48,8 +51,8 @@ def field_digests(obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | memor
     if obj.metadata.kschedctl_digests is not None:
         return obj.metadata.kschedctl_digests
     try:
-        spec = source["spec"] if isinstance(source, Mapping) else msgspec.json.decode(source, type=_Source).spec
-        fields = _unread_fields(obj, spec)
+        data = source if isinstance(source, Mapping) else msgspec.json.decode(source)
+        fields = _settings(obj, data) if type(obj) in IMMUTABLE_SETTINGS else _unread_fields(obj, data["spec"])
         values = ((path, normalized(value, path.rpartition(".")[2])) for path, value in (fields or {}).items())
         return None if fields is None else {path: _digest(value) for path, value in values if value is not None}
     except (AttributeError, KeyError, TypeError, ValueError, RecursionError):
@@ -73,6 +76,13 @@ def _count(value: object) -> int:
     if isinstance(value, dict):
         return sum(map(_count, value.values()))
     return sum(map(_count, value)) if isinstance(value, list) and isinstance(value[0], dict) else 1
+
+
+def _settings(obj: TopLevel, data: Mapping[str, Any]) -> dict[str, object] | None:
+    if isinstance(obj, StorageClass) and obj.metadata.uid and "reclaimPolicy" not in data:
+        return None  # the API server always sets it
+    fields = {path: data.get("spec", data).get(path.removeprefix("spec.")) for path in IMMUTABLE_SETTINGS[type(obj)]}
+    return fields if normalized(fields) else None
 
 
 def _unread_fields(obj: TopLevel, spec: Mapping[str, Any]) -> dict[str, object] | None:

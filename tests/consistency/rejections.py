@@ -29,6 +29,20 @@ def with_resources(**resources):
     return {"containers": [SPEC["containers"][0] | {"resources": resources}]}
 
 
+def disk_class(disk, policy="Delete"):
+    return m.storage_class() | {"parameters": {"type": disk}, "reclaimPolicy": policy}
+
+
+def volume(size="1Gi", **source):
+    spec = {"capacity": {"storage": size}, "accessModes": ["ReadWriteOnce"], **source}
+    return m.manifest("v1", "PersistentVolume", "media", spec=spec)
+
+
+def runtime(handler):
+    return m.manifest("node.k8s.io/v1", "RuntimeClass", "sandbox", handler=handler)
+
+
+NFS = {"server": "nfs.example.com", "path": "/a"}
 WEB, API = m.deployment("web", 0, SPEC), m.deployment("api", 0, SPEC)
 SERVICE = m.manifest("v1", "Service", "web", m.NAMESPACE, spec={"ports": [{"port": 80}]})
 _SURGE = {"rollingUpdate": {"maxSurge": 1}}
@@ -42,6 +56,14 @@ APPLIES = {
     "job-template": ([job()], [job(NEW_SPEC)], True),
     "priority": ([m.priority_class("high", 1)], [m.priority_class("high", 2)], True),
     "binding-mode": ([m.storage_class()], [m.storage_class() | {"volumeBindingMode": "Immediate"}], True),
+    "class-parameters": ([disk_class("gp2")], [disk_class("gp3")], True),
+    "reclaim-policy": ([disk_class("gp2")], [disk_class("gp2", "Retain")], True),
+    "class-expands": ([disk_class("gp2")], [disk_class("gp2") | {"allowVolumeExpansion": True}], False),
+    "runtime-handler": ([runtime("runsc")], [runtime("kata")], True),
+    "nfs-path": ([volume(nfs=NFS)], [volume(nfs=NFS | {"path": "/b"})], True),
+    "host-path": ([volume(hostPath={"path": "/a"})], [volume(hostPath={"path": "/b"})], True),
+    "nfs-size": ([volume(nfs=NFS), runtime("a")], [volume("2Gi", nfs=NFS | {"readOnly": False}), runtime("a")], False),
+    "host-path-grows": ([volume(hostPath={"path": "/a"})], [volume("2Gi", hostPath={"path": "/a"})], False),
     "claim-class": ([claim()], [claim(storageClassName="fast")], True),
     "claim-shrinks": ([claim("2Gi")], [claim()], True),
     "deployment-count": ([WEB, m.quota({"count/deployments.apps": "1"})], [API], True),
