@@ -23,7 +23,7 @@ from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import Question, slack_of, tightest
 from kschedctl.whatif.scenarios.baseline import cause_key, displaced_amounts
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult, Violation, limited
-from kschedctl.whatif.scenarios.registry import ExpectationType
+from kschedctl.whatif.scenarios.registry import ExpectationType, object_schema
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import DrainableExpectation
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
@@ -187,20 +187,14 @@ DRAINABLE: Final = ExpectationType[DrainableExpectation](
         ),
         "anyOf": [
             {"$ref": "#/$defs/nodes"},
-            {
-                "type": "object",
-                "required": ["nodes"],
-                "additionalProperties": False,
-                "properties": {
-                    "nodes": {"$ref": "#/$defs/nodes"},
-                    "together": {
-                        "type": "boolean",
-                        "description": (
-                            "Drain the nodes together instead of testing each separately. Defaults to false."
-                        ),
-                    },
+            object_schema(
+                required=["nodes"],
+                nodes={"$ref": "#/$defs/nodes"},
+                together={
+                    "type": "boolean",
+                    "description": ("Drain the nodes together instead of testing each separately. Defaults to false."),
                 },
-            },
+            ),
         ],
     },
     parse=_parse,

@@ -22,7 +22,7 @@ from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequ
 from kschedctl.whatif.scenarios.baseline import unscheduled_amounts
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import ScenarioInputs
-from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema
+from kschedctl.whatif.scenarios.registry import ExpectationType, count_schema, object_schema
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import CostExpectation, Expectations, NodesNeededExpectation
 from kschedctl.whatif.simulate import SimulationResult, simulate
@@ -180,21 +180,17 @@ NODES_NEEDED: Final = ExpectationType[NodesNeededExpectation](
     failure="the allowed extra nodes are not enough",
     key="nodesNeeded",
     description="The number of new nodes needed is within the limit.",
-    schema={
-        "type": "object",
-        "required": ["shape", "atMost"],
-        "additionalProperties": False,
-        "description": "Limits how many nodes of one type must be added to schedule the pods.",
-        "properties": {
-            "shape": {
-                "type": "string",
-                "minLength": 1,
-                "description": "The node type: FILE or like=NODE.",
-                "examples": ["like=n4"],
-            },
-            "atMost": count_schema("The maximum number of added nodes."),
+    schema=object_schema(
+        required=["shape", "atMost"],
+        description="Limits how many nodes of one type must be added to schedule the pods.",
+        shape={
+            "type": "string",
+            "minLength": 1,
+            "description": "The node type: FILE or like=NODE.",
+            "examples": ["like=n4"],
         },
-    },
+        atMost=count_schema("The maximum number of added nodes."),
+    ),
     parse=lambda value, context: NodesNeededExpectation(value["shape"], value["atMost"], context),
     check=lambda wanted, context: [check_nodes_needed(wanted, context.basis, context.observer)],
     next_step="Check the release's replicas and requests, or allow more nodes in the scenario",
@@ -209,24 +205,20 @@ COST: Final = ExpectationType[CostExpectation](
     failure="the budget for new nodes is not enough",
     key="cost",
     description="The cost of new nodes is within the limit.",
-    schema={
-        "type": "object",
-        "required": ["catalogue", "atMost"],
-        "additionalProperties": False,
-        "description": "Limits the hourly cost of the nodes that must be added to schedule the pods.",
-        "properties": {
-            "catalogue": {
-                "$ref": "#/$defs/path",
-                "description": "The file of node types and prices, as for kschedctl plan.",
-            },
-            "atMost": {
-                "type": "number",
-                "minimum": 0,
-                "maximum": 1000000000000,
-                "description": "The maximum hourly cost, in the catalogue's currency.",
-            },
+    schema=object_schema(
+        required=["catalogue", "atMost"],
+        description="Limits the hourly cost of the nodes that must be added to schedule the pods.",
+        catalogue={
+            "$ref": "#/$defs/path",
+            "description": "The file of node types and prices, as for kschedctl plan.",
         },
-    },
+        atMost={
+            "type": "number",
+            "minimum": 0,
+            "maximum": 1000000000000,
+            "description": "The maximum hourly cost, in the catalogue's currency.",
+        },
+    ),
     parse=lambda value, context: CostExpectation(context.resolve_path(value["catalogue"]), float(value["atMost"])),
     check=lambda wanted, context: [check_cost(wanted, context.basis, context.observer)],
     next_step="Check the release's replicas and requests, or allow a higher cost in the scenario",

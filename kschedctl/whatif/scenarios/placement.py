@@ -9,7 +9,7 @@ from kschedctl.objects.phrases import format_names, plural
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import CheckContext, pod_field
-from kschedctl.whatif.scenarios.registry import MAX_INT32, ExpectationType, count_schema
+from kschedctl.whatif.scenarios.registry import MAX_INT32, ExpectationType, count_schema, integer_schema, object_schema
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import OnNodesExpectation, SpreadExpectation
 
@@ -89,12 +89,9 @@ ON_NODES: Final = ExpectationType[tuple[OnNodesExpectation, ...]](
         "type": "array",
         "minItems": 1,
         "description": "All pods of a workload must run on the selected nodes.",
-        "items": {
-            "type": "object",
-            "required": ["workload", "nodes"],
-            "additionalProperties": False,
-            "properties": {"workload": {"$ref": "#/$defs/workload"}, "nodes": {"$ref": "#/$defs/nodes"}},
-        },
+        "items": object_schema(
+            required=["workload", "nodes"], workload={"$ref": "#/$defs/workload"}, nodes={"$ref": "#/$defs/nodes"}
+        ),
     },
     parse=lambda items, _: tuple(OnNodesExpectation(item["workload"], item["nodes"]) for item in items),
     check=lambda items, context: [_check_on_nodes(i, item, context) for i, item in enumerate(items)],
@@ -113,30 +110,19 @@ SPREAD: Final = ExpectationType[tuple[SpreadExpectation, ...]](
         "type": "array",
         "minItems": 1,
         "description": "The pods of a workload must be spread over the values of a node label.",
-        "items": {
-            "type": "object",
-            "required": ["workload", "over"],
-            "minProperties": 3,
-            "additionalProperties": False,
-            "properties": {
-                "workload": {"$ref": "#/$defs/workload"},
-                "over": {
-                    "type": "string",
-                    "minLength": 1,
-                    "description": "The node label to use as the topology key.",
-                    "examples": ["topology.kubernetes.io/zone"],
-                },
-                "maxSkew": count_schema(
-                    "The maximum difference in pod count between two domains, including empty domains."
-                ),
-                "minDomains": {
-                    "type": "integer",
-                    "minimum": 1,
-                    "maximum": MAX_INT32,
-                    "description": "The minimum number of domains that run a pod.",
-                },
+        "items": object_schema(
+            required=["workload", "over"],
+            min_properties=3,
+            workload={"$ref": "#/$defs/workload"},
+            over={
+                "type": "string",
+                "minLength": 1,
+                "description": "The node label to use as the topology key.",
+                "examples": ["topology.kubernetes.io/zone"],
             },
-        },
+            maxSkew=count_schema("The maximum difference in pod count between two domains, including empty domains."),
+            minDomains=integer_schema(1, MAX_INT32, "The minimum number of domains that run a pod."),
+        ),
     },
     parse=lambda items, _: tuple(
         SpreadExpectation(item["workload"], item["over"], item.get("maxSkew"), item.get("minDomains"))

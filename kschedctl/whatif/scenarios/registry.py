@@ -95,4 +95,21 @@ def expectation_types() -> Mapping[str, ExpectationType[Any]]:
 
 def count_schema(description: str) -> dict[str, Any]:
     """Return the JSON Schema of a non-negative integer."""
-    return {"type": "integer", "minimum": 0, "maximum": MAX_INT32, "description": description}
+    return integer_schema(0, MAX_INT32, description)
+
+
+def integer_schema(minimum: int, maximum: int, description: str) -> dict[str, Any]:
+    """Return the JSON Schema of an integer in an inclusive range."""
+    return {"type": "integer", "minimum": minimum, "maximum": maximum, "description": description}
+
+
+def object_schema(
+    *, required: Iterable[str] = (), min_properties: int = 0, description: str = "", **properties: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return the JSON Schema of an object that allows only the given properties."""
+    schema: dict[str, Any] = {"type": "object"}
+    schema |= {"required": list(required)} if required else {}
+    schema |= {"minProperties": min_properties} if min_properties else {}
+    schema |= {"additionalProperties": False}
+    schema |= {"description": description} if description else {}
+    return schema | {"properties": properties}

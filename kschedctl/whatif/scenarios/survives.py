@@ -19,7 +19,7 @@ from kschedctl.whatif.disruption.failure_tolerance import (
 from kschedctl.whatif.scenarios.baseline import by_workload, cause_key, displaced_amounts
 from kschedctl.whatif.scenarios.check_results import OMITTED, ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
-from kschedctl.whatif.scenarios.registry import ExpectationType
+from kschedctl.whatif.scenarios.registry import ExpectationType, integer_schema, object_schema
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.workloads import WorkloadKey
 
@@ -86,26 +86,12 @@ SURVIVES: Final = ExpectationType[tuple[int, int, FailMode]](
     failure="a node or zone failure leaves pods unscheduled",
     key="survives",
     description="All pods are rescheduled after a node or zone failure.",
-    schema={
-        "type": "object",
-        "minProperties": 1,
-        "additionalProperties": False,
-        "description": "Every replacement pod must be scheduled after any node or zone failure of this size.",
-        "properties": {
-            "nodes": {
-                "type": "integer",
-                "minimum": 1,
-                "maximum": 2,
-                "description": "The number of nodes that fail at once.",
-            },
-            "zones": {
-                "type": "integer",
-                "minimum": 1,
-                "maximum": 2,
-                "description": "The number of zones that fail at once.",
-            },
-        },
-    },
+    schema=object_schema(
+        min_properties=1,
+        description="Every replacement pod must be scheduled after any node or zone failure of this size.",
+        nodes=integer_schema(1, 2, "The number of nodes that fail at once."),
+        zones=integer_schema(1, 2, "The number of zones that fail at once."),
+    ),
     parse=lambda value, context: (value.get("nodes", 0), value.get("zones", 0), context.fail_mode),
     check=_check,
     attributes=("survives_nodes", "survives_zones", "fail_mode"),

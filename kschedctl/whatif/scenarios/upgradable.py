@@ -18,7 +18,7 @@ from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 from kschedctl.whatif.orders import Question, slack_of, tightest
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult, Violation, limited
 from kschedctl.whatif.scenarios.drainable import drain_findings
-from kschedctl.whatif.scenarios.registry import ExpectationType
+from kschedctl.whatif.scenarios.registry import ExpectationType, object_schema
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.scenarios.values import UpgradableExpectation
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
@@ -97,27 +97,23 @@ UPGRADABLE: Final = ExpectationType[UpgradableExpectation](
         ),
         "anyOf": [
             {"$ref": "#/$defs/nodes"},
-            {
-                "type": "object",
-                "required": ["nodes"],
-                "additionalProperties": False,
-                "properties": {
-                    "nodes": {"$ref": "#/$defs/nodes"},
-                    "maxSurge": {
-                        "anyOf": _COUNT_OR_PERCENT,
-                        "description": (
-                            "Extra nodes, as a count or a percentage of the pool. Defaults to the platform's."
-                        ),
-                    },
-                    "maxUnavailable": {
-                        "anyOf": _COUNT_OR_PERCENT,
-                        "description": (
-                            "Nodes drained without a replacement, as a count or a percentage of "
-                            "the pool. Defaults to the platform's."
-                        ),
-                    },
+            object_schema(
+                required=["nodes"],
+                nodes={"$ref": "#/$defs/nodes"},
+                maxSurge={
+                    "anyOf": _COUNT_OR_PERCENT,
+                    "description": (
+                        "Extra nodes, as a count or a percentage of the pool. Defaults to the platform's."
+                    ),
                 },
-            },
+                maxUnavailable={
+                    "anyOf": _COUNT_OR_PERCENT,
+                    "description": (
+                        "Nodes drained without a replacement, as a count or a percentage of "
+                        "the pool. Defaults to the platform's."
+                    ),
+                },
+            ),
         ],
     },
     parse=_parse,
