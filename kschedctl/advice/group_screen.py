@@ -26,6 +26,7 @@ from kschedctl.advice.fix_step import FixStep, FixSteps, PodPatch
 from kschedctl.advice.group_verifier import GroupVerifier
 from kschedctl.advice.screen import Screen, Suggestion
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.group_summary import GroupSummary
@@ -170,10 +171,9 @@ def _step_prefixes(steps: Sequence[FixStep]) -> list[FixSteps]:
 
 def _combine_across_nodes(fixes: Sequence[FixSteps]) -> list[FixSteps]:
     """Combine single-node changes of the same kind."""
-    steps_by_kind: dict[str, list[FixStep]] = {}
-    for steps in fixes:
-        if len(steps) == 1 and steps[0].node_row is not None and not steps[0].dedup_key:
-            steps_by_kind.setdefault(steps[0].kind, []).append(steps[0])
+    single_steps = (steps[0] for steps in fixes if len(steps) == 1)
+    node_steps = (step for step in single_steps if step.node_row is not None and not step.dedup_key)
+    steps_by_kind = group_pairs((step.kind, step) for step in node_steps)
     return [
         combination
         for same_kind_steps in steps_by_kind.values()

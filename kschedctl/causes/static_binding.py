@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import Origin
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.objects.report_object import Setting
@@ -39,9 +40,9 @@ def unbound_claim_origin(claim: PersistentVolumeClaim, objects: ObjectStore) -> 
     misses = sorted(near_misses(claim, objects, _MAX_CHECKED), key=lambda miss: _KIND_ORDER.index(miss.kind))
     if claim.spec.volume_name or not misses:
         return None
-    names_by_text: dict[str, list[str]] = {}
-    for miss in misses:
-        names_by_text.setdefault(miss.text, []).append(f"{miss.volume.name} ({_size_text(miss.volume, claim)})")
+    names_by_text = group_pairs(
+        (miss.text, f"{miss.volume.name} ({_size_text(miss.volume, claim)})") for miss in misses
+    )
     shown = list(names_by_text.items())[:_MAX_CLAUSES]
     clauses = [f"{'each of ' * bool(names[1:])}PV {format_names(names, 2)} {text}" for text, names in shown]
     class_name = claim_class_name(claim)

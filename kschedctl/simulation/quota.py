@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 from operator import add, sub
 from typing import Final
@@ -19,6 +19,7 @@ from kschedctl.admission.quota import (
 from kschedctl.admission.refused_fields import quota_settings
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.core import ResourceQuota
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
@@ -176,11 +177,8 @@ class QuotaLedger:
         return set_limit
 
     @cached_property
-    def _loaded_pods(self) -> dict[str, Iterable[AdmittedPod]]:
-        pods_by_namespace: dict[str, list[AdmittedPod]] = {}
-        for pod_record in self._loaded_records:
-            pods_by_namespace.setdefault(pod_record.namespace, []).append(pod_record.pod)
-        return dict(pods_by_namespace)
+    def _loaded_pods(self) -> Mapping[str, Iterable[AdmittedPod]]:
+        return group_pairs((pod_record.namespace, pod_record.pod) for pod_record in self._loaded_records)
 
 
 def stops_slowly(pod: Pod) -> bool:

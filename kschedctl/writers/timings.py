@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate
 from typing import Final
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.scheduler.framework.timings import BUCKET_BOUNDS, DurationHistogram, Timings
 
 _PLUGIN_METRIC: Final = "scheduler_plugin_execution_duration_seconds"
@@ -22,9 +23,8 @@ def timings_lines(timings: Timings) -> list[str]:
     if not timings.plugins:
         return ["no scheduling attempts, so no plugin ran"]
     total_seconds = sum(series.total for series in timings.attempts.values())
-    plugins_by_point: dict[str, list[tuple[str, DurationHistogram]]] = {}
-    for (extension_point, plugin), series in sorted(timings.plugins.items(), key=lambda item: -item[1].total):
-        plugins_by_point.setdefault(extension_point, []).append((plugin, series))
+    slowest_first = sorted(timings.plugins.items(), key=lambda item: -item[1].total)
+    plugins_by_point = group_pairs((point, (plugin, series)) for (point, plugin), series in slowest_first)
     rows: list[tuple[str, ...]] = [("", "calls", "total", "each", "share")]
     for extension_point, plugins in sorted(plugins_by_point.items(), key=lambda item: -_sum_series(item[1]).total):
         rows.append(_timing_row(extension_point, _sum_series(plugins), total_seconds))

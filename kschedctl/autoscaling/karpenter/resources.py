@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final, TypeAlias
 
+from kschedctl.objects.grouping import sum_by_key
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import CPU, PODS, ResizeRules, pod_requests_with_status
@@ -44,11 +45,7 @@ def pod_request_amounts(pod: Pod) -> Amounts:
 
 def sum_amounts(amount_maps: Iterable[Mapping[str, int]]) -> Amounts:
     """Sum amounts by resource."""
-    total_amounts: Amounts = {}
-    for amount_map in amount_maps:
-        for resource_name, amount in amount_map.items():
-            total_amounts[resource_name] = total_amounts.get(resource_name, 0) + amount
-    return total_amounts
+    return sum_by_key(amount_maps)
 
 
 def host_ports(spec: PodSpec) -> Ports:

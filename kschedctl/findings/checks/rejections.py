@@ -30,6 +30,7 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, CreatedPods
 from kschedctl.objects.apps import Job, StatefulSet
 from kschedctl.objects.core import LimitRange, Namespace, ResourceQuota
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.manifest_spec import ManifestPodSpec
@@ -110,9 +111,8 @@ def rejected_objects(manifests: AppliedObjects) -> Iterator[Finding]:
     """Yield a finding for each reason to reject objects other than pods."""
     if not manifests.release.objects:
         return
-    rejections: dict[AdmissionRejection, list[TopLevel]] = {}
-    for api_object, problems in manifests.cached(_ManifestValidator).rejected_objects():
-        rejections.setdefault(AdmissionRejection(tuple(problems)), []).append(api_object)
+    rejected_objects = manifests.cached(_ManifestValidator).rejected_objects()
+    rejections = group_pairs((AdmissionRejection(tuple(problems)), obj) for obj, problems in rejected_objects)
     for rejection, objects in rejections.items():
         titles = [f"{obj.kind} {'/'.join(filter(None, object_key(obj)))}" for obj in objects]
         object_keys = [WorkloadKey(workload_key(obj).kind, *object_key(obj)) for obj in objects]
@@ -384,9 +384,8 @@ class _ManifestValidator:
             if quota.namespace in self._manifest_namespaces:
                 status = self._live_store.all(ResourceQuota).get(quota_key, ResourceQuota()).status
                 quotas_by_namespace.setdefault(quota.namespace, []).append(replace(quota, status=status))
-        live_by_namespace: dict[str, list[TopLevel]] = {}
-        for api_object in self._live_store if quotas_by_namespace else ():
-            live_by_namespace.setdefault(api_object.namespace, []).append(api_object)
+        live_objects = self._live_store if quotas_by_namespace else ()
+        live_by_namespace = group_pairs((api_object.namespace, api_object) for api_object in live_objects)
         return {
             name: (quotas, ObjectUsage(live_by_namespace.get(name, ())))
             for name, quotas in quotas_by_namespace.items()

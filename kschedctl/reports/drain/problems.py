@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.reports.document import NEXT_STEP_LABEL, Fact
 from kschedctl.reports.drain.model import SEVERAL_BUDGETS, Drain, HeldByBudget
 from kschedctl.reports.grouping import grouped
@@ -136,10 +137,8 @@ def _spread_wait(report: Drain) -> Iterator[Problem]:
 
 
 def _returning_by_setting(report: Drain) -> dict[str, list[str]]:
-    pods_by_setting: dict[str, list[str]] = {}
-    for pod in report.returning:  # reports of earlier releases lack the setting
-        pods_by_setting.setdefault(report.return_settings.get(pod, "a toleration or spec.nodeName"), []).append(pod)
-    return pods_by_setting
+    unknown_setting = "a toleration or spec.nodeName"  # reports of earlier releases lack the setting
+    return group_pairs((report.return_settings.get(pod, unknown_setting), pod) for pod in report.returning)
 
 
 def _nodes_to_keep(report: Drain) -> Iterator[Problem]:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
 from kschedctl.causes.request_parts import request_parts_text
 from kschedctl.objects.core import Namespace
+from kschedctl.objects.grouping import group_pairs, sum_by_key
 from kschedctl.objects.phrases import format_devices, plural
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.units import amount_phrase, format_resource_amount
@@ -125,10 +126,8 @@ def blocked_by_rows(report: Explanation) -> Iterator[tuple[str, str]]:
     if not report.holders:
         return
     node = report.closest.node if report.closest is not None else report.holders[0].node
-    consumers_by_pod: dict[str, list[Holder]] = {}
-    for consumer in report.holders:
-        if consumer.node == node and not consumer.needed_by_affinity:
-            consumers_by_pod.setdefault(consumer.pod, []).append(consumer)
+    consumers = (holder for holder in report.holders if holder.node == node and not holder.needed_by_affinity)
+    consumers_by_pod = group_pairs((consumer.pod, consumer) for consumer in consumers)
     holdings_per_pod = list(consumers_by_pod.values())
     cause_codes = {reason.cause.code for reason in report.reasons if node in reason.nodes}
     if holdings_per_pod[1:] and cause_codes == {CauseCode.VOLUME_ATTACH_LIMIT}:
@@ -169,9 +168,7 @@ def _consumer_remarks(consumer: Holder) -> Iterator[str]:
 
 def _total_amounts_text(pod_holdings: Sequence[Holder]) -> str:
     """Format the pods' total for each resource."""
-    total_by_resource: dict[str, int] = {}
-    for consumer in pod_holdings:
-        total_by_resource[consumer.resource] = total_by_resource.get(consumer.resource, 0) + consumer.amount
+    total_by_resource = sum_by_key({consumer.resource: consumer.amount} for consumer in pod_holdings)
     return " and ".join(amount_phrase(resource_name, amount) for resource_name, amount in total_by_resource.items())
 
 

@@ -8,6 +8,7 @@ from typing import Annotated, Final, Literal, TypeAlias
 
 from msgspec.structs import replace
 
+from kschedctl.objects.grouping import group_pairs, sum_by_key
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.free_capacity.model import NodeRoom
@@ -121,11 +122,7 @@ _GROUP_KEY_FUNCTIONS: Final[Mapping[_GroupBy, Callable[[NodeRoom], str | None]]]
 def _group_nodes(
     node_capacities: Sequence[NodeRoom], group_key: Callable[[NodeRoom], str | None]
 ) -> list[tuple[str, list[NodeRoom]]]:
-    nodes_by_group: dict[str, list[NodeRoom]] = {}
-    for node in node_capacities:
-        group_name = group_key(node)
-        if group_name is not None:
-            nodes_by_group.setdefault(group_name, []).append(node)
+    nodes_by_group = group_pairs((name, node) for node in node_capacities if (name := group_key(node)) is not None)
     return sorted(nodes_by_group.items())
 
 
@@ -140,10 +137,10 @@ def _group_capacity(
         by=group_by,
         name=group_name,
         nodes=len(schedulable_nodes),
-        allocatable=_sum_by_resource(node.allocatable for node in schedulable_nodes),
-        allocatable_before=_sum_by_resource(node.allocatable for node in schedulable_before),
-        before=_sum_by_resource(node.after or {} for node in schedulable_before),
-        after=_sum_by_resource(node.after or {} for node in schedulable_nodes),
+        allocatable=sum_by_key(node.allocatable for node in schedulable_nodes),
+        allocatable_before=sum_by_key(node.allocatable for node in schedulable_before),
+        before=sum_by_key(node.after or {} for node in schedulable_before),
+        after=sum_by_key(node.after or {} for node in schedulable_nodes),
         stranded_before=_stranded_by_resource(resource_names, schedulable_before),
         stranded=_stranded_by_resource(resource_names, schedulable_nodes),
     )
@@ -152,14 +149,6 @@ def _group_capacity(
 def _stranded_by_resource(resource_names: Iterable[str], node_capacities: Sequence[NodeRoom]) -> dict[str, int]:
     nearly_full = nearly_full_nodes(node_capacities)
     return {name: amount for name in resource_names if (amount := stranded_capacity(name, nearly_full)[0])}
-
-
-def _sum_by_resource(amounts: Iterable[Mapping[str, int]]) -> dict[str, int]:
-    total_by_resource: dict[str, int] = {}
-    for amount_by_resource in amounts:
-        for name, amount in amount_by_resource.items():
-            total_by_resource[name] = total_by_resource.get(name, 0) + amount
-    return total_by_resource
 
 
 def _size_capacity(

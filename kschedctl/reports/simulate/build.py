@@ -281,10 +281,8 @@ def _other_scheduler(tracked_pod: TrackedPod) -> str | None:
 
 def not_created_groups(tracked_pods: Iterable[TrackedPod]) -> list[NotCreatedGroup]:
     """Group the pods that were not created by workload and blocker."""
-    pods_by_group: dict[tuple[WorkloadKey, BlockReason], list[TrackedPod]] = {}
-    for tracked_pod in tracked_pods:
-        if tracked_pod.blocked is not None and tracked_pod.not_created:
-            pods_by_group.setdefault((tracked_pod.workload, tracked_pod.blocked), []).append(tracked_pod)
+    uncreated_pods = (pod for pod in tracked_pods if pod.not_created)
+    pods_by_group = group_pairs(((pod.workload, pod.blocked), pod) for pod in uncreated_pods if pod.blocked)
     return [
         NotCreatedGroup(
             workload=str(workload_key),

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import TypeVar
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.well_known import BETA_REGION, BETA_ZONE, REGION, ZONE
 
 T = TypeVar("T")
@@ -32,9 +33,7 @@ def snapshot_order(labels: Sequence[Mapping[str, str]]) -> list[int]:
 
     The first node of each zone, zones in order of first appearance, then the second of each, and so on.
     """
-    zones: dict[ZoneKey, list[int]] = {}
-    for position, node_labels in enumerate(labels):
-        zones.setdefault(zone_key(node_labels), []).append(position)
+    zones = group_pairs((zone_key(node_labels), position) for position, node_labels in enumerate(labels))
     if len(zones) <= 1:
         return list(range(len(labels)))
     return _round_robin(zones.values())

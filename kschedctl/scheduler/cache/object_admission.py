@@ -15,6 +15,7 @@ from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.admission.quota import QuotaShortage
 from kschedctl.objects.apps import Job, ReplicaSet
 from kschedctl.objects.core import ResourceQuota
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
@@ -112,8 +113,5 @@ class NewObjectAdmitter:
 
     @cached_property
     def _objects_by_namespace(self) -> dict[str, list[TopLevel]]:
-        objects_by_namespace: dict[str, list[TopLevel]] = {}
-        for kind in (PersistentVolumeClaim, ReplicaSet, Job):
-            for api_object in self.loaded.all(kind).values():
-                objects_by_namespace.setdefault(api_object.namespace, []).append(api_object)
-        return objects_by_namespace
+        kinds = (PersistentVolumeClaim, ReplicaSet, Job)
+        return group_pairs((obj.namespace, obj) for kind in kinds for obj in self.loaded.all(kind).values())

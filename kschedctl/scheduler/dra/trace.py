@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from msgspec import Struct, field
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.scheduler.dra.devices import DeviceId, ParsedDevice
 from kschedctl.scheduler.dra.pools import PoolView
 from kschedctl.scheduler.dra.requests import ExactRequest
@@ -74,10 +75,9 @@ class RequestTrace(Struct, frozen=True):
         return self._by_reason(placed=True)
 
     def _by_reason(self, *, placed: bool) -> tuple[RejectedDevices, ...]:
-        devices_by_reason: dict[str, list[DeviceId]] = {}
-        for device, reason in self.rejected:
-            if (device in self.placed) is placed:
-                devices_by_reason.setdefault(reason, []).append(device)
+        devices_by_reason = group_pairs(
+            (reason, device) for device, reason in self.rejected if (device in self.placed) is placed
+        )
         return tuple(RejectedDevices(reason, tuple(devices)) for reason, devices in devices_by_reason.items())
 
 

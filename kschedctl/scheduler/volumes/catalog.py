@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Mapping
 from typing import TypeVar
 
 from msgspec import Struct
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.storage import (
     CsiDriver,
@@ -70,7 +70,5 @@ def _grouped(
     objects_by_key: Mapping[tuple[str, str], T], group_key_of: Callable[[T], str]
 ) -> dict[str, tuple[T, ...]]:
     """Return the items by group, each group in order of namespace and name."""
-    objects_by_group: dict[str, list[T]] = defaultdict(list)
-    for _, api_object in sorted(objects_by_key.items()):
-        objects_by_group[group_key_of(api_object)].append(api_object)
+    objects_by_group = group_pairs((group_key_of(obj), obj) for _, obj in sorted(objects_by_key.items()))
     return {name: tuple(group_objects) for name, group_objects in objects_by_group.items()}

@@ -10,6 +10,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.objects.core import PodDisruptionBudget
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.observer import SILENT, Observer
@@ -154,9 +155,7 @@ def _blockers(drain_result: DrainSimulation, pdbs: Mapping[str, PodDisruptionBud
         message = f"the Eviction API rejects {format_names(pods, _MAX_NAMES)}, selected by more than one PDB ({names})"
         first_pdb = pdbs.get(covering_pdbs[0].pdb_name)
         yield _DrainBlocker(message, workload_by_pod[pods[0]], first_pdb, amounts={f"PDBs {names}": 1})
-    pending_by_reason: dict[tuple[WorkloadKey, str], list[TrackedPod]] = {}
-    for tracked_pod in drain_result.unscheduled:
-        pending_by_reason.setdefault((tracked_pod.workload, tracked_pod.cause), []).append(tracked_pod)
+    pending_by_reason = group_pairs(((pod.workload, pod.cause), pod) for pod in drain_result.unscheduled)
     for (workload, _), tracked_pods in pending_by_reason.items():
         yield _DrainBlocker(
             f"{plural(len(tracked_pods), 'pod')} of {workload} cannot be rescheduled",

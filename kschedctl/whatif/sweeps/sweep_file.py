@@ -14,6 +14,7 @@ from typing import Any, BinaryIO, Final
 from msgspec import Struct
 
 from kschedctl.errors import InputError, KschedError, UsageError
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import join_with_or
 from kschedctl.simulation.api_state import ApiState
@@ -277,10 +278,8 @@ def _default_axis_name(axis_kind: AxisKind, axis_spec: Any) -> str:
 
 def _nodes_by_label_value(api_state: ApiState, label_key: str) -> Mapping[str, Sequence[str]]:
     """Group node names by the value of a label, sorted by value."""
-    nodes_by_domain: dict[str, list[str]] = {}
-    for node in api_state.nodes:
-        if label_key in node.metadata.labels:
-            nodes_by_domain.setdefault(node.metadata.labels[label_key], []).append(node.name)
+    labeled_nodes = (node for node in api_state.nodes if label_key in node.metadata.labels)
+    nodes_by_domain = group_pairs((node.metadata.labels[label_key], node.name) for node in labeled_nodes)
     if not nodes_by_domain:
         raise UsageError(f"no node has the label {label_key}")
     return dict(sorted(nodes_by_domain.items()))

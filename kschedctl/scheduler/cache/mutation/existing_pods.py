@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 from typing import Any, Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
@@ -59,18 +59,14 @@ class ExistingPodIndex:
 
     @cached_property
     def _pods_by_namespace(self) -> dict[str, list[Pod]]:
-        pods: dict[str, list[Pod]] = defaultdict(list)
-        for api_object in self._objects:
-            if type(api_object) is Pod and api_object.metadata.owner_references:
-                pods[api_object.metadata.namespace or "default"].append(api_object)
-        return pods
+        owned_pods = (obj for obj in self._objects if type(obj) is Pod and obj.metadata.owner_references)
+        return group_pairs((pod.metadata.namespace or "default", pod) for pod in owned_pods)
 
     def _controllers_in(self, namespace: str) -> dict[WorkloadKey, list[list[Pod]]]:
         """Group a namespace's pods by controller, and list each group under all of its owners."""
         if namespace not in self._pods_by_controller:
-            pod_groups: dict[object, list[Pod]] = defaultdict(list)
-            for pod in self._pods_by_namespace.get(namespace, ()):
-                pod_groups[pod.metadata.owner_references].append(pod)
+            namespace_pods = self._pods_by_namespace.get(namespace, ())
+            pod_groups = group_pairs((pod.metadata.owner_references, pod) for pod in namespace_pods)
             pods_by_workload = self._pods_by_controller[namespace] = {}
             for pods in pod_groups.values():
                 for key in owner_chain(pods[0], self.store):
