@@ -14,7 +14,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod_requests import pod_requests, to_saturated_units
-from kschedctl.objects.selectors import lenient_node_terms
+from kschedctl.objects.selectors import lenient_node_terms, matches_any_term
 from kschedctl.objects.units import format_request
 from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, UNREACHABLE_TAINT, ZONE
 from kschedctl.scheduler.cache.state import ClusterState
@@ -202,7 +202,7 @@ def _lost_share(attempt: FailedAttempt) -> tuple[str, int, int]:
         if (required := bound_volume_affinity(cause, cluster.objects)) is None:
             return "", 0, 0
         terms = lenient_node_terms(required)
-        nodes = [node for node in nodes if any(term.matches(node.metadata.labels, node.name) for term in terms)]
+        nodes = [node for node in nodes if matches_any_term(terms, node)]
     zones = [zone for node in nodes if (zone := node.metadata.first_label(_ZONE_KEYS)) and zone in lost_zones]
     return f"zone {format_names(sorted(set(zones)))}", len(zones), len(nodes)
 

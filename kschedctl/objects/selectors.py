@@ -14,6 +14,7 @@ from kschedctl.objects.field_errors import invalid_value, unsupported_value
 from kschedctl.objects.go_semantics import parse_int, quote
 from kschedctl.objects.meta import LabelSelector, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.name_validation import label_key_problems, label_value_problems
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import PodSpec
 
 NODE_NAME_FIELD: Final = "metadata.name"
@@ -301,3 +302,17 @@ def split_node_pin(affinity: Affinity | None) -> tuple[str, Affinity] | None:
             node_affinity = replace(affinity.node_affinity, required_during_scheduling_ignored_during_execution=None)
             return field.values[0], replace(affinity, node_affinity=node_affinity)
     return None
+
+
+def matches_any_term(terms: Iterable[NodeTerm], node: Node) -> bool:
+    """Return whether a node's labels and name match at least one of the terms."""
+    return any(term.matches(node.metadata.labels, node.name) for term in terms)
+
+
+def matches_required_node_affinity(spec: PodSpec, node: Node) -> bool:
+    """Return whether a node matches a pod's node selector and required node affinity; bad terms match nothing."""
+    labels = node.metadata.labels
+    if any(labels.get(label_key) != label_value for label_key, label_value in (spec.node_selector or {}).items()):
+        return False
+    required = required_node_affinity(spec)
+    return required is None or matches_any_term(lenient_node_terms(required), node)

@@ -12,7 +12,7 @@ from kschedctl.objects.constraints import Affinity, NodeAffinity, Toleration
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.objects.selectors import lenient_node_terms, required_node_affinity
+from kschedctl.objects.selectors import matches_required_node_affinity, required_node_affinity
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.workloads.names import generated_names, template_hash
 from kschedctl.workloads.pod_template import pod_from_template
@@ -66,11 +66,7 @@ def matches_node(spec: PodSpec, node: Node) -> bool:
     """Return whether a spec selects the node, regardless of taints."""
     if spec.node_name and spec.node_name != node.name:
         return False
-    labels = node.metadata.labels
-    if any(labels.get(key) != value for key, value in (spec.node_selector or {}).items()):
-        return False
-    required = required_node_affinity(spec)
-    return required is None or any(t.matches(labels, node.name) for t in lenient_node_terms(required))
+    return matches_required_node_affinity(spec, node)
 
 
 def _tolerates(spec: PodSpec, node: Node, *taint_effects: str) -> bool:

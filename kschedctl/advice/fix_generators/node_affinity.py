@@ -17,7 +17,7 @@ from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSe
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.selectors import Requirement, lenient_node_terms, required_node_affinity
+from kschedctl.objects.selectors import Requirement, lenient_node_terms, matches_any_term, required_node_affinity
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.mutation.platform_admission import platform_with_default_label
 from kschedctl.scheduler.plugins.node_affinity import required_node_mask
@@ -104,7 +104,7 @@ def _pod_spec_fixes(context: FixContext, node: Node) -> Iterator[FixSteps]:
     """Relax or remove the requirements that a node does not meet."""
     selector_steps = tuple(_selector_fixes(context, node))
     required_affinity = required_node_affinity(context.spec)
-    if required_affinity is None or _affinity_matches_node(required_affinity, node):
+    if required_affinity is None or matches_any_term(lenient_node_terms(required_affinity), node):
         if selector_steps:
             yield selector_steps
         return
@@ -219,10 +219,6 @@ def _requirement_text(requirement: NodeSelectorRequirement) -> str:
     return f"{requirement.key} {requirement.operator}{values_text}"
 
 
-def _affinity_matches_node(required_affinity: NodeSelector, node: Node) -> bool:
-    return any(term.matches(node.metadata.labels, node.name) for term in lenient_node_terms(required_affinity))
-
-
 def _requirement_accepts_node(requirement: NodeSelectorRequirement, node: Node, *, is_field: bool) -> bool:
     label_value = node.name if is_field else node.metadata.labels.get(requirement.key)
     if requirement.operator in ("Gt", "Lt") and len(requirement.values) != 1:
@@ -233,7 +229,8 @@ def _requirement_accepts_node(requirement: NodeSelectorRequirement, node: Node, 
 def _missing_labels(spec: PodSpec, node: Node) -> dict[str, str]:
     """Return the labels that would make a node match, or none if labels are not enough."""
     missing_labels = {k: v for k, v in (spec.node_selector or {}).items() if node.metadata.labels.get(k) != v}
-    if (required_affinity := required_node_affinity(spec)) is None or _affinity_matches_node(required_affinity, node):
+    required_affinity = required_node_affinity(spec)
+    if required_affinity is None or matches_any_term(lenient_node_terms(required_affinity), node):
         return missing_labels
     for term in required_affinity.node_selector_terms:
         if not all(_requirement_accepts_node(field, node, is_field=True) for field in term.match_fields):

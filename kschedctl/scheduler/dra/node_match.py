@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.node import Node
-from kschedctl.objects.selectors import NodeTerm, SelectorError, parse_node_selector
+from kschedctl.objects.selectors import NodeTerm, SelectorError, matches_any_term, parse_node_selector
 
 
 class NodeSelectionError(ValueError):
@@ -32,7 +32,7 @@ class NodeMatcher(Struct, frozen=True):
             return True
         if self.problem:
             raise NodeSelectionError(self.problem)
-        return any(term.matches(node.metadata.labels, node.name) for term in self.terms)
+        return matches_any_term(self.terms, node)
 
 
 def new_node_matcher(node_name: str | None, all_nodes: bool | None, selector: NodeSelector | None) -> NodeMatcher:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.dra import AllocationResult, ResourceClaim, ResourceClaimStatus
 from kschedctl.objects.node import Node
-from kschedctl.objects.selectors import NodeTerm, SelectorError, parse_node_selector
+from kschedctl.objects.selectors import NodeTerm, SelectorError, matches_any_term, parse_node_selector
 from kschedctl.scheduler.dra.allocator import AllocationCycle, AllocatorFailure, DeviceSolution, NoSolution
 from kschedctl.scheduler.dra.binding_conditions import Readiness, claim_readiness, is_claim_timed_out
 from kschedctl.scheduler.dra.claim_tracker import ClaimTracker
@@ -59,7 +59,7 @@ class AllocatedClaim(Struct, frozen=True):
             return False
         if self.node_terms is None:
             return True
-        return any(term.matches(node.metadata.labels, node.name) for term in self.node_terms)
+        return matches_any_term(self.node_terms, node)
 
 
 class ExtendedResourceClaim(Struct, frozen=True):

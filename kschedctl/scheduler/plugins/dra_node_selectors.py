@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import numpy as np
 
 from kschedctl.objects.node import Node, changed_rows
-from kschedctl.objects.selectors import NodeTerm
+from kschedctl.objects.selectors import NodeTerm, matches_any_term
 from kschedctl.scheduler.cache.arrays import Mask
 
 _MAX_CACHED_SELECTORS = 256
@@ -30,12 +30,8 @@ class NodeSelectorCache:
             rows, node_mask = list(range(len(nodes))), np.zeros(len(nodes), bool)
         else:
             node_mask = node_mask.copy()
-        node_mask[rows] = [_is_selected(nodes[row], terms) for row in rows]
+        node_mask[rows] = [matches_any_term(terms, nodes[row]) for row in rows]
         if len(self._mask_by_terms) >= _MAX_CACHED_SELECTORS:
             self._mask_by_terms.clear()
         self._mask_by_terms[terms] = nodes, node_mask
         return node_mask
-
-
-def _is_selected(node: Node, terms: tuple[NodeTerm, ...]) -> bool:
-    return any(term.matches(node.metadata.labels, node.name) for term in terms)

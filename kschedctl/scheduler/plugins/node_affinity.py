@@ -8,7 +8,7 @@ import numpy as np
 from msgspec import Struct
 
 from kschedctl.objects.constraints import PreferredSchedulingTerm
-from kschedctl.objects.meta import NodeSelector, NodeSelectorTerm
+from kschedctl.objects.meta import NodeSelectorTerm
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.selectors import (
     NodeTerm,
@@ -16,6 +16,7 @@ from kschedctl.objects.selectors import (
     lenient_node_terms,
     parse_node_selector,
     parse_preferred_terms,
+    required_node_affinity,
 )
 from kschedctl.scheduler.cache.arrays import Ints, Mask
 from kschedctl.scheduler.cache.node_rows import Rows
@@ -86,7 +87,7 @@ class NodeAffinity(Plugin[_PreFilterState, Ints]):
     def pre_filter(self, pod: PodRecord, cluster: ClusterState) -> PreFilterResult[_PreFilterState]:
         """Compute the matching nodes. Narrow the node set if every term names its nodes."""
         spec = pod.pod.spec
-        required_selector = _required_node_selector(spec)
+        required_selector = required_node_affinity(spec)
         state = _PreFilterState(self._enforced_mask(cluster), required_node_mask(spec, cluster), spec)
         if required_selector is None and spec.node_selector is None and self._added_node_selector is None:
             return PreFilterResult(state, skip=True)
@@ -157,15 +158,10 @@ class NodeAffinity(Plugin[_PreFilterState, Ints]):
 def required_node_mask(spec: PodSpec, cluster: ClusterState) -> Mask:
     """Return the nodes that match the node selector and required affinity, bool (N,), ignoring invalid terms."""
     matches_pod_affinity = cluster.nodes.match_labels(spec.node_selector or {})
-    required_selector = _required_node_selector(spec)
+    required_selector = required_node_affinity(spec)
     if required_selector is not None:
         matches_pod_affinity &= cluster.nodes.match_terms(lenient_node_terms(required_selector))
     return matches_pod_affinity
-
-
-def _required_node_selector(spec: PodSpec) -> NodeSelector | None:
-    affinity = spec.affinity.node_affinity if spec.affinity else None
-    return affinity.required if affinity else None
 
 
 def _named_nodes(terms: tuple[NodeSelectorTerm, ...]) -> frozenset[str] | None:

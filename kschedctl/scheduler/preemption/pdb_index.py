@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from kschedctl.objects.core import PodDisruptionBudget
-from kschedctl.objects.selectors import Selector, SelectorError, parse_label_selector
+from kschedctl.objects.selectors import Selector, lenient_selector
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.state import ClusterState
 
@@ -29,8 +29,8 @@ class PdbIndex:
         self.has_disrupted_pods = np.array([bool(pdb_status.disrupted_pods) for pdb_status in pdb_statuses], bool)
         self._selectors_by_namespace: dict[str, list[tuple[int, Selector]]] = {}
         for pdb_index, pdb in enumerate(self.pdbs):
-            selector = _parse_pdb_selector(pdb)
-            if selector is not None and (empty_matches or selector.requirements):
+            selector = lenient_selector(pdb.spec.selector)  # preemption ignores an invalid or absent selector
+            if not selector.matches_nothing and (empty_matches or selector.requirements):
                 self._selectors_by_namespace.setdefault(pdb.namespace, []).append((pdb_index, selector))
         self._pdbs_by_group: list[list[int]] = []
 
@@ -70,12 +70,3 @@ class _PdbIndexHolder:
 
     def __init__(self, cluster: ClusterState) -> None:
         self.index: PdbIndex | None = None
-
-
-def _parse_pdb_selector(pdb: PodDisruptionBudget) -> Selector | None:
-    """Parse a PDB's selector. Return None if it is invalid or absent, as preemption ignores those."""
-    try:
-        selector = parse_label_selector(pdb.spec.selector)
-    except SelectorError:
-        return None
-    return None if selector.matches_nothing else selector

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.selectors import NodeTerm, lenient_node_terms, required_node_affinity
+from kschedctl.objects.selectors import NodeTerm, matches_any_term
+from kschedctl.objects.selectors import matches_required_node_affinity as matches_required_node_affinity
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -56,26 +56,13 @@ def affinity_interests(enforced_terms: tuple[NodeTerm, ...] | None) -> tuple[Int
 
     def starts_to_match(pod: PodRecord, event: ClusterEvent, cluster: ClusterState) -> bool:
         new_node: Node = event.new
-        if enforced_terms is not None and not _matches_any_term(enforced_terms, new_node):
+        if enforced_terms is not None and not matches_any_term(enforced_terms, new_node):
             return False
         spec = pod.pod.spec
         did_match = event.old is not None and matches_required_node_affinity(spec, event.old)
         return not did_match and matches_required_node_affinity(spec, new_node)
 
     return (Interest(Resource.NODE, Action.ADD | Action.UPDATE_NODE_LABEL, starts_to_match),)
-
-
-def matches_required_node_affinity(spec: PodSpec, node: Node) -> bool:
-    """Return whether a node matches a pod's node selector and required node affinity; bad terms match nothing."""
-    labels = node.metadata.labels
-    if any(labels.get(label_key) != label_value for label_key, label_value in (spec.node_selector or {}).items()):
-        return False
-    required = required_node_affinity(spec)
-    return required is None or _matches_any_term(lenient_node_terms(required), node)
-
-
-def _matches_any_term(terms: tuple[NodeTerm, ...], node: Node) -> bool:
-    return any(term.matches(node.metadata.labels, node.name) for term in terms)
 
 
 def feature_interests(on_pod_update: QueueingHintFn) -> tuple[Interest, ...]:
