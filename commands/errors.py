@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import typer
 
-from kschedctl.errors import InputErrors, KschedError, PluginError
+from kschedctl.errors import KschedError, PluginError, problems_of
 from kschedctl.sources.atomic_write import replace_together
 
 from .messages import print_stderr
@@ -65,7 +65,7 @@ def run_guarded(command: Callable[[], Any], arguments: Sequence[str]) -> int:
 
 
 def _print_error(error: KschedError) -> None:
-    problems: Sequence[KschedError] = error.problems if isinstance(error, InputErrors) else (error,)
+    problems = problems_of(error)
     for problem in problems[:_MAX_PROBLEMS]:
         print_stderr(str(problem), "error")
         if problem.hint:

@@ -14,7 +14,7 @@ from mcp.server.lowlevel import Server
 from mcp.server.stdio import stdio_server
 
 from kschedctl._version import __version__
-from kschedctl.errors import InputErrors, KschedError, UsageError
+from kschedctl.errors import KschedError, UsageError, problems_of
 from kschedctl.observer import SilentObserver
 from kschedctl.operations.cluster import Cluster
 from kschedctl.sources.schema_messages import SchemaMessages, violations
@@ -41,8 +41,7 @@ def serve(load: Callable[..., Cluster], default_namespace: str | None) -> None:
             call["namespace"] = call.get("namespace", "").strip() or default_namespace
             result = await anyio.to_thread.run_sync(_answer, request.name, call, load, limiter=one_at_a_time)
         except KschedError as error:
-            problems = error.problems if isinstance(error, InputErrors) else [error]
-            result = shortened({"errors": [{"message": str(each), "hint": each.hint} for each in problems]})
+            result = shortened({"errors": [{"message": str(each), "hint": each.hint} for each in problems_of(error)]})
         except Exception as error:  # its message is not masked, and could quote a credential
             result = {"errors": [{"message": f"internal error in kschedctl: {type(error).__name__}"}]}
         text = types.TextContent(text=msgspec.json.encode(result).decode())

@@ -154,3 +154,8 @@ class ClusterError(KschedError):
 
 class SuggestionWarning(RuntimeWarning):
     """The suggestion search failed. The report has its verdict but lacks suggested fixes."""
+
+
+def problems_of(error: KschedError) -> Sequence[KschedError]:
+    """Return the errors that an `InputErrors` collects, or else the error itself."""
+    return error.problems if isinstance(error, InputErrors) else (error,)

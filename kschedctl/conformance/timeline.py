@@ -13,6 +13,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.chain import AdmissionChain
 from kschedctl.conformance.golden_format import GoldenResult
 from kschedctl.objects.pod import PodStatus
+from kschedctl.reports.explain.events import NOTE_LIMIT, truncate_note
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
 from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
@@ -24,7 +25,7 @@ from kschedctl.scheduler.queue.timeline_entries import apply_entry
 from kschedctl.simulation.session import Session
 
 TIMELINE_OPTIONS = SchedulingOptions(tie_break=TieBreak.UPSTREAM, sampling=Sampling.UPSTREAM)
-MAX_MESSAGE_BYTES: Final = 1024
+MAX_MESSAGE_BYTES: Final = NOTE_LIMIT
 """The size limit of an Event's note, in bytes."""
 _ALL_NODES_PERCENT: Final = 100
 _NO_REPLACEMENT: Final = ("DaemonSet", "Node")
@@ -115,10 +116,7 @@ def _golden_event(event: RunEvent) -> GoldenResult:
 
 def truncate_message(message: str) -> str:
     """Truncate an Event's note to the size limit, marking the cut with an ellipsis."""
-    message_bytes = message.encode()
-    if len(message_bytes) <= MAX_MESSAGE_BYTES:
-        return message
-    return message_bytes[: MAX_MESSAGE_BYTES - 4].decode(errors="ignore") + " ..."
+    return truncate_note(message)
 
 
 def _final_pod_state(scheduler_run: SchedulerRun, pod_key: str) -> GoldenResult:

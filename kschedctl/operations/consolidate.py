@@ -17,7 +17,7 @@ from typing import BinaryIO, Final, Literal
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
+from kschedctl.autoscaling.settings import read_instance_types
 from kschedctl.errors import UnsupportedError
 from kschedctl.findings.checks.cluster_input import missing_pod_findings, uncollected_claims
 from kschedctl.findings.checks.kinds import unevaluated_findings
@@ -90,11 +90,7 @@ def consolidate(
         UnsupportedError: The input lacks pods, unless that caveat is allowed.
     """
     _require_all_pods(cluster, question)
-    type_file = (
-        load_instance_types(question.catalogue, stdin)
-        if question.catalogue
-        else cluster.session.autoscaling.instance_types
-    )
+    type_file = read_instance_types(question.catalogue or cluster.session.autoscaling.instance_types, stdin)
     ignored_flag_caveat = []
     if cluster.autoscales:
         ignore_reason = (

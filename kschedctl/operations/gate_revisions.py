@@ -14,7 +14,7 @@ from typing import BinaryIO
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.errors import InputError, InputErrors, KschedError, Place
+from kschedctl.errors import InputError, KschedError, Place, problems_of
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.manifests import read_manifests
@@ -81,7 +81,7 @@ def read_revisions(
         if base_problems and _is_blank(base) and not any(_has_kind(text) for text, _ in base_problems):
             raise base_problems[0][1]  # not a revision with a mistake, but the wrong file
     except KschedError as error:
-        base, base_error = None, _problems_of(error)[0]
+        base, base_error = None, problems_of(error)[0]
     release, shared = _Files(release_paths, open_stdin, is_base=False).read(read, base_problems if base else ())
     shared_problems = [problem for _, problem in shared]
     raise_all(shared_problems if _is_blank(release) else [])
@@ -108,7 +108,7 @@ class _Files:
             try:
                 return read(self._paths), skipped
             except KschedError as error:
-                problems = list(_problems_of(error))
+                problems = list(problems_of(error))
             count = len(skipped)
             for inputs in (path.inputs for path in self._paths):
                 for index, file in enumerate(inputs.files):
@@ -146,10 +146,6 @@ def _without_duplicate_keys(text: bytes) -> bytes | None:
     if any(problem.hint for problem in documents[0].problems):  # several objects without a separator
         return None
     return b"!!map " + json.dumps(documents[0].data, ensure_ascii=False).encode()
-
-
-def _problems_of(error: KschedError) -> Sequence[KschedError]:
-    return error.problems if isinstance(error, InputErrors) else (error,)
 
 
 def _has_kind(text: bytes) -> bool:

@@ -17,7 +17,7 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
+from kschedctl.autoscaling.settings import read_instance_types
 from kschedctl.causes.lost_groups import lasting_node_types
 from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.findings.required_kinds import Effects
@@ -79,11 +79,7 @@ def plan(
         InputError: The catalogue or the manifests are invalid.
     """
     cluster = cluster.with_autoscaler_changes(question.changes)
-    type_file = (
-        load_instance_types(question.catalogue, stdin)
-        if question.catalogue
-        else cluster.session.autoscaling.instance_types
-    )
+    type_file = read_instance_types(question.catalogue or cluster.session.autoscaling.instance_types, stdin)
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
     spec = prepared.plan(manifests=sorted(prepared.release.objects, key=lambda obj: not isinstance(obj, DaemonSet)))
     spec = replace(spec, measures_slack=cluster.options.orders != 1)

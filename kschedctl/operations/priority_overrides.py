@@ -8,7 +8,7 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.changes.changes import Prioritize
 from kschedctl.whatif.changes.priorities import check_priority, with_priority
-from kschedctl.whatif.changes.targets import find_object, object_exists
+from kschedctl.whatif.changes.targets import find_object, find_object_or_none
 from kschedctl.whatif.manifests import ManifestSet
 
 
@@ -25,11 +25,10 @@ def with_priority_overrides(manifest_set: ManifestSet, cluster: Cluster) -> Mani
 
 def _with_priority(manifest_set: ManifestSet, priority_change: Prioritize, cluster: Cluster) -> ManifestSet:
     check_priority(priority_change.priority, [*cluster.objects, *manifest_set.objects])
-    api_state = ApiState(manifest_set.objects)
-    if not object_exists(api_state, priority_change.reference):
+    target = find_object_or_none(ApiState(manifest_set.objects), priority_change.reference)
+    if target is None:
         find_object(ApiState(cluster.objects), priority_change.reference)
         return manifest_set
-    target = find_object(api_state, priority_change.reference)
     objects = tuple(
         with_priority(obj, priority_change.priority)
         if (type(obj), obj.namespace, obj.name) == (type(target), target.namespace, target.name)

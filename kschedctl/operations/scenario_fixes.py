@@ -19,16 +19,14 @@ from kschedctl.reports.model import Caveat
 from kschedctl.reports.suggest.fixes import FixChange, FixReport
 from kschedctl.reports.suggest.remedies import RemedyReport
 from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.simulation.controllers.node_drainer import DrainOptions
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.disruption.drain import drain
 from kschedctl.whatif.disruption.failure_tolerance import FatalFailure, simulate_node_loss
-from kschedctl.whatif.disruption.upgrade_search import simulate_upgrade
-from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
+from kschedctl.whatif.scenarios.drainable import run_drain
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
+from kschedctl.whatif.scenarios.upgradable import run_upgrade
 from kschedctl.whatif.scenarios.values import Expectations, PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 
@@ -116,7 +114,8 @@ def _trial_parts(
 ) -> Iterator[FailedPart]:
     if outcome.upgrade is not None:
         if outcome.smallest_surge is None:
-            yield FailedPart(Question(partial(_upgrade, expectations)))
+            assert expectations.upgradable is not None
+            yield FailedPart(Question(partial(run_upgrade, expectations.upgradable)))
         return
     # A node that an autoscaler or an earlier step has added may have another name next time.
     is_new = {node.name for node in result.api_state.nodes if not result.api_state.loaded.find(Node, node.name)}
@@ -125,7 +124,7 @@ def _trial_parts(
     trials = {v.drained or v.failed: v for v in by_size}
     for names, violation in list(trials.items())[:_MAX_TRIALS]:
         if violation.drained:
-            yield FailedPart(Question(partial(_drain, names)))
+            yield FailedPart(Question(partial(run_drain, names)))
         else:
             failure = FatalFailure(names, (), nodes=names if result.api_state.find(Node, names[0]) else ())
             yield FailedPart(Question(partial(simulate_node_loss, failure, expectations.fail_mode)))
@@ -139,23 +138,6 @@ def _headrooms(failed: Sequence[ExpectationResult], expectations: Expectations) 
     fields = {outcome.field for outcome in failed}
     cluster_wide = (PoolHeadroom("", name, percent, (name,)) for name, percent in expectations.headroom.items())
     return [item for item in (*cluster_wide, *expectations.pool_headroom) if ("headroom", *item.path) in fields]
-
-
-def _drain(
-    nodes: Sequence[str], session: Session, options: SchedulingOptions, spec: SimulationSpec
-) -> SimulationResult:
-    return drain(session, options, nodes, spec=spec)
-
-
-def _upgrade(
-    expectations: Expectations, session: Session, options: SchedulingOptions, spec: SimulationSpec
-) -> SimulationResult:
-    upgrade = expectations.upgradable
-    assert upgrade is not None
-    settings = UpgradeSettings(upgrade.max_surge, upgrade.max_unavailable)
-    return simulate_upgrade(
-        session, options, spec, [upgrade.nodes], settings, find_surge=False, drain_options=DrainOptions()
-    )[0]
 
 
 def for_all_scenarios(fixes: Sequence[FixReport], passes: Callable[[Sequence[FixChange]], bool]) -> list[FixReport]:

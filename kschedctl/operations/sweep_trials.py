@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from kschedctl._version import __version__
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.errors import InputErrors, KschedError
+from kschedctl.errors import KschedError, problems_of
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import CheckedScenario
 from kschedctl.objects.meta import TopLevel
@@ -101,7 +101,7 @@ def run_trial(shared_inputs: SharedInputs, trial: Trial) -> TrialResult:
 
 def error_result(axis_labels: Sequence[str], error: KschedError) -> SweepTrial:
     """Return the result of a scenario that failed with an error."""
-    input_errors = error.problems if isinstance(error, InputErrors) else (error,)
+    input_errors = problems_of(error)
     return _error_trial(axis_labels, "; ".join(map(str, input_errors)))
 
 

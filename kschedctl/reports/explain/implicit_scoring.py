@@ -23,7 +23,7 @@ from kschedctl.scheduler.framework.configuration.plugin_args import (
 )
 from kschedctl.scheduler.framework.scoring import MAX_NODE_SCORE, ScoreColumn
 from kschedctl.scheduler.plugins.explanations.node_labels import format_node_selector_terms
-from kschedctl.scheduler.plugins.image_locality import ImageLocality
+from kschedctl.scheduler.plugins.image_locality import ImageLocality, normalized_image_name
 from kschedctl.scheduler.plugins.node_affinity import NodeAffinity
 from kschedctl.scheduler.plugins.node_resources_fit import NodeResourcesFit
 from kschedctl.scheduler.plugins.pod_topology_spread import PodTopologySpread
@@ -152,17 +152,13 @@ def _image_locality_notes(decision: Decision) -> Iterator[str]:
     node_images = decision.cluster.nodes.images
     spec = decision.pod.pod.spec
     image_names = {container.image for container in spec.all_containers if container.image}
-    cached_images = sorted(image_name for image_name in image_names if _with_default_tag(image_name) in node_images)
+    cached_images = sorted(image for image in image_names if normalized_image_name(image) in node_images)
     if cached_images:
         yield (
             f"Image {format_names(cached_images, _MAX_NAMES)} is cached but "
             "scores 0: its size, times the share of nodes "
             "that have it, is below the threshold"
         )
-
-
-def _with_default_tag(image: str) -> str:
-    return image if ":" in image.rpartition("/")[2] else f"{image}:latest"
 
 
 def _unscored_resource_notes(decision: Decision) -> Iterator[str]:

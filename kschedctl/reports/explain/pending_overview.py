@@ -110,10 +110,12 @@ def explain_headline(overview: PendingOverview) -> str:
 
 def preempt_headline(overview: PendingOverview) -> str:
     """Return the headline for `preempt`."""
-    preempting_count = overview.count("Preempts")
-    preemption_phrases = [f"{preempting_count} more with preemption"] if preempting_count else []
-    phrases = [_schedulable_text(overview), *preemption_phrases, *_unscheduled_phrases(overview, "Unschedulable")]
-    return ", ".join(phrases)
+    counts = {
+        "more with preemption": overview.count("Preempts"),
+        "unschedulable": overview.count("Unschedulable"),
+        "not evaluated": overview.count(*_UNEVALUATED_REASONS),
+    }
+    return ", ".join([_schedulable_text(overview), *(f"{count} {state}" for state, count in counts.items() if count)])
 
 
 def _schedulable_text(overview: PendingOverview) -> str:
@@ -121,12 +123,6 @@ def _schedulable_text(overview: PendingOverview) -> str:
     if schedulable_count == pending_pod_count:
         return f"All {pending_pod_count} pending pods are schedulable"
     return f"{schedulable_count} of {pending_pod_count} pending pods are schedulable"
-
-
-def _unscheduled_phrases(overview: PendingOverview, *outcomes: str) -> list[str]:
-    unschedulable_count, unevaluated_count = overview.count(*outcomes), overview.count(*_UNEVALUATED_REASONS)
-    count_phrases = [f"{unschedulable_count} unschedulable"] if unschedulable_count else []
-    return count_phrases + ([f"{unevaluated_count} not evaluated"] if unevaluated_count else [])
 
 
 _UNEVALUATED_REASONS: Final[Mapping[str, str]] = MappingProxyType(

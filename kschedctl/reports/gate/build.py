@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl._version import __version__
 from kschedctl.causes.reasons import main_reason
-from kschedctl.errors import InputErrors, KschedError, Place
+from kschedctl.errors import KschedError, Place, problems_of
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
@@ -120,7 +120,7 @@ def _pool_requests(pool: PoolTotals) -> PoolRequests:
 
 def scenario_error_result(scenario: Scenario, error: KschedError) -> ScenarioResult:
     """Build the result of a scenario that could not be run."""
-    problems = error.problems if isinstance(error, InputErrors) else (error,)
+    problems = problems_of(error)
     return ScenarioResult(
         name=scenario.name,
         description=scenario.description,

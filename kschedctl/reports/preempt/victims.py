@@ -15,7 +15,7 @@ from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_tim
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.whatif.evaluation.preemption import PdbCharge
 from kschedctl.whatif.evaluation.preemption_cascade import CascadeVictim
-from kschedctl.workloads.controllers import is_static_pod
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.ownership import Ownership
 from kschedctl.workloads.workload import WORKLOAD_TYPES, WorkloadKey
 
@@ -63,14 +63,13 @@ def victim_report(
 ) -> EvictedPod:
     """Build the entry for one victim."""
     pod = pod_record.pod
-    controller = pod.metadata.controller
     return EvictedPod(
         namespace=pod_record.namespace,
         name=pod_record.name,
         node=pod.node_name,
         priority=pod_record.priority,
         owner=_owner_text(pod, pod_lookup),
-        daemon=controller is not None and controller.kind == "DaemonSet",
+        daemon=is_daemon_set_pod(pod),
         static=is_static_pod(pod),
         terminating=pod.is_terminating,
         start_time=pod.status.start_time,

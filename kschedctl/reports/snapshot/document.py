@@ -13,6 +13,7 @@ from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.document import Block, DocumentContext, FactList, Headline, ReportDocument, Section, TextLines
 from kschedctl.reports.free_capacity.node_grid import capacity_charts
 from kschedctl.reports.output_media import UNLIMITED
+from kschedctl.reports.sentences import format_duration
 from kschedctl.reports.snapshot.diff import FieldChange, KindDiff, SnapshotDiff, TotalChange
 from kschedctl.reports.snapshot.info import Gap, SnapshotInfo, SnapshotOrigin
 from kschedctl.reports.table import CellKind, Column, Row, Table
@@ -121,10 +122,7 @@ def _origin_rows(origin: SnapshotOrigin, now: datetime | None) -> Iterator[tuple
 
 def _age_text(taken_at: str, now: datetime) -> str:
     age_seconds = int((now - datetime.fromisoformat(taken_at)).total_seconds())
-    for unit, unit_seconds in (("d", 86400), ("h", 3600), ("min", 60)):
-        if age_seconds >= unit_seconds:
-            return f"{age_seconds // unit_seconds} {unit} ago"
-    return "just now"
+    return f"{format_duration(age_seconds)} ago" if age_seconds >= 60 else "just now"
 
 
 def _missing_kind_row(gap: Gap) -> tuple[str, str]:

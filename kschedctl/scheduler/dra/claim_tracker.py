@@ -132,7 +132,7 @@ class ClaimTracker:
                 undo_steps.append(self.deallocate(claim))
             elif remaining_consumers != consumers:
                 undo_steps.append(self._update_status(claim, reserved_for=remaining_consumers))
-        return lambda: _undo_all(undo_steps)
+        return lambda: undo_all(undo_steps)
 
     def _update_status(
         self,
@@ -191,7 +191,8 @@ def _allocation_results(claim: ResourceClaim | None) -> tuple[DeviceAllocationRe
     return allocation.devices.results if allocation is not None else ()
 
 
-def _undo_all(undo_steps: list[Undo]) -> None:
+def undo_all(undo_steps: list[Undo]) -> None:
+    """Run undo steps, the latest first."""
     for undo_step in reversed(undo_steps):
         undo_step()
 

@@ -10,7 +10,7 @@ from msgspec import Struct
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.dra import AllocationResult, ResourceClaim
 from kschedctl.objects.node import Node
-from kschedctl.scheduler.dra.claim_tracker import ClaimTracker, Undo
+from kschedctl.scheduler.dra.claim_tracker import ClaimTracker, Undo, undo_all
 from kschedctl.scheduler.dra.claims import DeviceClaimProblem
 from kschedctl.scheduler.dra.extended_resources import with_created_metadata
 from kschedctl.scheduler.dra.group_claims import GroupClaims, pod_consumer
@@ -89,7 +89,7 @@ def apply_deallocation(change: Deallocation, ledger: ClaimTracker) -> Undo:
         undo_steps.append(ledger.delete(change.to_delete))
     if change.to_unreserve is not None and change.group is not None:
         undo_steps.append(ledger.unreserve(change.to_unreserve, change.group.uid))
-    return lambda: _undo_all(undo_steps)
+    return lambda: undo_all(undo_steps)
 
 
 def reserve(claims: PodClaims, fit: NodeFit) -> DeviceClaimProblem | None:
@@ -118,20 +118,20 @@ def bind_claims(
         if claim is fit.extended_claim:
             undo_or_problem = _create_extended_resource_claim(claim, allocation_result, claims.pod, ledger)
             if isinstance(undo_or_problem, DeviceClaimProblem):
-                _undo_all(undo_steps)
+                undo_all(undo_steps)
                 return undo_or_problem
             undo_steps.append(undo_or_problem)
     new_results = [result for claim, result in allocations if claim is not fit.extended_claim]
     undo_steps += _assign_allocations(claims, new_results, ledger)
     if in_flight:  # reservations are written when the pods are bound
         undo_steps += [ledger.mark_in_flight(claim) for _, claim in claims.unallocated]
-        return lambda: _undo_all(undo_steps)
+        return lambda: undo_all(undo_steps)
     allocated_claims = ((i, allocated_claim.claim) for i, allocated_claim in claims.allocated)
     for claim_index, claim in (*claims.unallocated, *allocated_claims):
         is_group_claim = claims.group is not None and claim_index in claims.group_claim_indexes
         consumer = claims.group.consumer if claims.group and is_group_claim else pod_consumer(claims.pod)
         undo_steps.append(ledger.reserve(claim, consumer))
-    return lambda: _undo_all(undo_steps)
+    return lambda: undo_all(undo_steps)
 
 
 def _assign_allocations(
@@ -164,7 +164,7 @@ def _create_extended_resource_claim(
         return DeviceClaimProblem("error", error_text)
     claim = with_created_metadata(extended_claim, pod, _unused_claim_name(pod, ledger))
     undo_steps = [ledger.add(claim), ledger.allocate(claim, allocation), ledger.reserve(claim, pod_consumer(pod))]
-    return lambda: _undo_all(undo_steps)
+    return lambda: undo_all(undo_steps)
 
 
 def _unused_claim_name(pod: AdmittedPod, ledger: ClaimTracker) -> str:
@@ -177,8 +177,3 @@ def _unused_claim_name(pod: AdmittedPod, ledger: ClaimTracker) -> str:
 def _is_reserved_only_for(claim: ResourceClaim, uid: str) -> bool:
     consumers = claim.status.reserved_for
     return not consumers or (len(consumers) == 1 and consumers[0].uid == uid)
-
-
-def _undo_all(undo_steps: list[Undo]) -> None:
-    for undo_step in reversed(undo_steps):
-        undo_step()

@@ -76,7 +76,7 @@ def pod_image_names(spec: PodSpec, volume_mode: ImageVolumes) -> list[str]:
     image_names = [container.image for container in (*spec.init_containers, *spec.containers)]
     if volume_mode is not ImageVolumes.IGNORED:
         image_names += image_volumes(spec)
-    return [_normalized_image_name(image_name) for image_name in image_names]
+    return [normalized_image_name(image_name) for image_name in image_names]
 
 
 def image_volumes(spec: PodSpec) -> list[str]:
@@ -84,6 +84,6 @@ def image_volumes(spec: PodSpec) -> list[str]:
     return [volume.image.reference for volume in spec.volumes if volume.image is not None]
 
 
-def _normalized_image_name(image_name: str) -> str:
+def normalized_image_name(image_name: str) -> str:
     """Append `:latest` if the name has no tag, that is, no colon after the last slash."""
     return image_name if image_name.rfind(":") > image_name.rfind("/") else f"{image_name}:latest"

@@ -13,7 +13,7 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.stages import DeletionNote
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change, Delete
-from kschedctl.whatif.changes.targets import find_object
+from kschedctl.whatif.changes.targets import find_object_or_none
 from kschedctl.workloads.release import Release
 from kschedctl.workloads.workload import user_facing_key, workload_key
 
@@ -29,7 +29,7 @@ class _DeleteNewObject(Change):
         for step in world.release_steps:
             for objects in (step.objects, step.awaited, step.finishing):
                 objects[:] = [obj for obj in objects if obj is not self.manifest]
-        if _find(world, self.deletion.reference) is not None:
+        if find_object_or_none(world, self.deletion.reference) is not None:
             self.deletion.apply(world)
         title = f"{self.manifest.kind} {self.manifest.name}"
         world.notes.append(DeletionNote(f"{title} is only in the manifests, so it is applied and then deleted"))
@@ -42,7 +42,11 @@ def deleted_manifests(manifests: Sequence[TopLevel], changes: Iterable[Change]) 
         return {}
     skipped_ids = set(map(id, Release(manifests, ()).skipped))
     store = Store(obj for obj in manifests if id(obj) not in skipped_ids)
-    return {change: manifest for change in deletions if (manifest := _find(store, change.reference)) is not None}
+    return {
+        change: manifest
+        for change in deletions
+        if (manifest := find_object_or_none(store, change.reference)) is not None
+    }
 
 
 def delete_before_apply(api_state: ApiState, manifests: Sequence[TopLevel], changes: Sequence[Change]) -> list[Change]:
@@ -57,7 +61,7 @@ def delete_before_apply(api_state: ApiState, manifests: Sequence[TopLevel], chan
             continue
         if any(manifest is each for each in api_state.recreated):
             continue
-        if (live := _find(api_state, change.reference)) is None:
+        if (live := find_object_or_none(api_state, change.reference)) is None:
             other_changes.append(_DeleteNewObject(change, manifest))
             continue
         if workload_key(live) != workload_key(manifest) and user_facing_key(live) != user_facing_key(manifest):
@@ -72,13 +76,6 @@ def delete_before_apply(api_state: ApiState, manifests: Sequence[TopLevel], chan
             DeletionNote(f"{live.kind} {live.name} is deleted first, and then created from its manifest")
         )
     return other_changes
-
-
-def _find(store: Store, reference: str) -> TopLevel | None:
-    try:
-        return find_object(store, reference)
-    except UsageError:
-        return None
 
 
 def check_claims_unused(api_state: ApiState) -> None:

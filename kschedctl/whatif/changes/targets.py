@@ -98,13 +98,17 @@ def find_exact_object(world: Store, reference: ResolvedReference) -> TopLevel:
     return api_object
 
 
+def find_object_or_none(store: Store, reference: str) -> TopLevel | None:
+    """Like `find_object`, but return None if the reference is invalid or its object does not exist."""
+    try:
+        return find_object(store, reference)
+    except UsageError:
+        return None
+
+
 def object_exists(world: Store, reference: str) -> bool:
     """Return whether a reference is valid and its object exists."""
-    try:
-        find_object(world, reference)
-    except UsageError:
-        return False
-    return True
+    return find_object_or_none(world, reference) is not None
 
 
 def _not_found_hint(name: str, kind: str, objects: Sequence[TopLevel]) -> str | None:

@@ -98,7 +98,7 @@ def check_drainable(
         # A node that an autoscaler has added may have another name in another order.
         if all(simulation_result.api_state.loaded.find(Node, name) for name in node_batch):
             title = f"the drain of {format_names(node_batch, _MAX_NAMES)}"
-            trials.append((slack_of(fork), Question(partial(_drain, node_batch), title=title)))
+            trials.append((slack_of(fork), Question(partial(run_drain, node_batch), title=title)))
         for blocker in _blockers(drain_result, pdbs):
             existing_blocker = blockers_by_reason.setdefault(blocker.message, blocker)
             existing_blocker.drains.append(node_batch)
@@ -110,9 +110,10 @@ def check_drainable(
     )
 
 
-def _drain(
+def run_drain(
     nodes: Sequence[str], session: Session, options: SchedulingOptions, spec: SimulationSpec
 ) -> DrainSimulation:
+    """Drain nodes. With `nodes` bound, a `Question` can run it."""
     return drain(session, options, nodes, spec=spec)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -61,12 +62,7 @@ def check_upgradable(
             replace(item, message="; ".join(filter(None, (item.message, item.remark)))) for item in violations
         ]
     title = f"{'every node pool' if expectation.nodes == ALL_NODES else expectation.nodes} can be upgraded"
-
-    def upgrade(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
-        return simulate_upgrade(
-            session, options, spec, [expectation.nodes], settings, find_surge=False, drain_options=DrainOptions()
-        )[0]
-
+    question = Question(partial(run_upgrade, expectation), title="the upgrade")
     return ExpectationResult(
         ExpectationRule.UPGRADABLE,
         title,
@@ -74,8 +70,18 @@ def check_upgradable(
         limited(violations, max_findings, "blocker"),
         upgrade=upgrade_result,
         smallest_surge=smallest_surge,
-        tight_trials=tightest([(slack_of(upgrade_result.simulator), Question(upgrade, title="the upgrade"))]),
+        tight_trials=tightest([(slack_of(upgrade_result.simulator), question)]),
     )
+
+
+def run_upgrade(
+    expectation: UpgradableExpectation, session: Session, options: SchedulingOptions, spec: SimulationSpec
+) -> SimulationResult:
+    """Upgrade the selected nodes. With `expectation` bound, a `Question` can run it."""
+    settings = UpgradeSettings(expectation.max_surge, expectation.max_unavailable)
+    return simulate_upgrade(
+        session, options, spec, [expectation.nodes], settings, find_surge=False, drain_options=DrainOptions()
+    )[0]
 
 
 def _parse(raw_expectation: str | Mapping[str, Any], _: ChangeContext) -> UpgradableExpectation:
