@@ -17,6 +17,7 @@ from .option_order import OrderedCommand, option_order
 from .options import (
     AllowPreemption,
     ClusterOptions,
+    DryRun,
     Effects,
     Filename,
     Jobs,
@@ -109,9 +110,7 @@ def drain(
     jobs: Jobs = None,
     ignore_daemonsets: Annotated[bool, typer.Option(help="If false, a DaemonSet pod blocks the drain.")] = True,
     delete_emptydir_data: Annotated[bool, typer.Option(help="If false, a pod with emptyDir blocks the drain.")] = True,
-    dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="Accepted for kubectl compatibility; always enabled.", show_default=False)
-    ] = True,
+    dry_run: DryRun = True,
 ) -> int:
     """Simulate draining nodes and report eviction order, new placements, and blockers.
 

@@ -97,11 +97,13 @@ def advice_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
     failed = [expectation for expectation in scenario.expectations if not expectation.passed]
     about_all_pods = any(expectation_types()[expectation.rule].covers_all_pods for expectation in failed)
     workloads = None if about_all_pods else {finding.workload for finding in findings if finding.workload}
+    # Say only how far the stuck rollouts got. A violation already quotes a rollout's own reason.
+    rollout_rows = stuck_rollouts(simulation, workloads if findings else (), with_reasons=False)
     unfixed = [each for each in scenario.blockers if each.stage != "create" or not is_complete(scenario.remedies)]
     return [
         *(("next step", text) for text in dict.fromkeys(each.next_step for each in unfixed) if text),
         *([("to accept", allow_flags(scenario.blockers))] if scenario.blockers else []),
-        *_rollout_rows(simulation, workloads if findings else ()),
+        *(("rollout", text) for _, text in rollout_rows),
         *scale_up_facts(simulation.cluster),
         *_autoscaling_outlook(scenario),
         *_step_rows(scenario, simulation, workloads),
@@ -135,12 +137,6 @@ def _background_rows(scenario: ScenarioResult, simulation: Simulation) -> Iterat
     yield from (("already in base", blocker.message) for blocker in scenario.excused_caveats)
     for expectation in scenario.expectations:
         yield from (("already in base", finding.summary or finding.message) for finding in expectation.excused)
-
-
-def _rollout_rows(simulation: Simulation, workloads: Collection[str] | None) -> Iterator[tuple[str, str]]:
-    """Say how far the stuck rollouts got. A violation already quotes a rollout's own reason."""
-    for _, text in stuck_rollouts(simulation, workloads, with_reasons=False):
-        yield "rollout", text
 
 
 def main_rows(rows: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:

@@ -57,10 +57,6 @@ def summary_document(reports: Sequence[Preemption]) -> Preemption | ReportDocume
     """
     if reports[0].group is not None and all(report.group == reports[0].group for report in reports):
         return next((report for report in reversed(reports) if report.outcome == "Unschedulable"), reports[0])
-    return _list_document(reports)
-
-
-def _list_document(reports: Sequence[Preemption]) -> ReportDocument:
     preempting = [report for report in reports if report.outcome == "Preempts"]
     failing = [report for report in reports if report.outcome not in ("Preempts", "Scheduled")]
     total, more, failed = (sum(report.pod.count for report in each) for each in (reports, preempting, failing))

@@ -8,7 +8,6 @@ from types import MappingProxyType
 from typing import Final
 
 from kschedctl.objects.phrases import nodes_phrase, plural
-from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.preempt.model import (
     Aftermath,
     BudgetCharge,
@@ -48,7 +47,7 @@ def verdict(report: Preemption) -> str:
             kueue_preempts = report.kueue is not None and bool(report.kueue.victims)
             return f"{pod_title} {fit_verb} on {report.selected_node}" + " without preemption" * (not kueue_preempts)
         case "Scheduled" | "Preempts" if report.group is not None:
-            return f"{pod_title} {_group_verdict(report, report.group)}"
+            return f"{pod_title} {_group_verdict(report)}"
         case "Preempts":
             return f"{pod_title} {fit_verb} after {_preempting_text(report)}"
         case outcome if outcome in UNEVALUATED_VERDICTS:
@@ -69,7 +68,7 @@ def verdict(report: Preemption) -> str:
             return f"{pod_title} {'are' if is_plural else 'is'} unschedulable, and {preemption_text}"
 
 
-def _group_verdict(report: Preemption, group: GroupReport) -> str:
+def _group_verdict(report: Preemption) -> str:
     if report.outcome == "Scheduled":
         return f"fits on {report.selected_node} with its group without preemption"
     if not report.victims:

@@ -33,12 +33,9 @@ class CsiNodeColumns:
     def __init__(self, node_names: Sequence[str], csi_nodes: Mapping[str, CsiNode]) -> None:
         self._nodes = [csi_nodes.get(name) for name in node_names]
         self._limits_by_row = [_attach_limits(node) for node in self._nodes]
-        self.has_attach_limit = self._to_mask([bool(limits) for limits in self._limits_by_row])
+        self.has_attach_limit = np.array([bool(limits) for limits in self._limits_by_row], bool)
         self._limit_columns: dict[str, Ints] = {}
         self._migrated_columns: dict[str, Mask] = {}
-
-    def _to_mask(self, node_flags: list[bool]) -> Mask:
-        return np.fromiter(node_flags, bool, len(node_flags))
 
     def attach_limits(self, driver: str) -> Ints:
         """Return each node's attach limit for a driver, int64 (N,), or `NO_LIMIT`."""
@@ -50,7 +47,7 @@ class CsiNodeColumns:
 
     def nodes_with_driver(self, driver: str) -> Mask:
         """Return the nodes on which a driver runs, bool (N,)."""
-        return self._to_mask([driver in _driver_names(node) for node in self._nodes])
+        return np.array([driver in _driver_names(node) for node in self._nodes], bool)
 
     def counted_plugins(self, *, portworx_by_annotation: bool) -> list[CountedPlugins]:
         """Return the in-tree plugins that count towards limits, by row: none without a CSINode.
@@ -69,7 +66,7 @@ class CsiNodeColumns:
         """Return the nodes that list an in-tree plugin as migrated, bool (N,); read-only."""
         migrated_mask = self._migrated_columns.get(plugin.name)
         if migrated_mask is None:
-            migrated_mask = self._to_mask([plugin.name in _migrated_plugins(node) for node in self._nodes])
+            migrated_mask = np.array([plugin.name in _migrated_plugins(node) for node in self._nodes], bool)
             self._migrated_columns[plugin.name] = migrated_mask
         return migrated_mask
 

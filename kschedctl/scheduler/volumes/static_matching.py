@@ -95,16 +95,15 @@ class VolumePool:
         self._topology = topology
         self._reservations = Reservations(self.volumes, assumed_bindings)
         self._volume_sizes = [volume_capacity(volume).nano for volume in self.volumes]
-        self._available_mask = self._to_mask([volume.status.phase == "Available" for volume in self.volumes])
-        self._deleted_mask = self._to_mask([volume.metadata.deletion_timestamp is not None for volume in self.volumes])
+        self._available_mask = np.array([volume.status.phase == "Available" for volume in self.volumes], bool)
+        self._deleted_mask = np.array(
+            [volume.metadata.deletion_timestamp is not None for volume in self.volumes], bool
+        )
         mode_keys = [_mode_key(volume) for volume in self.volumes]
         self._mode_keys = list(dict.fromkeys(mode_keys))
         index_by_key = {mode_key: i for i, mode_key in enumerate(self._mode_keys)}
         self._masks_by_selector: dict[Selector, Mask] = {}
         self._mode_key_index = np.array([index_by_key[mode_key] for mode_key in mode_keys], np.int64)
-
-    def _to_mask(self, volume_flags: list[bool]) -> Mask:
-        return np.fromiter(volume_flags, bool, len(volume_flags))
 
     def find_matching_volume(
         self, claim: PersistentVolumeClaim, selector: Selector | None, already_matched: Sequence[Ints]
@@ -146,13 +145,13 @@ class VolumePool:
         selector = None if claim.spec.selector is None else parse_label_selector(claim.spec.selector)
         match_labels = claim.spec.selector.match_labels if claim.spec.selector else {}
         labels = ",".join(f"{key}={value}" for key, value in match_labels.items())
-        released_mask = self._to_mask([volume.status.phase == "Released" for volume in self.volumes])
+        released_mask = np.array([volume.status.phase == "Released" for volume in self.volumes], bool)
         unselected_mask = ~unexplained_mask if selector is None else ~self._matches_selector(selector)
         volumes_by_reason = {}
         for reason, mask in (
             ("Released, with its old claimRef", released_mask),
             ("bound to another PVC", claimed_mask),
-            ("too small", self._to_mask([size < requested_storage(claim).nano for size in self._volume_sizes])),
+            ("too small", np.array([size < requested_storage(claim).nano for size in self._volume_sizes], bool)),
             ("not available", ~self._available_mask),
             (f"not matching the PVC's selector {labels}".rstrip(), unselected_mask),
             ("not reachable", ~reachable_mask[self._affinity_id_by_volume]),
@@ -182,7 +181,7 @@ class VolumePool:
         """Return the volumes whose labels the selector selects, bool (P,)."""
         mask = self._masks_by_selector.get(selector)
         if mask is None:
-            mask = self._to_mask([selector.matches(volume.metadata.labels) for volume in self.volumes])
+            mask = np.array([selector.matches(volume.metadata.labels) for volume in self.volumes], bool)
             self._masks_by_selector[selector] = mask
         return mask
 
