@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from enum import Enum
-from typing import TypeVar, overload
+from typing import Generic, TypeVar, overload
 
 from msgspec import Struct
 
@@ -147,3 +147,31 @@ class Table(Struct, frozen=True):
         """Return the indexes of the columns, except the optional ones that are 0 in all of `rows`."""
         columns = enumerate(self.columns)
         return [i for i, column in columns if not column.optional or any(row.cells[i] != 0 for row in rows)]
+
+
+class TableBuilder(Generic[Item]):
+    """The columns and rows of a table with one row per item. Each column is defined together with its cells."""
+
+    def __init__(self, items: Sequence[Item], is_highlighted: Callable[[Item], bool] = lambda _: False) -> None:
+        self._items, self._is_highlighted = items, is_highlighted
+        self._cell_builders: list[Callable[[Item], Iterable[Cell]]] = []
+        self.columns: list[Column] = []
+
+    @property
+    def rows(self) -> LazyRows:
+        """The rows, in the order of the items."""
+        return LazyRows(self._items, self._row)
+
+    def add(self, column: Column, cell_of: Callable[[Item], Cell], *, when: bool = True) -> None:
+        """Append a column, unless `when` is false."""
+        if when:
+            self.add_several([column], lambda item: [cell_of(item)])
+
+    def add_several(self, columns: Iterable[Column], cells_of: Callable[[Item], Iterable[Cell]]) -> None:
+        """Append a series of columns, such as one per resource."""
+        self.columns += columns
+        self._cell_builders.append(cells_of)
+
+    def _row(self, item: Item) -> Row:
+        cells = [cell for cells_of in self._cell_builders for cell in cells_of(item)]
+        return Row(cells, self._is_highlighted(item))

@@ -7,7 +7,7 @@ from typing import Final
 
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.capacity import sentences
-from kschedctl.reports.capacity.model import Capacity, NodeCapacity
+from kschedctl.reports.capacity.model import Capacity
 from kschedctl.reports.charts import NodeGrid, NodeGroup
 from kschedctl.reports.document import (
     CAUSE_LABEL,
@@ -27,7 +27,7 @@ from kschedctl.reports.key_figures import capacity_key_figures
 from kschedctl.reports.output_media import FULL_MEDIA, UNLIMITED, OutputMedium
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
-from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table
+from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
 
@@ -126,24 +126,21 @@ def _nodes_table(report: Capacity) -> Table:
     """Tabulate the nodes. Brief formats omit those on which nothing fits."""
     nodes_with_capacity = sum(node.total > 0 for node in report.nodes) or len(report.nodes)
     has_many_workloads = len(report.pods) > sentences.MAX_WORKLOAD_COLUMNS
-    has_column_per_workload = len(report.pods) > 1 and not has_many_workloads
-    if has_column_per_workload:
+    table = TableBuilder(report.nodes)
+    table.add(Column("node", CellKind.NAME_CUT), lambda node: node.name)
+    if len(report.pods) > 1 and not has_many_workloads:
         count_columns = [
             Column(pod.source.rpartition("/")[2], CellKind.NUMBER, long_title=pod.source, keep_title_case=True)
             for pod in report.pods
         ]
+        table.add_several(count_columns, lambda node: node.fits)
     else:
-        count_columns = [Column("pods" if has_many_workloads else "fits", CellKind.NUMBER)]
-    columns = [Column("node", CellKind.NAME_CUT), *count_columns]
-    columns += [Column("limited by")] if any(node.limits for node in report.nodes) else []
-
-    def node_row(node: NodeCapacity) -> Row:
-        fit_counts = node.fits if has_column_per_workload else [node.total]
-        cells: list[str | int] = [node.name, *fit_counts, "; ".join(node.limits)]
-        return Row(cells[: len(columns)])
-
+        table.add(Column("pods" if has_many_workloads else "fits", CellKind.NUMBER), lambda node: node.total)
+    table.add(
+        Column("limited by"), lambda node: "; ".join(node.limits), when=any(node.limits for node in report.nodes)
+    )
     row_limits = {
         OutputMedium.TABLE: min(_MAX_ROWS, nodes_with_capacity),
         OutputMedium.MARKDOWN: min(_MAX_MARKDOWN_ROWS, nodes_with_capacity),
     }
-    return Table(columns, LazyRows(report.nodes, node_row), row_noun="node", limits=row_limits)
+    return Table(table.columns, table.rows, row_noun="node", limits=row_limits)

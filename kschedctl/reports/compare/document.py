@@ -17,7 +17,7 @@ from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.placeholders import node_placeholder
 from kschedctl.reports.summary import Problem, cause_facts
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
 from kschedctl.scheduler.framework.fit_error import without_post_filter
@@ -117,16 +117,12 @@ def _blocks(report: SideBySide, registry: Registry) -> Iterator[Block]:
     yield FactList(cause_facts(_problems(report)))
     if report.moved:
         has_reasons = any(pod.why for pod in report.moved)
-        columns = [
-            Column("pod", CellKind.NAME_CUT),
-            *(Column(side_label, CellKind.NAME_CUT, keep_title_case=True) for side_label in side_labels),
-            *([Column("reason")] if has_reasons else []),
-        ]
-        rows = []
-        for pod in report.moved:
-            reason_cells = [_placement_reasons_text(pod, side_labels, registry)] if has_reasons else []
-            rows.append(Row([pod.pod, _node_or_outcome(pod, 0), _node_or_outcome(pod, 1), *reason_cells]))
-        yield Table(columns, rows, row_noun="pod", limits=_ROW_LIMITS, is_essential=True)
+        side_columns = [Column(side_label, CellKind.NAME_CUT, keep_title_case=True) for side_label in side_labels]
+        table = TableBuilder(report.moved)
+        table.add(Column("pod", CellKind.NAME_CUT), lambda pod: pod.pod)
+        table.add_several(side_columns, lambda pod: [_node_or_outcome(pod, 0), _node_or_outcome(pod, 1)])
+        table.add(Column("reason"), lambda pod: _placement_reasons_text(pod, side_labels, registry), when=has_reasons)
+        yield Table(table.columns, table.rows, row_noun="pod", limits=_ROW_LIMITS, is_essential=True)
     yield _totals_table(report)
     if report.anew:
         yield FactList.from_pairs([("note", "Running pods were rescheduled on both sides, in order of age")])

@@ -9,7 +9,7 @@ from msgspec import Struct
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.charts import Chart
-from kschedctl.reports.consolidation.model import Consolidation, RemovedNode
+from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.document import (
     CAUSE_LABEL,
     Block,
@@ -40,7 +40,7 @@ from kschedctl.reports.simulate.failures import pending_reasons
 from kschedctl.reports.simulate.problems import pending_problems, split_waiting_replicas, uncreated_problems
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
 from kschedctl.reports.summary import cause_facts, step_rows
-from kschedctl.reports.table import CellKind, Column, NodeNames, Row, Table
+from kschedctl.reports.table import CellKind, Column, NodeNames, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
 
@@ -166,33 +166,24 @@ def _removals_table(report: Consolidation, *, is_wide: bool) -> Table:
     has_node_types = any(node.shape for node in report.nodes)
     has_pools = not has_node_types and any(node.pool for node in report.nodes)
     has_zones = any(node.zone for node in report.nodes)
-    columns = [
-        *([Column("round", CellKind.NUMBER)] if report.rounds > 1 else []),
-        Column("step", CellKind.NUMBER),
-        Column("node", CellKind.NAME_CUT),
-        *([Column("node type", CellKind.NAME_CUT)] if has_node_types else []),
-        *([Column("pool", CellKind.NAME_CUT)] if has_pools else []),
-        *([Column("zone", CellKind.NAME_CUT)] if has_zones else []),
-        *([Column("saves", CellKind.NUMBER)] if report.priced else []),
-        *([Column("total", CellKind.NUMBER)] if report.priced and is_wide else []),
-        Column("pods", CellKind.NUMBER),
-        *([Column("waves", CellKind.NUMBER), Column("to", CellKind.NAMES)] if is_wide else []),
-    ]
-
-    def removal_row(step_index: int, node: RemovedNode) -> Row:
-        cells: list[str | int | NodeNames] = [node.round] if report.rounds > 1 else []
-        cells += [step_index, node.name]
-        cells += [node.shape or ""] if has_node_types else []
-        cells += [node.pool or ""] if has_pools else []
-        cells += [node.zone or ""] if has_zones else []
-        cells += [format_price(node.price_per_hour)] if report.priced else []
-        cells += [format_price(node.saved)] if report.priced and is_wide else []
-        destinations = NodeNames([(name, f":{count}") for name, count in node.destinations.items()])
-        cells += [node.pods, node.waves, destinations] if is_wide else [node.pods]
-        return Row(cells)
-
-    rows = [removal_row(step_number, node) for step_number, node in enumerate(report.nodes, 1)]
-    return Table(columns, rows, row_noun="node", is_essential=True)
+    step_by_node = {node.name: step for step, node in enumerate(report.nodes, 1)}
+    table = TableBuilder(report.nodes)
+    table.add(Column("round", CellKind.NUMBER), lambda node: node.round, when=report.rounds > 1)
+    table.add(Column("step", CellKind.NUMBER), lambda node: step_by_node[node.name])
+    table.add(Column("node", CellKind.NAME_CUT), lambda node: node.name)
+    table.add(Column("node type", CellKind.NAME_CUT), lambda node: node.shape or "", when=has_node_types)
+    table.add(Column("pool", CellKind.NAME_CUT), lambda node: node.pool or "", when=has_pools)
+    table.add(Column("zone", CellKind.NAME_CUT), lambda node: node.zone or "", when=has_zones)
+    table.add(Column("saves", CellKind.NUMBER), lambda node: format_price(node.price_per_hour), when=report.priced)
+    table.add(Column("total", CellKind.NUMBER), lambda node: format_price(node.saved), when=report.priced and is_wide)
+    table.add(Column("pods", CellKind.NUMBER), lambda node: node.pods)
+    table.add(Column("waves", CellKind.NUMBER), lambda node: node.waves, when=is_wide)
+    table.add(
+        Column("to", CellKind.NAMES),
+        lambda node: NodeNames([(name, f":{count}") for name, count in node.destinations.items()]),
+        when=is_wide,
+    )
+    return Table(table.columns, table.rows, row_noun="node", is_essential=True)
 
 
 def _margin_text(report: Consolidation) -> str:

@@ -34,7 +34,7 @@ from kschedctl.reports.simulate.pod_groups import group_blocks
 from kschedctl.reports.simulate.problems import split_waiting_replicas
 from kschedctl.reports.simulate.timeline import timeline_blocks
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
-from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table
+from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.upgrade.document import failed_step_lines, step_table, upgrade_facts, upgrade_outlook
 from kschedctl.reports.verdicts import with_findings
@@ -112,28 +112,16 @@ def _waves_table(report: Drain) -> Table:
     """Tabulate evictions by wave and workload."""
     eviction_groups = sentences.eviction_groups(report)
     has_pdb_delays = any(eviction_group.delaying_pdbs for eviction_group in eviction_groups)
-    columns = [
-        Column("wave", CellKind.NUMBER, merge_repeats=True),
-        Column("workload", CellKind.NAME_CUT),
-        Column("pods", CellKind.NUMBER),
-        Column("from", CellKind.NAMES, is_detail=True),
-        Column("to", CellKind.NAMES),
-        *([Column("delayed by PDB", CellKind.NAME_CUT)] if has_pdb_delays else []),
-    ]
-    rows = [
-        Row(
-            [
-                eviction_group.wave,
-                eviction_group.workload,
-                eviction_group.pods,
-                NodeNames(eviction_group.origins),
-                NodeNames(eviction_group.destinations),
-                *([", ".join(eviction_group.delaying_pdbs)] if has_pdb_delays else []),
-            ]
-        )
-        for eviction_group in eviction_groups
-    ]
-    return Table(columns, rows, limits=_ROW_LIMITS)
+    table = TableBuilder(eviction_groups)
+    table.add(Column("wave", CellKind.NUMBER, merge_repeats=True), lambda group: group.wave)
+    table.add(Column("workload", CellKind.NAME_CUT), lambda group: group.workload)
+    table.add(Column("pods", CellKind.NUMBER), lambda group: group.pods)
+    table.add(Column("from", CellKind.NAMES, is_detail=True), lambda group: NodeNames(group.origins))
+    table.add(Column("to", CellKind.NAMES), lambda group: NodeNames(group.destinations))
+    table.add(
+        Column("delayed by PDB", CellKind.NAME_CUT), lambda group: ", ".join(group.delaying_pdbs), when=has_pdb_delays
+    )
+    return Table(table.columns, table.rows, limits=_ROW_LIMITS)
 
 
 def _pods_table(report: Drain) -> Table:

@@ -48,7 +48,7 @@ from kschedctl.reports.output_media import (
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.suggest.sentences import fix_sections
 from kschedctl.reports.summary import Problem, cause_facts
-from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table
+from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts, with_findings
 from kschedctl.scheduler.framework.registry import Registry
@@ -246,23 +246,17 @@ def _background_section(background: BackgroundReport) -> Section:
 
 def _resource_consumers_table(consumers: Sequence[Holder]) -> Table:
     """Tabulate the pods that use the scarce resources on the closest nodes."""
-    columns = [
-        Column("node", CellKind.NAME_CUT, merge_repeats=True),
-        Column("resource", merge_repeats=True),
-        Column("pod", CellKind.NAME_CUT),
-        Column("requests", CellKind.NUMBER),
-        Column("priority", CellKind.NUMBER),
-        Column("owner", CellKind.NAME_CUT),
-        Column("notes"),
-    ]
-
-    def consumer_row(consumer: Holder) -> Row:
-        amount_text = format_resource_amount(consumer.resource, consumer.amount)
-        owner = consumer.owner or "none"
-        remarks = consumer_remarks_text(consumer)
-        return Row([consumer.node, consumer.resource, consumer.pod, amount_text, consumer.priority, owner, remarks])
-
-    return Table(columns, LazyRows(consumers, consumer_row), row_noun="pod", limits=UNLIMITED)
+    table = TableBuilder(consumers)
+    table.add(Column("node", CellKind.NAME_CUT, merge_repeats=True), lambda holder: holder.node)
+    table.add(Column("resource", merge_repeats=True), lambda holder: holder.resource)
+    table.add(Column("pod", CellKind.NAME_CUT), lambda holder: holder.pod)
+    table.add(
+        Column("requests", CellKind.NUMBER), lambda holder: format_resource_amount(holder.resource, holder.amount)
+    )
+    table.add(Column("priority", CellKind.NUMBER), lambda holder: holder.priority)
+    table.add(Column("owner", CellKind.NAME_CUT), lambda holder: holder.owner or "none")
+    table.add(Column("notes"), consumer_remarks_text)
+    return Table(table.columns, table.rows, row_noun="pod", limits=UNLIMITED)
 
 
 def _candidates_table(candidates: Sequence[PreemptionCandidate], nominated: str | None) -> Table:

@@ -9,7 +9,7 @@ from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.document import Block, FactList, Section, TextLines
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.sentences import fix_rows
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.rejection_cause import CauseCode, is_redundant_cordon_taint
 from kschedctl.workloads.controllers import is_daemon_set_pod
@@ -147,16 +147,10 @@ def node_detail_blocks(node_details: Sequence[NodeStory]) -> Iterator[Block]:
 
 
 def _plugin_scores_table(details: NodeStory) -> Table:
-    has_comparison = any(plugin_score.other is not None for plugin_score in details.points)
-    columns = [Column("plugin"), Column(details.node, CellKind.NUMBER, keep_title_case=True)]
-    if has_comparison:
-        columns += [Column(details.beside or "", CellKind.NUMBER, keep_title_case=True), Column("reason")]
-    plugin_rows = [
-        Row(
-            [plugin_score.plugin, plugin_score.points, plugin_score.other or 0, plugin_score.why]
-            if has_comparison
-            else [plugin_score.plugin, plugin_score.points]
-        )
-        for plugin_score in details.points
-    ]
-    return Table(columns, plugin_rows, row_noun="plugin")
+    table = TableBuilder(details.points)
+    table.add(Column("plugin"), lambda score: score.plugin)
+    table.add(Column(details.node, CellKind.NUMBER, keep_title_case=True), lambda score: score.points)
+    if any(score.other is not None for score in details.points):
+        table.add(Column(details.beside or "", CellKind.NUMBER, keep_title_case=True), lambda score: score.other or 0)
+        table.add(Column("reason"), lambda score: score.why)
+    return Table(table.columns, table.rows, row_noun="plugin")

@@ -14,7 +14,7 @@ from kschedctl.reports.explain.pod_group_sentences import (
     unscheduled_reason,
 )
 from kschedctl.reports.output_media import OutputMedium
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 
 _MEMBER_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 8, OutputMedium.MARKDOWN: 20})
 
@@ -31,31 +31,20 @@ def group_block(pod_group: GroupReport) -> Block:
 
 def _placements_table(pod_group: GroupReport, topology_key: str) -> Table:
     has_scores = any(placement.total is not None for placement in pod_group.placements)
-    score_columns = [Column("score", CellKind.NUMBER)] if has_scores else []
-    rows = []
-    for placement in pod_group.placements:
-        score_cells = [placement_score_text(placement)] if has_scores else []
-        cells = [placement.name, "yes" if placement.feasible else "no", *score_cells, placement.message]
-        rows.append(Row(cells, is_highlighted=placement.name == pod_group.placement))
-    columns = [
-        Column(topology_key, CellKind.NAME_CUT, keep_title_case=True),
-        Column("fits"),
-        *score_columns,
-        Column("reason"),
-    ]
-    return Table(columns, rows, row_noun="placement")
+    table = TableBuilder(pod_group.placements, is_highlighted=lambda placement: placement.name == pod_group.placement)
+    table.add(Column(topology_key, CellKind.NAME_CUT, keep_title_case=True), lambda placement: placement.name)
+    table.add(Column("fits"), lambda placement: "yes" if placement.feasible else "no")
+    table.add(Column("score", CellKind.NUMBER), placement_score_text, when=has_scores)
+    table.add(Column("reason"), lambda placement: placement.message)
+    return Table(table.columns, table.rows, row_noun="placement")
 
 
 def _members_table(pod_group: GroupReport) -> Table:
     has_several_groups = len({member.group for member in pod_group.members}) > 1
     has_failures = any(unscheduled_reason(member, pod_group) for member in pod_group.members)
-    columns = [Column("member", CellKind.NAME_CUT)]
-    columns += [Column("group", CellKind.NAME_CUT)] if has_several_groups else []
-    columns += [Column("node", CellKind.NAME_CUT)]
-    columns += [Column("reason")] if has_failures else []
-    rows = []
-    for member in pod_group.members:
-        group_cells = [short_name(member.group)] if has_several_groups else []
-        reason_cells = [unscheduled_reason(member, pod_group)] if has_failures else []
-        rows.append(Row([short_name(member.pod), *group_cells, member.node or "", *reason_cells]))
-    return Table(columns, rows, row_noun="member", limits=_MEMBER_ROW_LIMITS)
+    table = TableBuilder(pod_group.members)
+    table.add(Column("member", CellKind.NAME_CUT), lambda member: short_name(member.pod))
+    table.add(Column("group", CellKind.NAME_CUT), lambda member: short_name(member.group), when=has_several_groups)
+    table.add(Column("node", CellKind.NAME_CUT), lambda member: member.node or "")
+    table.add(Column("reason"), lambda member: unscheduled_reason(member, pod_group), when=has_failures)
+    return Table(table.columns, table.rows, row_noun="member", limits=_MEMBER_ROW_LIMITS)

@@ -10,7 +10,7 @@ from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.document import Block, FactList, MediaSpecificBlock
 from kschedctl.reports.free_capacity.fragmentation import Fragmentation, GroupRoom, SizeRoom
 from kschedctl.reports.output_media import FULL_MEDIA, UNLIMITED
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
 from kschedctl.whatif.changes.utilization import PODS
 
 _ALL_NODES_LABEL: Final = "all nodes"
@@ -50,17 +50,14 @@ def _requested_resources(groups: Sequence[GroupRoom]) -> list[str]:
 
 def _node_sizes_table(groups: Sequence[GroupRoom]) -> Table:
     resource_names = _requested_resources(groups)
-    columns = [
-        Column("node size", CellKind.NAME_CUT),
-        Column("nodes", CellKind.NUMBER),
-        *(Column(name, CellKind.NAME) for name in resource_names),
-    ]
-
-    def node_size_row(group: GroupRoom) -> Row:
-        change_texts = (_change_text(group, group.before, group.after, name) for name in resource_names)
-        return Row([group.name, group.nodes, *change_texts])
-
-    return Table(columns, [node_size_row(group) for group in groups], row_noun="node size", limits=UNLIMITED)
+    table = TableBuilder(groups)
+    table.add(Column("node size", CellKind.NAME_CUT), lambda group: group.name)
+    table.add(Column("nodes", CellKind.NUMBER), lambda group: group.nodes)
+    table.add_several(
+        [Column(name, CellKind.NAME) for name in resource_names],
+        lambda group: [_change_text(group, group.before, group.after, name) for name in resource_names],
+    )
+    return Table(table.columns, table.rows, row_noun="node size", limits=UNLIMITED)
 
 
 def _stranded_table(groups: Sequence[GroupRoom]) -> Table:
@@ -84,25 +81,21 @@ def _stranded_table(groups: Sequence[GroupRoom]) -> Table:
 
 def _pod_sizes_table(pod_sizes: Sequence[SizeRoom]) -> Table:
     has_pending = any(size.pending for size in pod_sizes)
-    columns = [
+    table = TableBuilder(pod_sizes)
+    table.add(
         Column("pod size", CellKind.NAME_CUT),
-        Column("running", CellKind.NUMBER),
-        *([Column("pending", CellKind.NUMBER, highlight_nonzero=True)] if has_pending else []),
-        Column("fit before", CellKind.NUMBER),
-        Column("fit after", CellKind.NUMBER),
-        Column("nodes", CellKind.NUMBER, long_title="on nodes"),
-        Column("pooled", CellKind.NUMBER),
-    ]
-
-    def pod_size_row(size: SizeRoom) -> Row:
-        size_text = ", ".join(
+        lambda size: ", ".join(
             f"{format_resource_amount(name, amount)} {name}" for name, amount in size.requests.items()
-        )
-        pod_counts = [size.running, *([size.pending] if has_pending else [])]
-        return Row([size_text, *pod_counts, size.before, size.after, size.nodes, size.in_one_piece])
-
+        ),
+    )
+    table.add(Column("running", CellKind.NUMBER), lambda size: size.running)
+    table.add(Column("pending", CellKind.NUMBER, highlight_nonzero=True), lambda size: size.pending, when=has_pending)
+    table.add(Column("fit before", CellKind.NUMBER), lambda size: size.before)
+    table.add(Column("fit after", CellKind.NUMBER), lambda size: size.after)
+    table.add(Column("nodes", CellKind.NUMBER, long_title="on nodes"), lambda size: size.nodes)
+    table.add(Column("pooled", CellKind.NUMBER), lambda size: size.in_one_piece)
     table_note = "Each size is counted alone, by requests only. Pooled: if all free capacity were on one node."
-    return Table(columns, list(map(pod_size_row, pod_sizes)), row_noun="size", limits=UNLIMITED, notes=[table_note])
+    return Table(table.columns, table.rows, row_noun="size", limits=UNLIMITED, notes=[table_note])
 
 
 def _change_text(group: GroupRoom, before: Mapping[str, int], after: Mapping[str, int], name: str) -> str:

@@ -8,7 +8,7 @@ from typing import Final
 from kschedctl.objects.units import format_distinct_amounts, format_resource_amount
 from kschedctl.reports.gate.model import ChangedPool, ChangedWorkload, PoolRequests, ScenarioResult
 from kschedctl.reports.output_media import UNLIMITED, RowLimits
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
 
 _MAX_OTHER_RESOURCES: Final = 3
 
@@ -32,18 +32,13 @@ def pool_table(scenario: ScenarioResult, limits: RowLimits = UNLIMITED) -> Table
     """List each pool's nodes and the requested share of its resources, before and after."""
     pools = scenario.impact.pools if scenario.impact else []
     resources = _resources([(pool.before.requested, pool.after.requested) for pool in pools])
-    rows = []
-    for pool in pools:
-        node_counts = _arrow(str(pool.before.nodes), str(pool.after.nodes))
-        rows.append(Row([pool.name or "(no pool label)", node_counts, *(_shares(pool, name) for name in resources)]))
-    columns = [
-        Column("node pool", CellKind.NAME),
-        Column("nodes", CellKind.NUMBER),
-        *_columns(resources, " requested"),
-    ]
+    table = TableBuilder(pools)
+    table.add(Column("node pool", CellKind.NAME), lambda pool: pool.name or "(no pool label)")
+    table.add(Column("nodes", CellKind.NUMBER), lambda pool: _arrow(str(pool.before.nodes), str(pool.after.nodes)))
+    table.add_several(_columns(resources, " requested"), lambda pool: [_shares(pool, name) for name in resources])
     has_unscheduled = scenario.simulation is not None and scenario.simulation.placed < scenario.simulation.wanted
     notes = ["Pods without a node are not counted."] if has_unscheduled and not scenario.passed else []
-    return Table(columns, rows, "pool", limits, notes)
+    return Table(table.columns, table.rows, "pool", limits, notes)
 
 
 def _resources(request_pairs: Iterable[Sequence[Mapping[str, int]]]) -> list[str]:

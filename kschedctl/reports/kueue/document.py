@@ -15,7 +15,7 @@ from kschedctl.reports.document import RECORDED_LABEL, Block, FactList, Headline
 from kschedctl.reports.kueue.model import KueueDecision, PreemptedWorkload, QuotaUser, cause_title
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.output_media import SHORT_ROW_LIMITS
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts
 
@@ -120,23 +120,13 @@ def _user_text(user: QuotaUser, decision: KueueDecision) -> str:
 
 
 def _victims_table(victims: Sequence[PreemptedWorkload]) -> Table:
-    columns = [
+    table = TableBuilder(victims)
+    table.add(
         Column("victim", CellKind.NAME),
-        Column("queue", CellKind.NAME_CUT),
-        Column("priority", CellKind.NUMBER),
-        Column("pods", CellKind.NUMBER),
-        Column("reason"),
-    ]
-    rows = [
-        Row(
-            [
-                f"{victim.workload.namespace}/{victim.workload.kind}/{victim.workload.name}",
-                victim.cluster_queue,
-                victim.priority,
-                victim.pods,
-                victim.reason + ("; admitted again" if victim.readmitted else ""),
-            ]
-        )
-        for victim in victims
-    ]
-    return Table(columns, rows, row_noun="victim")
+        lambda victim: f"{victim.workload.namespace}/{victim.workload.kind}/{victim.workload.name}",
+    )
+    table.add(Column("queue", CellKind.NAME_CUT), lambda victim: victim.cluster_queue)
+    table.add(Column("priority", CellKind.NUMBER), lambda victim: victim.priority)
+    table.add(Column("pods", CellKind.NUMBER), lambda victim: victim.pods)
+    table.add(Column("reason"), lambda victim: victim.reason + ("; admitted again" if victim.readmitted else ""))
+    return Table(table.columns, table.rows, row_noun="victim")

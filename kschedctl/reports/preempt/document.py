@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from types import MappingProxyType
 from typing import Final
@@ -30,11 +30,11 @@ from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.output_media import BRIEF_MEDIA, FULL_MEDIA, SHORT_ROW_LIMITS
 from kschedctl.reports.preempt import sentences
 from kschedctl.reports.preempt.charts import build_charts
-from kschedctl.reports.preempt.model import CandidateNode, EvictedPod, Preemption
+from kschedctl.reports.preempt.model import EvictedPod, Preemption
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.sentences import join_names, schedulable_count_text, together_lines
 from kschedctl.reports.summary import Problem, cause_facts
-from kschedctl.reports.table import Cell, CellKind, Column, Row, Table
+from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts, with_findings
 from kschedctl.scheduler.preemption.pick_node import CRITERIA
@@ -157,27 +157,15 @@ def _blocks(report: Preemption, *, is_group_printed: bool) -> Iterator[Block]:
 
 
 def _victims_table(report: Preemption) -> Table:
-    columns = [
-        Column("victim", CellKind.NAME),
-        *([Column("node", CellKind.NAME_CUT)] if report.group is not None else []),
-        Column("priority", CellKind.NUMBER),
-        Column("owner", CellKind.NAME_CUT),
-        Column("age", CellKind.NAME),
-    ]
-    cell_rows: list[tuple[str | int, ...]] = [
-        (
-            victim.full_name,
-            *([victim.node] if report.group is not None else []),
-            victim.priority,
-            victim.owner or "none",
-            sentences.age_text(victim, report),
-            "; ".join(_victim_remarks(victim)),
-        )
-        for victim in report.victims
-    ]
-    if any(row[-1] for row in cell_rows):
-        columns.append(Column("notes", omit_title_in_list=True))
-    return Table(columns, [Row(row[: len(columns)]) for row in cell_rows], row_noun="victim", is_essential=True)
+    table = TableBuilder(report.victims)
+    table.add(Column("victim", CellKind.NAME), lambda victim: victim.full_name)
+    table.add(Column("node", CellKind.NAME_CUT), lambda victim: victim.node, when=report.group is not None)
+    table.add(Column("priority", CellKind.NUMBER), lambda victim: victim.priority)
+    table.add(Column("owner", CellKind.NAME_CUT), lambda victim: victim.owner or "none")
+    table.add(Column("age", CellKind.NAME), lambda victim: sentences.age_text(victim, report))
+    if any(map(_victim_remarks, report.victims)):
+        table.add(Column("notes", omit_title_in_list=True), lambda victim: "; ".join(_victim_remarks(victim)))
+    return Table(table.columns, table.rows, row_noun="victim", is_essential=True)
 
 
 def _victim_remarks(victim: EvictedPod) -> list[str]:
@@ -194,25 +182,17 @@ def _candidates_table(report: Preemption, *, show_all: bool) -> Table:
         or bool(report.equal_nodes)
         or any(candidate.lost and candidate.lost.criterion == _START_TIME_CRITERION for candidate in candidates)
     )
-    column_cell_pairs: list[tuple[Column, Callable[[CandidateNode], Cell]]] = [
-        (Column("node", CellKind.NAME_CUT), lambda node: node.node),
-        (Column("victims", CellKind.NUMBER), lambda node: len(node.victims)),
-        *([(Column("violations", CellKind.NUMBER), lambda node: node.pdb_violations)] if show_violations else []),
-        (Column("max priority", CellKind.NUMBER), lambda node: node.highest_priority),
-        (Column("sum", CellKind.NUMBER), lambda node: node.priority_sum),
-        *(
-            [(Column("started", CellKind.NAME), lambda candidate: sentences.timestamp_text(candidate.start_time))]
-            if show_start_times
-            else []
-        ),
-        (Column("verdict", omit_title_in_list=True), lambda node: sentences.candidate_verdict(node, report)),
-        *([(Column("victims"), lambda node: ", ".join(node.victims))] if show_all else []),
-    ]
-    rows = [
-        Row([cell_of(node) for _, cell_of in column_cell_pairs], is_highlighted=node.node == report.nominated_node)
-        for node in candidates
-    ]
-    return Table([column for column, _ in column_cell_pairs], rows, row_noun="node", is_essential=True)
+    table = TableBuilder(candidates, is_highlighted=lambda node: node.node == report.nominated_node)
+    table.add(Column("node", CellKind.NAME_CUT), lambda node: node.node)
+    table.add(Column("victims", CellKind.NUMBER), lambda node: len(node.victims))
+    table.add(Column("violations", CellKind.NUMBER), lambda node: node.pdb_violations, when=show_violations)
+    table.add(Column("max priority", CellKind.NUMBER), lambda node: node.highest_priority)
+    table.add(Column("sum", CellKind.NUMBER), lambda node: node.priority_sum)
+    if show_start_times:
+        table.add(Column("started", CellKind.NAME), lambda node: sentences.timestamp_text(node.start_time))
+    table.add(Column("verdict", omit_title_in_list=True), lambda node: sentences.candidate_verdict(node, report))
+    table.add(Column("victims"), lambda node: ", ".join(node.victims), when=show_all)
+    return Table(table.columns, table.rows, row_noun="node", is_essential=True)
 
 
 def _aftermath_facts(report: Preemption, max_names: int = sentences.MAX_NAMES) -> FactList:

@@ -9,7 +9,7 @@ from kschedctl.objects.pod_groups import PodGroup
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.document import Block
 from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 from kschedctl.scheduler.cache.pod_group_members import GroupKey, GroupMembers
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.tracked_pod import TrackedPod
@@ -75,27 +75,20 @@ def group_blocks(groups: Sequence[GroupOfPods]) -> Iterator[Block]:
     """Yield the PodGroup table, if there are any groups."""
     if not groups:
         return
-    has_gangs, has_running = any(group.min_count for group in groups), any(group.running for group in groups)
-    has_messages = any(group.message for group in groups)
-    columns = [
+    has_gangs = any(group.min_count for group in groups)
+    table = TableBuilder(groups)
+    table.add(
         Column("pod group", CellKind.NAME_CUT),
-        *([Column("min", CellKind.NUMBER, long_title="minCount")] if has_gangs else []),
-        *([Column("running", CellKind.NUMBER, long_title="running before")] if has_running else []),
-        Column("pods", CellKind.NUMBER),
-        Column("scheduled", CellKind.NUMBER),
-        *([Column("reason")] if has_messages else []),
-    ]
-    rows = [
-        Row(
-            [
-                group.name if group.exists else f"{group.name} (not found)",
-                *(["" if group.min_count is None else group.min_count] if has_gangs else []),
-                *([group.running] if has_running else []),
-                group.wanted,
-                group.placed,
-                *([group.message] if has_messages else []),
-            ]
-        )
-        for group in groups
-    ]
-    yield Table(columns, rows, row_noun="pod group")
+        lambda group: group.name if group.exists else f"{group.name} (not found)",
+    )
+    table.add(
+        Column("min", CellKind.NUMBER, long_title="minCount"),
+        lambda group: "" if group.min_count is None else group.min_count,
+        when=has_gangs,
+    )
+    if any(group.running for group in groups):
+        table.add(Column("running", CellKind.NUMBER, long_title="running before"), lambda group: group.running)
+    table.add(Column("pods", CellKind.NUMBER), lambda group: group.wanted)
+    table.add(Column("scheduled", CellKind.NUMBER), lambda group: group.placed)
+    table.add(Column("reason"), lambda group: group.message, when=any(group.message for group in groups))
+    yield Table(table.columns, table.rows, row_noun="pod group")

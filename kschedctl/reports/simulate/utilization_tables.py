@@ -12,7 +12,7 @@ from kschedctl.reports.free_capacity.histogram import histogram_blocks
 from kschedctl.reports.output_media import BRIEF_MEDIA, FULL_MEDIA, UNLIMITED, OutputMedium
 from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.model import Load, LoadChange, ResourceLoad, Simulation
-from kschedctl.reports.table import CellKind, Column, FractionCell, NodeNames, Row, Table
+from kschedctl.reports.table import CellKind, Column, FractionCell, NodeNames, Row, Table, TableBuilder
 
 if TYPE_CHECKING:
     from kschedctl.reports.capacity.model import Capacity
@@ -64,17 +64,15 @@ def _has_changed(load: ResourceLoad) -> bool:
 
 
 def _totals_table(resource_loads: Sequence[ResourceLoad], notes: Sequence[str], *, draw_bars: bool) -> Table:
-    columns = [
-        Column("resource", CellKind.NAME),
-        Column("before", CellKind.SHARE),
-        Column("after", CellKind.SHARE),
+    table = TableBuilder(resource_loads)
+    table.add(Column("resource", CellKind.NAME), lambda load: load.resource)
+    table.add(Column("before", CellKind.SHARE), lambda load: _share_cell(load.before, draw_bars=draw_bars))
+    table.add(Column("after", CellKind.SHARE), lambda load: _share_cell(load.after, draw_bars=draw_bars))
+    table.add(
         Column("REQUESTED/ALLOCATABLE", CellKind.NAME, long_title="requested/allocatable"),
-    ]
-    rows = []
-    for load in resource_loads:
-        share_cells = [_share_cell(side, draw_bars=draw_bars) for side in (load.before, load.after)]
-        rows.append(Row([load.resource, *share_cells, sentences.usage_text(load.resource, load.after)]))
-    return Table(columns, rows, limits=UNLIMITED, notes=notes)
+        lambda load: sentences.usage_text(load.resource, load.after),
+    )
+    return Table(table.columns, table.rows, limits=UNLIMITED, notes=notes)
 
 
 def _groups_table(

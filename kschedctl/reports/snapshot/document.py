@@ -16,7 +16,7 @@ from kschedctl.reports.output_media import UNLIMITED
 from kschedctl.reports.sentences import format_duration
 from kschedctl.reports.snapshot.diff import FieldChange, KindDiff, SnapshotDiff, TotalChange
 from kschedctl.reports.snapshot.info import Gap, SnapshotInfo, SnapshotOrigin
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 
 _MAX_OBJECTS: Final = 20
@@ -54,16 +54,13 @@ def _content_blocks(report: SnapshotInfo) -> Iterator[Block]:
         for kind in report.objects
     )
     if report.resources:
-        columns = [
-            Column("resource", CellKind.NAME),
-            Column("allocatable", CellKind.NUMBER),
-            Column("requested", CellKind.NUMBER),
-        ]
-        rows = []
-        for total in report.resources:
-            amounts = [_amount_text(total.resource, each) for each in (total.allocatable, total.requested)]
-            rows.append(Row([total.resource, *amounts]))
-        yield Table(columns, rows, limits=UNLIMITED)
+        table = TableBuilder(report.resources)
+        table.add(Column("resource", CellKind.NAME), lambda total: total.resource)
+        table.add(
+            Column("allocatable", CellKind.NUMBER), lambda total: _amount_text(total.resource, total.allocatable)
+        )
+        table.add(Column("requested", CellKind.NUMBER), lambda total: _amount_text(total.resource, total.requested))
+        yield Table(table.columns, table.rows, limits=UNLIMITED)
     if self_check := report.self_check:
         fact_text = f"{self_check.same} of {plural(self_check.compared, 'pending pod')} explained as the cluster did"
         hint = f"; run kschedctl explain on {format_names(self_check.different)}" if self_check.different else ""

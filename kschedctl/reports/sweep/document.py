@@ -25,7 +25,7 @@ from kschedctl.reports.key_figures import sweep_key_figures
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.output_media import FULL_MEDIA, OutputMedium
 from kschedctl.reports.sweep.model import SweepAxis, SweepReport, SweepTrial
-from kschedctl.reports.table import CellKind, Column, Row, Table
+from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
 
@@ -158,24 +158,19 @@ def _failure_text(trial: SweepTrial) -> str:
 
 def _scenarios_table(report: SweepReport) -> Table:
     is_autoscaled = any(trial.new_nodes is not None for trial in report.trials)
-    columns = [
-        *(Column(axis.name, CellKind.NAME_CUT, optional=len(axis.values) == 1) for axis in report.axes),
-        Column("pods", CellKind.NUMBER),
-        Column("pending", CellKind.NUMBER, highlight_nonzero=True),
-        Column("preempted", CellKind.NUMBER, optional=True),
-        *([Column("new nodes", CellKind.NUMBER)] if is_autoscaled else []),
-        Column("cpu", CellKind.NUMBER),
-        Column("memory", CellKind.NUMBER),
-        Column("findings"),
-    ]
-
-    def trial_row(trial: SweepTrial) -> Row:
-        load_texts = [f"{trial.load[name]:.0%}" if name in trial.load else "" for name in ("cpu", "memory")]
-        failure_text = trial.error or "; ".join(trial.findings)
-        new_nodes = [trial.new_nodes or 0] if is_autoscaled else []
-        return Row([*trial.values, trial.wanted, trial.left, trial.evictions, *new_nodes, *load_texts, failure_text])
-
-    return Table(columns, [trial_row(trial) for trial in report.trials], row_noun="scenario")
+    axis_columns = [Column(axis.name, CellKind.NAME_CUT, optional=len(axis.values) == 1) for axis in report.axes]
+    table = TableBuilder(report.trials)
+    table.add_several(axis_columns, lambda trial: trial.values)
+    table.add(Column("pods", CellKind.NUMBER), lambda trial: trial.wanted)
+    table.add(Column("pending", CellKind.NUMBER, highlight_nonzero=True), lambda trial: trial.left)
+    table.add(Column("preempted", CellKind.NUMBER, optional=True), lambda trial: trial.evictions)
+    table.add(Column("new nodes", CellKind.NUMBER), lambda trial: trial.new_nodes or 0, when=is_autoscaled)
+    table.add_several(
+        [Column("cpu", CellKind.NUMBER), Column("memory", CellKind.NUMBER)],
+        lambda trial: [f"{trial.load[name]:.0%}" if name in trial.load else "" for name in ("cpu", "memory")],
+    )
+    table.add(Column("findings"), lambda trial: trial.error or "; ".join(trial.findings))
+    return Table(table.columns, table.rows, row_noun="scenario")
 
 
 def _failures_by_axis_value(report: SweepReport, failed_trials: Sequence[SweepTrial]) -> Iterator[Block]:
