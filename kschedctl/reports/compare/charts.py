@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.reports.charts import Chart, NodeGrid, NodeGroup, StackedBars
 from kschedctl.reports.compare.model import SideBySide
 from kschedctl.reports.explain.rejection_reasons import natural_key
@@ -31,9 +32,6 @@ def build_charts(report: SideBySide) -> list[Chart]:
 
 def _changes_by_node(report: SideBySide, side: int, verb: str) -> dict[str, str]:
     """Name the pods that each node runs only on this side."""
-    pods_by_node: dict[str, list[str]] = {}
-    for pod in report.moved:
-        node = pod.nodes[side]
-        if node is not None and node != pod.nodes[1 - side]:
-            pods_by_node.setdefault(node, []).append(pod.pod)
+    moved_pods = (pod for pod in report.moved if pod.nodes[0] != pod.nodes[1])
+    pods_by_node = group_pairs((node, pod.pod) for pod in moved_pods if (node := pod.nodes[side]) is not None)
     return {node: f"{verb} {', '.join(pods)}" for node, pods in pods_by_node.items()}

@@ -14,7 +14,6 @@ from kschedctl.reports.document import Block, DocumentContext, FactList, Headlin
 from kschedctl.reports.header import cluster_blocks
 from kschedctl.reports.key_figures import compare_key_figures
 from kschedctl.reports.node_names import NamedNode
-from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.placeholders import node_placeholder
 from kschedctl.reports.summary import Problem, cause_facts
 from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
@@ -24,7 +23,6 @@ from kschedctl.scheduler.framework.fit_error import without_post_filter
 from kschedctl.scheduler.framework.registry import Registry
 from kschedctl.scheduler.plugins.registry import IN_TREE
 
-_ROW_LIMITS: Final = {OutputMedium.TABLE: 12, OutputMedium.MARKDOWN: 50}
 _MAX_PLUGINS: Final = 3
 _SINGULAR_PHRASES: Final = {
     "can no longer be scheduled": "can no longer be scheduled",
@@ -122,7 +120,7 @@ def _blocks(report: SideBySide, registry: Registry) -> Iterator[Block]:
         table.add(Column("pod", CellKind.NAME_CUT), lambda pod: pod.pod)
         table.add_several(side_columns, lambda pod: [_node_or_outcome(pod, 0), _node_or_outcome(pod, 1)])
         table.add(Column("reason"), lambda pod: _placement_reasons_text(pod, side_labels, registry), when=has_reasons)
-        yield Table(table.columns, table.rows, row_noun="pod", limits=_ROW_LIMITS, is_essential=True)
+        yield Table(table.columns, table.rows, row_noun="pod", is_essential=True)
     yield _totals_table(report)
     if report.anew:
         yield FactList.from_pairs([("note", "Running pods were rescheduled on both sides, in order of age")])

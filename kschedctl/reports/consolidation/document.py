@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from msgspec import Struct
-
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.charts import Chart
@@ -32,7 +30,7 @@ from kschedctl.reports.key_figures import consolidation_key_figures
 from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_text
 from kschedctl.reports.next_steps import failure_command
 from kschedctl.reports.node_names import failure_phrase
-from kschedctl.reports.output_media import OutputMedium
+from kschedctl.reports.output_media import DEFAULT_MEDIA, NON_DEFAULT_MEDIA
 from kschedctl.reports.plan.document import requirement_rows
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.sentences import join_names
@@ -43,8 +41,6 @@ from kschedctl.reports.summary import cause_facts, step_rows
 from kschedctl.reports.table import CellKind, Column, NodeNames, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
-
-_NARROW_MEDIA = frozenset({OutputMedium.TABLE})
 
 
 def documents(reports: Iterable[Consolidation], context: DocumentContext) -> Iterator[ReportDocument]:
@@ -141,24 +137,15 @@ def _blocks(report: Consolidation) -> Iterator[Block]:
             (CAUSE_LABEL, f"{plural(len(group.nodes), 'node')}: {group.text}") for group in report.stays
         )
     if report.nodes:
-        yield MediaSpecificBlock(_NARROW_MEDIA, lambda: _removals_table(report, is_wide=False))
-        yield MediaSpecificBlock(
-            frozenset(OutputMedium) - _NARROW_MEDIA, lambda: _removals_table(report, is_wide=True)
-        )
+        yield MediaSpecificBlock(DEFAULT_MEDIA, lambda: _removals_table(report, is_wide=False))
+        yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: _removals_table(report, is_wide=True))
     yield from pending_reasons(report.lacking)
     if report.stays:
-        yield ReasonsTable.single_group(
-            "why nodes are kept", [_KeepReasonRow(group.text, group.nodes) for group in report.stays]
-        )
+        yield ReasonsTable.single_group("why nodes are kept", report.stays)
     yield from scale_down_by_reason(report.scale_down)
     yield FactList.from_pairs(_note_rows(report))
     yield from cluster_blocks(report.cluster)
     yield from utilization_blocks(report)
-
-
-class _KeepReasonRow(Struct, frozen=True):
-    text: str
-    nodes: list[str]
 
 
 def _removals_table(report: Consolidation, *, is_wide: bool) -> Table:

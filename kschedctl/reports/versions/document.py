@@ -13,7 +13,6 @@ from kschedctl.reports.explain.sentences import known_bug_text
 from kschedctl.reports.header import cluster_facts
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.node_names import NamedNode
-from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.placeholders import node_placeholder
 from kschedctl.reports.scale_up.document import with_autoscaler_by_version
 from kschedctl.reports.sentences import subject_text
@@ -27,7 +26,6 @@ from kschedctl.scheduler.framework.fit_error import without_post_filter
 from kschedctl.scheduler.framework.registry import Registry
 from kschedctl.scheduler.plugins.registry import IN_TREE
 
-_ROW_LIMITS: Final = MappingProxyType({OutputMedium.TABLE: 12, OutputMedium.MARKDOWN: 50})
 _MAX_CAUSES: Final = 3
 _OUTCOME_PHRASES: Final = MappingProxyType(
     {
@@ -96,7 +94,7 @@ def _pod_blocks(report: ExplanationVersions, registry: Registry) -> Iterator[Blo
     if nodes_with_verdict_diffs:
         columns = [Column("node", CellKind.NAME_CUT), *map(Column, report.versions)]
         rows = [Row([node.node, *(text or "fits" for text in node.verdicts)]) for node in nodes_with_verdict_diffs]
-        yield Table(columns, rows, row_noun="node", limits=_ROW_LIMITS)
+        yield Table(columns, rows, row_noun="node")
     nodes_with_score_diffs = [node for node in report.nodes if node.plugins]
     if nodes_with_score_diffs:
         yield _scores_table(nodes_with_score_diffs, report, registry)
@@ -119,7 +117,7 @@ def _scores_table(nodes: Sequence[VersionNode], report: ExplanationVersions, reg
         total_texts = ["-" if total is None else str(total) for total in node.totals]
         cells = [node.node, *total_texts, *plugin_texts]
         rows.append(Row(cells, is_highlighted=node.node in report.selected_nodes))
-    return Table(columns, rows, row_noun="node", limits=_ROW_LIMITS)
+    return Table(columns, rows, row_noun="node")
 
 
 def _simulation_document(report: SimulationVersions) -> ReportDocument:
@@ -136,11 +134,11 @@ def _simulation_document(report: SimulationVersions) -> ReportDocument:
             Row([pod.workload, pod.pod.partition("/")[2], *map(_node_or_outcome, pod.outcomes, pod.nodes)])
             for pod in report.pods
         ]
-        blocks.append(Table(columns, rows, row_noun="pod", limits=_ROW_LIMITS))
+        blocks.append(Table(columns, rows, row_noun="pod"))
     if report.evicted:
         columns = [Column("preempted", CellKind.NAME_CUT), *map(Column, report.versions)]
         rows = [Row([pod, *("yes" if flag else "no" for flag in flags)]) for pod, flags in report.evicted.items()]
-        blocks.append(Table(columns, rows, row_noun="pod", limits=_ROW_LIMITS))
+        blocks.append(Table(columns, rows, row_noun="pod"))
     return ReportDocument(
         Headline(_tone(fits_by_version, is_same=report.same), _simulation_headline(report)),
         header_line=_header_line(report.versions, report.cluster),
