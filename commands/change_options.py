@@ -37,9 +37,9 @@ class SimulationFields(ChangeSetFields):
     rollout: RolloutMode
 
 
-def _change_option(change_type: str, description: str) -> Any:
+def _change_option(change_type: str, description: str = "") -> Any:
     change_kind = CHANGE_SYNTAXES[change_type]
-    help_text = f"{description} Example: {change_kind.quoted_example}"
+    help_text = f"{description or change_kind.help} Example: {change_kind.quoted_example}"
     return typer.Option(f"--{change_type}", metavar=change_kind.metavar.strip("'"), help=help_text)
 
 
@@ -48,14 +48,10 @@ class ChangeOptions(Struct, frozen=True):
 
     drain: Annotated[Texts, _change_option("drain", "Cordon nodes and evict all their pods at once.")] = None
     remove_node: Annotated[Texts, _change_option("remove-node", "Remove nodes and the pods on them.")] = None
-    cordon: Annotated[Texts, _change_option("cordon", "Mark nodes as unschedulable.")] = None
-    uncordon: Annotated[Texts, _change_option("uncordon", "Mark nodes as schedulable.")] = None
-    fail_domain: Annotated[
-        Texts, _change_option("fail-domain", "Fail all nodes with this label (see --fail-mode).")
-    ] = None
-    add_node: Annotated[
-        Texts, _change_option("add-node", "Add N copies of each node in a file, or of an existing node.")
-    ] = None
+    cordon: Annotated[Texts, _change_option("cordon")] = None
+    uncordon: Annotated[Texts, _change_option("uncordon")] = None
+    fail_domain: Annotated[Texts, _change_option("fail-domain")] = None
+    add_node: Annotated[Texts, _change_option("add-node")] = None
     scale: Annotated[Texts, _change_option("scale", "Set the replica count of a workload.")] = None
     replicas: Annotated[
         Texts, _change_option("replicas", "Scale every workload that has an HPA or a KEDA ScaledObject to this bound.")

@@ -19,7 +19,7 @@ from .change_options import ChangeOptions, PreparedChanges
 from .durations import parse_seconds
 from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
-from .options import ClusterOptions, ReportOptions, SchedulerOptions, output_formats, parse_namespace
+from .options import AllNamespaces, ClusterOptions, ReportOptions, SchedulerOptions, output_formats, parse_namespace
 from .save_fix import SaveFix, check_fix_path, save_first_fix
 
 if TYPE_CHECKING:
@@ -51,9 +51,7 @@ def check(
         str | None,
         typer.Option("--namespace", "-n", metavar="NAME", parser=parse_namespace, help="Check only this namespace."),
     ] = None,
-    all_namespaces: Annotated[
-        bool, typer.Option("--all-namespaces", "-A", help="Select pods in all namespaces, even if a namespace is set.")
-    ] = False,
+    all_namespaces: AllNamespaces = False,
     selector: Annotated[
         str, typer.Option("--selector", "-l", metavar="SELECTOR", help="Check only the workloads with these labels.")
     ] = "",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -121,21 +122,12 @@ def compare(
     manifest_paths = candidates.paths(manifests)
     run_labels = ("now", second_run.label(has_changes=bool(change_args or changes.change_files)))
     with progress_observer(report) as observer:
-        first_cluster = load_cluster(
-            cluster,
-            scheduler,
-            observer,
-            other_paths=manifest_paths,
-            namespace=candidates.namespace,
-            allowed=report.allowed,
-        )
-        second_cluster = load_cluster(
+        load = partial(load_cluster, observer=observer, namespace=candidates.namespace, allowed=report.allowed)
+        first_cluster = load(cluster, scheduler, other_paths=manifest_paths)
+        second_cluster = load(
             second_run.cluster_options(cluster),
             second_run.scheduler_options(scheduler),
-            observer,
             other_paths=[*manifest_paths, *(second_run.to_cluster or ())],
-            namespace=candidates.namespace,
-            allowed=report.allowed,
         )
         request = ComparisonQuestion(
             **changes.simulation(change_args, manifest_paths, candidates.namespace),

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 from msgspec import Struct
+from msgspec.structs import asdict
 
 from kschedctl.errors import ConfigurationError
 from kschedctl.scheduler.framework.versions import DEFAULT, parse_feature_gates
@@ -170,11 +171,5 @@ def translate(
 def _load_configuration(file: str | None, options: ConfigurationOptions) -> SchedulerConfiguration:
     from .inputs import read_scheduler_config
 
-    scheduler_options = SchedulerOptions(
-        scheduler_config=Path(file) if file else None,
-        kubernetes_version=options.kubernetes_version,
-        feature_gates=options.feature_gates,
-        plugin=options.plugin,
-        ignore_unknown_plugins=options.ignore_unknown_plugins,
-    )
+    scheduler_options = SchedulerOptions(scheduler_config=Path(file) if file else None, **asdict(options))
     return read_scheduler_config(scheduler_options).configuration()

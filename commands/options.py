@@ -113,6 +113,9 @@ PodSelector = Annotated[
         help="Select pending pods by label, such as app=web. If none is pending, select running pods.",
     ),
 ]
+AllNamespaces = Annotated[
+    bool, typer.Option("--all-namespaces", "-A", help="Select pods in all namespaces, even if a namespace is set.")
+]
 Recursive = Annotated[bool, typer.Option("--recursive", "-R", help="Read manifest directories recursively.")]
 Quiet = Annotated[bool, typer.Option("--quiet", "-q", help="Print only the verdict.")]
 Debug = Annotated[bool, typer.Option("--debug", hidden=True, help="Print a traceback for internal errors.")]
@@ -230,9 +233,7 @@ class ManifestOptions(Struct, frozen=True):
     kustomize: Kustomize = None
     recursive: Recursive = False
     namespace: Namespace = None
-    all_namespaces: Annotated[
-        bool, typer.Option("--all-namespaces", "-A", help="Select pods in all namespaces, even if a namespace is set.")
-    ] = False
+    all_namespaces: AllNamespaces = False
 
     def paths(self, arguments: Iterable[str] | None = None) -> list[str]:
         """Return the manifests named by the arguments, `-f` and `-k`. Each call runs kustomize again."""

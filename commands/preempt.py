@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack
 from functools import partial
 from typing import Annotated
 
@@ -79,7 +80,7 @@ def preempt(
 
     check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     write_report = writer_for(WRITERS, report.output)
-    with collect_timings(timing) as timings:
+    with collect_timings(timing) as timings, ExitStack() as stack:
         selected_pods = select_pods(
             pods or [],
             candidates,
@@ -98,17 +99,17 @@ def preempt(
         preemption_reports = selected_pods.evaluate(
             partial(evaluate_preemption, rooms=with_free_capacity, with_fixes=searches)
         )
-        print_results = partial(
-            print_pod_results,
-            write_report=write_report,
-            headline=preempt_headline,
-            report=report,
+        if graph is not None:
+            from kschedctl.reports.preempt.graph import record_preemption_graph
+
+            record_in_graph = stack.enter_context(record_preemption_graph(graph))
+            preemption_reports = record_in_graph(preemption_reports)
+        return print_pod_results(
+            selected_pods,
+            preemption_reports,
+            write_report,
+            preempt_headline,
+            report,
             shorten=summary_document,
             save_fix=save_fix,
         )
-        if graph is None:
-            return print_results(selected_pods, preemption_reports)
-        from kschedctl.reports.preempt.graph import record_preemption_graph
-
-        with record_preemption_graph(graph) as record_in_graph:
-            return print_results(selected_pods, record_in_graph(preemption_reports))

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 from msgspec import Struct
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from kschedctl.errors import UsageError
 from kschedctl.simulation.modes import EffectsModel, QueueMode
@@ -163,15 +163,10 @@ def simulate(
         )
         request = SimulationQuestion(
             **changes.simulation(change_args, manifest_paths, candidates.namespace),
-            single_pass=simulation_options.single_pass,
-            effects=simulation_options.effects,
-            timeline=simulation_options.timeline,
+            **asdict(simulation_options),
             replay=replay.queue is QueueMode.REPLAY,
             arrivals=replay.arrivals,
             until=replay.until,
-            preemption=simulation_options.preemption,
-            detail=simulation_options.detail,
-            ignore_pending=simulation_options.ignore_pending,
         )
         if loaded_scenario is not None:
             from kschedctl.operations.gate import question_of

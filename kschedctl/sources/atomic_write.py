@@ -8,6 +8,7 @@ import stat
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
+from itertools import islice
 from pathlib import Path
 from typing import BinaryIO, NamedTuple, Protocol
 
@@ -193,12 +194,7 @@ def _gzip_if_needed(file: BinaryIO, path: str) -> Iterator[BinaryWriter]:
 def write_lines(stream: BinaryWriter, encoded_items: Iterable[bytes]) -> None:
     """Write the elements of a JSON array, one per line."""
     separator = b"\n"
-    buffered_lines: list[bytes] = []
-    for encoded_item in encoded_items:
-        buffered_lines.append(encoded_item)
-        if len(buffered_lines) == _LINES_PER_WRITE:
-            stream.write(separator + b",\n".join(buffered_lines))
-            buffered_lines.clear()
-            separator = b",\n"
-    if buffered_lines:
-        stream.write(separator + b",\n".join(buffered_lines))
+    remaining_items = iter(encoded_items)
+    while lines := list(islice(remaining_items, _LINES_PER_WRITE)):
+        stream.write(separator + b",\n".join(lines))
+        separator = b",\n"

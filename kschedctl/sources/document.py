@@ -118,12 +118,11 @@ def _parse_yaml(source: Input, content: Buffer, decode_item: Callable[[Any], Any
         layout = document.layout
         line_lookup = LazyYamlLines(document) if layout is None else LazyListLines(source, document, layout)
         position = DocumentPosition(source.name, i if len(documents) > 1 else None, line_lookup, document.template)
-        if document.problems:
-            for problem in document.problems:
-                parsed_input.problems.append(
-                    InputError(problem.message, place=position.at_line(problem.line), hint=problem.hint)
-                )
-        else:
+        for problem in document.problems:
+            parsed_input.problems.append(
+                InputError(problem.message, place=position.at_line(problem.line), hint=problem.hint)
+            )
+        if not document.problems:
             parsed_input.yaml.append(Document(document.data, position))
     return parsed_input
 

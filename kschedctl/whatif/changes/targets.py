@@ -21,6 +21,7 @@ __all__ = [
     "find_nodes",
     "find_nodes_to_drain",
     "find_object",
+    "find_object_or_none",
     "object_exists",
     "parse_selector",
 ]
