@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from operator import attrgetter
-from typing import Final
+from typing import Annotated, Final, Literal
 
+from msgspec import field
 from msgspec.structs import force_setattr, replace
 
 from kschedctl.admission.refused_fields import WORKLOAD_FIELDS
 from kschedctl.causes.refusals import find_refusal
 from kschedctl.causes.suspect import WITNESSES
 from kschedctl.objects.json_patch import pointer
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.report_object import NamedObject, Setting, doc
 from kschedctl.reports.document import CHANGED_LABEL
-from kschedctl.reports.model import Blocked, BlockedCause, Caveat, Report
+from kschedctl.reports.model import API_VERSION, Blocked, BlockedCause, BlockedList, Caveat, Findings, Report, Verdict
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.pod_template import template_path
@@ -41,7 +42,13 @@ _MAX_CHANGE_ROWS: Final = 2
 
 
 class DiagnosedReport(Report, frozen=True, kw_only=True):
-    """A report that also declares `fixes` and `blocked_workloads`, which is derived like its verdict."""
+    """A report whose `blocked_workloads` is derived like its verdict. Each sets `kind` and declares `fixes`."""
+
+    api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
+    kind: str  # declared here to keep its position in the output
+    verdict: Verdict = "unknown"
+    findings: Findings = []
+    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
 
     def __post_init__(self) -> None:
         super().__post_init__()

@@ -15,14 +15,10 @@ from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
-    API_VERSION,
-    BlockedList,
     Caveat,
     ClusterSummary,
-    Findings,
     SchedulerSummary,
     SimulatedAnswer,
-    Verdict,
     failure,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
@@ -86,11 +82,7 @@ class AutoscalerReach(ReportObject, frozen=True, kw_only=True):
 class Capacity(DiagnosedReport, frozen=True, kw_only=True):
     """How many more pods fit."""
 
-    api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Capacity"], doc("The report kind.")] = "Capacity"
-    verdict: Verdict = "unknown"
-    findings: Findings = []
-    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary

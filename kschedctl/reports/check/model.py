@@ -6,21 +6,15 @@ from collections.abc import Iterable, Mapping
 from functools import cached_property
 from typing import Annotated, Literal
 
-from msgspec import field
-
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.model import (
-    API_VERSION,
     BlockedCause,
-    BlockedList,
     Caveat,
     ClusterSummary,
-    Findings,
     SchedulerSummary,
     SimulatedAnswer,
-    Verdict,
     failure,
 )
 from kschedctl.reports.simulate.model import Load
@@ -97,11 +91,7 @@ class PoolReserve(ReportObject, frozen=True, kw_only=True):
 class Check(DiagnosedReport, frozen=True, kw_only=True, dict=True):
     """What in a cluster would not come back."""
 
-    api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Check"], doc("The report kind.")] = "Check"
-    verdict: Verdict = "unknown"
-    findings: Findings = []
-    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     fail_on: Annotated[RiskEffect, doc("The mildest effect that makes the verdict no.")]

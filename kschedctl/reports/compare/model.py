@@ -4,19 +4,13 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from msgspec import field
-
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.model import (
-    API_VERSION,
-    BlockedList,
     ClusterSummary,
-    Findings,
     ScaleUpReport,
     SchedulerSummary,
     SimulatedAnswer,
-    Verdict,
 )
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 
@@ -71,11 +65,7 @@ class MovedPod(ReportObject, frozen=True, kw_only=True):
 class SideBySide(DiagnosedReport, frozen=True, kw_only=True):
     """A comparison of two clusters or schedulers."""
 
-    api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["SideBySide"], doc("The report kind.")] = "SideBySide"
-    verdict: Verdict = "unknown"
-    findings: Findings = []
-    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     cluster: Annotated[ClusterSummary, doc("The first cluster, with the caveats and already pending pods of both.")]
     changes: Annotated[list[str], doc("Changes applied to the second side, in order.")]

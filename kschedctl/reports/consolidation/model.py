@@ -14,14 +14,10 @@ from kschedctl.reports.drain.scale_down import ScaleDownReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
-    API_VERSION,
-    BlockedList,
     Caveat,
     ClusterSummary,
-    Findings,
     SchedulerSummary,
     SimulatedAnswer,
-    Verdict,
     failure,
 )
 from kschedctl.reports.simulate.model import ClosedNode, NotCreatedGroup, PendingGroup, ResourceLoad
@@ -90,11 +86,7 @@ class StayingNodes(ReportObject, frozen=True):
 class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
     """A plan for removing nodes."""
 
-    api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Consolidation"], doc("The report kind.")] = "Consolidation"
-    verdict: Verdict = "unknown"
-    findings: Findings = []
-    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary

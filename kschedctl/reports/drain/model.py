@@ -15,15 +15,11 @@ from kschedctl.reports.drain.scale_down import ScaleDownReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
-    API_VERSION,
     BlockedCause,
-    BlockedList,
     Caveat,
     ClusterSummary,
-    Findings,
     SchedulerSummary,
     SimulatedAnswer,
-    Verdict,
     failure,
 )
 from kschedctl.reports.simulate.model import (
@@ -108,11 +104,7 @@ class WaitsForRemoval(ReportObject, frozen=True, kw_only=True):
 class Drain(DiagnosedReport, frozen=True, kw_only=True):
     """The result of draining nodes."""
 
-    api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Drain"], doc("The report kind.")] = "Drain"
-    verdict: Verdict = "unknown"
-    findings: Findings = []
-    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("Changes applied before the drain, in order.")]

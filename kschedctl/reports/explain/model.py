@@ -20,17 +20,13 @@ from kschedctl.reports.explain.queue_state import QueueState
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import (
-    API_VERSION,
     BlockedCause,
-    BlockedList,
     Caveat,
     ClusterSummary,
     Code,
-    Findings,
     PodSummary,
     SchedulerSummary,
     SimulatedAnswer,
-    Verdict,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
@@ -351,11 +347,7 @@ class Predecessors(ReportObject, frozen=True, kw_only=True):
 class Explanation(DiagnosedReport, frozen=True, kw_only=True):
     """Where a pod would be scheduled, or why it is unschedulable."""
 
-    api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Explanation"], doc("The report kind.")] = "Explanation"
-    verdict: Verdict = "unknown"
-    findings: Findings = []
-    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary

@@ -6,21 +6,16 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import Annotated, Literal
 
-from msgspec import field
 from msgspec.structs import replace
 
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.model import (
-    API_VERSION,
     BlockedCause,
-    BlockedList,
     Caveat,
-    Findings,
     SchedulerSummary,
     SimulatedAnswer,
     SourcePlace,
-    Verdict,
     failure,
     worst_answer,
 )
@@ -216,11 +211,7 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
 class Gate(DiagnosedReport, frozen=True, kw_only=True):
     """The results of all scenarios."""
 
-    api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Gate"], doc("The report kind.")] = "Gate"
-    verdict: Verdict = "unknown"
-    findings: Findings = []
-    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     version: Annotated[str, doc("Version of kschedctl.")]
     scheduler: SchedulerSummary
     passed: Annotated[bool, doc("Whether every scenario passed.")]

@@ -13,14 +13,10 @@ from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
-    API_VERSION,
-    BlockedList,
     Caveat,
     ClusterSummary,
-    Findings,
     SchedulerSummary,
     SimulatedAnswer,
-    Verdict,
     failure,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
@@ -61,11 +57,7 @@ class UselessShape(ReportObject, frozen=True):
 class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
     """A plan for adding nodes."""
 
-    api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["NodePlan"], doc("The report kind.")] = "NodePlan"
-    verdict: Verdict = "unknown"
-    findings: Findings = []
-    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary

@@ -16,17 +16,13 @@ from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import (
-    API_VERSION,
     BlockedCause,
-    BlockedList,
     Caveat,
     ClusterSummary,
     Code,
-    Findings,
     PodSummary,
     SchedulerSummary,
     SimulatedAnswer,
-    Verdict,
 )
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.scheduler.framework.rejection_cause import Cause
@@ -163,11 +159,7 @@ class Aftermath(ReportObject, frozen=True):
 class Preemption(DiagnosedReport, frozen=True, kw_only=True):
     """Which pods a pod would preempt, on which node, and what happens to them."""
 
-    api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Preemption"], doc("The report kind.")] = "Preemption"
-    verdict: Verdict = "unknown"
-    findings: Findings = []
-    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary

@@ -17,16 +17,12 @@ from kschedctl.reports.explain.model import Explanation, OutcomeName
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
-    API_VERSION,
     BlockedCause,
-    BlockedList,
     Caveat,
     ClusterSummary,
-    Findings,
     SchedulerSummary,
     SimulatedAnswer,
     SourcePlace,
-    Verdict,
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.simulate.allocation import AllocationSample
@@ -322,11 +318,7 @@ def workload_failures(workloads: Iterable[WorkloadPlacement], cluster: ClusterSu
 class Simulation(DiagnosedReport, frozen=True, kw_only=True):
     """The result of scheduling many pods."""
 
-    api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["Simulation"], doc("The report kind.")] = "Simulation"
-    verdict: Verdict = "unknown"
-    findings: Findings = []
-    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("The changes, in the order in which they were applied.")]

@@ -5,19 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Annotated, Literal
 
-from msgspec import field
-
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.model import (
-    API_VERSION,
-    BlockedList,
     Caveat,
     ClusterSummary,
-    Findings,
     SchedulerSummary,
     SimulatedAnswer,
-    Verdict,
     failure,
 )
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
@@ -95,11 +89,7 @@ class ExtenderCost(ReportObject, frozen=True):
 class SweepReport(DiagnosedReport, frozen=True, kw_only=True):
     """A grid of scenarios."""
 
-    api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["SweepReport"], doc("The report kind.")] = "SweepReport"
-    verdict: Verdict = "unknown"
-    findings: Findings = []
-    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     name: Annotated[str, doc("Its name.")]
     description: Annotated[str, doc("The description from the sweep file.")]

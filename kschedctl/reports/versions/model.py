@@ -5,20 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Annotated, Literal
 
-from msgspec import field
-
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import (
-    API_VERSION,
-    BlockedList,
     Caveat,
     ClusterSummary,
-    Findings,
     PodSummary,
     SimulatedAnswer,
-    Verdict,
     worst_answer,
 )
 from kschedctl.reports.simulate.model import Simulation
@@ -44,11 +38,7 @@ class VersionNode(ReportObject, frozen=True, kw_only=True):
 class ExplanationVersions(DiagnosedReport, frozen=True, kw_only=True):
     """One pod's scheduling result in two versions."""
 
-    api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["ExplanationVersions"], doc("The report kind.")] = "ExplanationVersions"
-    verdict: Verdict = "unknown"
-    findings: Findings = []
-    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     versions: Annotated[list[str], doc("The two versions, in the order given.")]
     pod: PodSummary
@@ -87,11 +77,7 @@ class PodVersions(ReportObject, frozen=True, kw_only=True):
 class SimulationVersions(DiagnosedReport, frozen=True, kw_only=True):
     """One simulation's result in two versions."""
 
-    api_version: Annotated[Literal["kschedctl.dev/v1alpha1"], doc("Version of this format.")] = API_VERSION
     kind: Annotated[Literal["SimulationVersions"], doc("The report kind.")] = "SimulationVersions"
-    verdict: Verdict = "unknown"
-    findings: Findings = []
-    blocked_workloads: BlockedList = field(name="blocked", default_factory=list)
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
     versions: Annotated[list[str], doc("The two versions, in the order given.")]
     cluster: ClusterSummary
