@@ -192,7 +192,7 @@ DRAINABLE: Final = ExpectationType[DrainableExpectation](
                 nodes={"$ref": "#/$defs/nodes"},
                 together={
                     "type": "boolean",
-                    "description": ("Drain the nodes together instead of testing each separately. Defaults to false."),
+                    "description": "Drain the nodes together instead of testing each separately. Defaults to false.",
                 },
             ),
         ],
