@@ -5,6 +5,7 @@ import random
 import pytest
 
 from kschedctl.errors import UsageError
+from kschedctl.reports.check.document import _risk_table
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.risks.effects import RiskEffect
 from tests.check_builders import annotated, app, checked, nodes, risks, running
@@ -260,3 +261,11 @@ def test_step_is_verified_only_if_the_whole_check_passes_with_it(tmp_path):
 
     proofs = {sum(each.count for change in step.changes for each in change.nodes): step.proof for step in steps}
     assert (proofs[1], proofs[4]) == ("partial", "passes")
+
+
+@pytest.mark.slow
+def test_each_row_has_the_requests_of_its_own_workload(tmp_path):
+    report = checked(tmp_path, *nodes(), *app("web", "a1", "b1", cpu=3000), *app("api", "a2", "b2", cpu=2500))
+
+    causes = {(row.cells[0].rpartition("/")[2], "requests 3000m" in row.cells[3]) for row in _risk_table(report).rows}
+    assert causes == {("web", True), ("api", False)}
