@@ -192,6 +192,9 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         cause, limits = self.main.cause, self.narrowing.limits
+        largest = self.main.max_allocatable
+        if self.main.too_large and largest and self.origin.overhead >= largest:
+            return f"Correct overhead.podFixed.{cause.key} in the pod's RuntimeClass, because it alone fills a node"
         follows_pod = any((each.cause.code, each.cause.key) == (CauseCode.POD_AFFINITY, HOSTNAME) for each in limits)
         if follows_pod and self.main.too_large and not self.traced_hint:
             return (

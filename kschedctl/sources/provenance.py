@@ -74,7 +74,7 @@ def select_documents(documents: Iterable[ManifestDocument], kept: Sequence[int])
 class SkippedObject(Struct, frozen=True):
     """A manifest object that was skipped because of its kind or API version.
 
-    `data` has only its metadata, unless it stands for other manifests. `is_unchanged` refers to a base revision.
+    `data` has only its metadata, unless it stands for other objects. `is_unchanged` refers to a base revision.
     """
 
     api_version: str

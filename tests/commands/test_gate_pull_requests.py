@@ -468,3 +468,14 @@ def test_pods_of_a_pruned_namespace_are_deleted_once(gate):
     _, result = gate([NAMESPACE, app("web")], [m.priority_class("low", 0)])
 
     assert len(result["simulation"]["removed"]) == 3  # two of web, and the one that `deploy` adds
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize(("overhead", "cpu", "names_class"), [("150", 300, True), ("3", 2000, False)])
+def test_advice_names_an_overhead_that_fits_no_node(gate, overhead, cpu, names_class):
+    kata = m.manifest("node.k8s.io/v1", "RuntimeClass", "kata", handler="a", overhead={"podFixed": {"cpu": overhead}})
+
+    done, _ = gate([CONFIG_MAP], [kata, app("web", 1, cpu, runtimeClassName="kata")], "--no-fixes")
+
+    assert done.code == 1
+    assert ("overhead.podFixed.cpu" in done.out.partition("Next step")[2]) == names_class

@@ -59,7 +59,7 @@ def unrendered_bundles(manifests: AppliedObjects) -> Iterator[Finding]:
             text, _, step = str(stated[_SYNC_ERROR]).partition("\n")
             yield SYNC_FAILS.finding(f"{bundle.key}: {text}", [bundle.key], place=skipped.place, next_step=step)
         elif stated.get(_RENDERED, "true") != "true":
-            step = "Read the warning of render in the job's log. A broken build fails in the cluster too"
+            step = "See the render warning in the CI log. A broken build fails in the cluster too"
             text = f"{bundle.key} could not be rendered, so its pods are not counted"
             yield NOT_RENDERED.finding(text, [bundle.key], place=skipped.place, next_step=step)
         elif _RENDERED not in stated and not rendered_objects.include(bundle):
