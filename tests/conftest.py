@@ -1,10 +1,12 @@
-"""Shared test setup: makes the builders importable everywhere, and configures golden files and Hypothesis."""
+"""Shared test setup: sampling, Hypothesis, golden files, and fixtures that run the CLI in process."""
 
 import gc
+import io
 import json
 import math
 import os
 import signal
+import sys
 import zlib
 from collections import defaultdict
 from functools import cache
@@ -12,7 +14,13 @@ from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
-from live import clock
+
+from commands import main
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support.cli import Done
+from tests.support.live import clock
+from tests.support.own_formats import catalogue, scenario
 
 # Results must not depend on luck or machine speed, so every run uses the same examples and has no deadline.
 # Use `pytest --hypothesis-profile explore` to search for new examples.
@@ -23,11 +31,16 @@ settings.register_profile("quick", settings.get_profile("repeatable"), max_examp
 settings.register_profile("explore", deadline=None, max_examples=1000)
 settings.load_profile("repeatable")
 
+ROOT = Path(__file__).parents[1]
+
 SAMPLE_DIVISOR = 6
 """Without `--full`, seeded tests run one in this many of their inputs."""
 
 # NumPy's idle linear algebra threads would compete with the other workers.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+
+# Show the compared values when an assertion of this helper fails.
+pytest.register_assert_rewrite("tests.support.twin_clusters")
 
 
 def pytest_configure(config):
@@ -178,3 +191,77 @@ def in_tmp_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Run the test in its own temporary directory."""
     monkeypatch.chdir(tmp_path)
     return tmp_path
+
+
+@pytest.fixture
+def ask(in_tmp_path):
+    """Write each keyword as `NAME.json`, run a command line, and return its exit code and JSON report."""
+
+    def run(command, **files):
+        for name, data in files.items():
+            document = {"apiVersion": "v1", "kind": "List", "items": data} if isinstance(data, list) else data
+            Path(f"{name}.json").write_text(json.dumps(document))
+        result = cli.run(*command.split(), *([] if " -o " in command else ["-o", "json"]))
+        return int(not result.passed), result.report if result.stdout else None
+
+    return run
+
+
+@pytest.fixture
+def in_the_root(monkeypatch):
+    """Run from the repository root, because reports print fixture paths as given."""
+    monkeypatch.chdir(ROOT)
+
+
+@pytest.fixture
+def run(capsys, monkeypatch):
+    """Return a function that runs the CLI with arguments and optional bytes on stdin."""
+    monkeypatch.setenv("COLUMNS", "80")
+    monkeypatch.delenv("KSCHEDCTL_CLUSTER", raising=False)
+
+    def run_with(*arguments: str, stdin: bytes = b"") -> Done:
+        monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(stdin)))
+        with pytest.raises(SystemExit) as exit_:
+            main.run(arguments)
+        read = capsys.readouterr()
+        return Done(int(exit_.value.code or 0), read.out, read.err)
+
+    return run_with
+
+
+@pytest.fixture
+def run_on(in_tmp_path, capsys, monkeypatch):
+    """Return a function that runs any command on a cluster and manifests, and returns its exit code and stdout."""
+    monkeypatch.setenv("COLUMNS", "200")
+
+    def run_command(command, cluster, manifests, *flags, drain=None, expectations=None, scenario_fields=None):
+        changes = {"changes": [{"drain": drain}]} if drain else {}
+        gate = scenario(expectations or {"schedulable": "all"}, manifests=["m.json"], **changes)
+        gate |= scenario_fields or {}
+        files = {
+            "c": m.as_list(cluster),
+            "m": m.as_list(manifests),
+            "catalogue": catalogue("a1"),
+            "gate": gate,
+            "sweep": gate | {"kind": "Sweep", "axes": [{"seeds": [0]}]},
+        }
+        for name, data in files.items():
+            Path(f"{name}.json").write_text(json.dumps(data))
+        if command in ("gate", "sweep"):
+            arguments = [f"{command}.json", *(["--jobs", "1"] if command == "sweep" else [])]
+        elif command == "drain":
+            arguments = []
+        else:
+            own = {"plan": ["--catalogue", "catalogue.json"], "compare": ["--to-version", "1.37"]}
+            arguments = ["-f", "m.json", *own.get(command, ()), *(["--drain", drain] if drain else ())]
+        with pytest.raises(SystemExit) as exit_:
+            main.run([command, "-c", "c.json", *arguments, *flags])
+        return int(exit_.value.code or 0), capsys.readouterr().out
+
+    return run_command
+
+
+@pytest.fixture(params=["simulate", "gate", "sweep", "explain", "preempt", "capacity", "plan", "compare"])
+def command(request):
+    """Each command that `run_on` can give manifests to."""
+    return request.param

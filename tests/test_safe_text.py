@@ -10,7 +10,6 @@ from xml.etree import ElementTree
 
 import pytest
 import yaml
-from hostile_builders import write_hostile_inputs
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -24,6 +23,7 @@ from kschedctl.safe_text import (
     safe_text,
     with_safe_text,
 )
+from tests.support.hostile_inputs import write_hostile_inputs
 
 ROOT = Path(__file__).parents[1]
 HOSTILE = "a\x1b]0;owned\x07\x1b[2J\x9b31m\u202eb\u200bc\u2028d\ufeff\U000e0041\x7f\r\n::error::x @all #1 e"

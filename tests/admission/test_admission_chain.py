@@ -2,7 +2,6 @@ from typing import Any
 
 import msgspec
 import pytest
-from builders import admission_context
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -12,8 +11,8 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.admission.validation.document import name_document
 from kschedctl.admission.validation.metadata import validate_object_name
 from kschedctl.objects.pod import Pod
-
-from .builders import container, existing, limit_range, pod, priority_class
+from tests.support.admission import container, existing, limit_range, pod, priority_class
+from tests.support.builders import admission_context
 
 CONTEXT = admission_context(
     priority_classes=[priority_class("usual", 50, globalDefault=True)],

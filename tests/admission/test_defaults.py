@@ -8,8 +8,7 @@ from kschedctl.objects.containers import ResourceRequirements
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import PodSpec
-
-from .builders import admitted, container, pod
+from tests.support.admission import admitted, container, pod
 
 
 def test_missing_requests_default_to_limits() -> None:

@@ -8,7 +8,6 @@ from typing import Any
 
 import msgspec
 import pytest
-from ratchet import KNOWN_MESSAGE_AGREEMENT, KNOWN_REJECTION_AGREEMENT, verdict
 
 from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.context import AdmissionContext
@@ -18,6 +17,7 @@ from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.framework.versions import feature_gates, get_version, parse_version
+from tests.support.conformance import KNOWN_MESSAGE_AGREEMENT, KNOWN_REJECTION_AGREEMENT, verdict
 
 CORPUS = Path(__file__).parents[3] / "shared" / "conformance"
 FILES = sorted(CORPUS.glob("**/*.jsonl.gz"))

@@ -1,9 +1,9 @@
 """Inferring enabled feature gates from a cluster's objects."""
 
 import pytest
-from builders import made, pod
 
 from kschedctl.admission.inferred_gates import infer_gates
+from tests.support.builders import made, pod
 
 GROUP = {
     "apiVersion": "scheduling.k8s.io/v1beta1",

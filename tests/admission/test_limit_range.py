@@ -1,12 +1,11 @@
 from typing import Any
 
 import pytest
-from builders import admission_context
 
 from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.rejection import AdmissionRejection
-
-from .builders import admitted, container, existing, limit_range, pod
+from tests.support.admission import admitted, container, existing, limit_range, pod
+from tests.support.builders import admission_context
 
 
 def item(kind: str = "Container", **fields: Any) -> dict[str, Any]:

@@ -1,11 +1,11 @@
-"""Validation of whole manifests. tests/admission_differential compares it with a real API server."""
+"""Validation of whole manifests. tests/accuracy/admission_differential compares it with a real API server."""
 
 import pytest
 from kubernetes.client import models
 
 from kschedctl.admission.pod_security_standards import security_violations
 from kschedctl.admission.validation.value_types import validate_value_types
-from tests.consistency import rejections as r
+from tests.support import server_cases as r
 
 SAMPLES = {"str": "1", "int": 1, "bool": True, "object": 1, "datetime": "2026-01-01T00:00:00Z"}
 

@@ -1,8 +1,7 @@
 from typing import Any
 
 from kschedctl.objects.meta import LabelSelector
-
-from .builders import admitted, existing, pod
+from tests.support.admission import admitted, existing, pod
 
 LABELS = {"app": "web", "hash": "h1", "tenant": "t1"}
 

@@ -1,16 +1,15 @@
 """A class that is missing from the input may exist in the cluster, so the error suggests a fix."""
 
 import pytest
-from builders import admission_context, made, node
-from builders import pod as plain
 
 from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain import explain_pod
 from kschedctl.operations.scheduler import scheduler_of
-
-from .builders import pod
+from tests.support.admission import pod
+from tests.support.builders import admission_context, made, node
+from tests.support.builders import pod as plain
 
 
 @pytest.mark.parametrize(

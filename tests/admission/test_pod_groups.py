@@ -4,15 +4,14 @@ from typing import Any
 
 import msgspec
 import pytest
-from builders import admission_context, admission_gates
 
 from kschedctl.admission.feature_gates import GroupGates
 from kschedctl.admission.pod_groups import new_group_problems
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.pod_groups import CompositePodGroup, PodGroup, Workload
 from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35
-
-from .test_validation import LABEL_SYNTAX, SUBDOMAIN_SYNTAX
+from tests.support.admission import LABEL_SYNTAX, SUBDOMAIN_SYNTAX
+from tests.support.builders import admission_context, admission_gates
 
 Spec = dict[str, Any]
 BASIC = {"schedulingPolicy": {"basic": {}}}

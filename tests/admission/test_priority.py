@@ -1,9 +1,9 @@
 from typing import Any
 
 import pytest
-from builders import admission_context
 
-from .builders import admitted, existing, pod, priority_class, rejection_errors
+from tests.support.admission import admitted, existing, pod, priority_class, rejection_errors
+from tests.support.builders import admission_context
 
 CLASSES = [
     priority_class("high", 1000),

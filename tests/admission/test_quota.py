@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from builders import made, node, pod, session
 
 from kschedctl.admission.quota import (
     first_exceeded_entry,
@@ -12,6 +11,7 @@ from kschedctl.admission.quota import (
     total_usage,
     usage_outside_input,
 )
+from tests.support.builders import made, node, pod, session
 
 
 def _quota(hard=None, used=None, **spec):

@@ -6,11 +6,11 @@ from typing import Any
 import msgspec
 import msgspec.inspect as types
 import pytest
-from builders import admission_context
 
 from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.pod import Pod
+from tests.support.builders import admission_context
 
 QUANTITIES = ["1", "-1", "1e400", "9Ei", "1E", "0", "2Mi", "100m", "0.1Ki"]
 RESOURCES = [

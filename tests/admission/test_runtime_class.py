@@ -1,10 +1,9 @@
 import pytest
-from builders import admission_context
 
 from kschedctl.admission.context import AdmissionContext
 from kschedctl.objects.core import RuntimeClass
-
-from .builders import admitted, existing, pod, rejection_errors, runtime_class
+from tests.support.admission import admitted, existing, pod, rejection_errors, runtime_class
+from tests.support.builders import admission_context
 
 OVERHEAD = {"podFixed": {"cpu": "250m"}}
 PLACED = {"nodeSelector": {"vm": "yes"}, "tolerations": [{"key": "vm", "operator": "Exists"}]}

@@ -4,15 +4,22 @@ from typing import Any
 
 import msgspec
 import pytest
-from builders import admission_context, admission_gates
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.pod import Pod
-
-from .builders import CONTAINER, admitted, container, pod, rejection_errors
+from tests.support.admission import (
+    CONTAINER,
+    LABEL_SYNTAX,
+    SUBDOMAIN_SYNTAX,
+    admitted,
+    container,
+    pod,
+    rejection_errors,
+)
+from tests.support.builders import admission_context, admission_gates
 
 NAME_SYNTAX = (
     "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric "
@@ -23,16 +30,6 @@ VALUE_SYNTAX = (
     "a valid label must be an empty string or consist of alphanumeric characters, '-', '_' or '.', and must "
     "start and end with an alphanumeric character (e.g. 'MyValue',  or 'my_value',  or '12345', regex used for "
     "validation is '(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?')"
-)
-LABEL_SYNTAX = (
-    "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and "
-    "end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is "
-    "'[a-z0-9]([-a-z0-9]*[a-z0-9])?')"
-)
-SUBDOMAIN_SYNTAX = (
-    "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must "
-    "start and end with an alphanumeric character (e.g. 'example.com', regex used for validation is "
-    "'[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')"
 )
 NEEDS_VALUES = "must be specified when `operator` is 'In' or 'NotIn'"
 NO_VALUES = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"

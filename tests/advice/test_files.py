@@ -6,13 +6,13 @@ import json
 from pathlib import Path
 
 import pytest
-from builders import node, pod
 
 from kschedctl import Cluster
 from kschedctl.advice.search_limits import FULL_LIMITS
 from kschedctl.objects.json_patch import apply_patch
 from kschedctl.operations.explain import explain_request
 from kschedctl.operations.pod_selection import request_for_existing, requests_from_manifests
+from tests.support.builders import node, pod
 
 _SLICE = {
     "apiVersion": "resource.k8s.io/v1",

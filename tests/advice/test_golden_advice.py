@@ -8,7 +8,6 @@ from importlib.resources import files
 
 import msgspec
 import pytest
-from advice_scratch import fix_works, suggest_fixes, typed
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.search_limits import SearchLimits
@@ -23,6 +22,7 @@ from kschedctl.scheduler.framework.versions.v1_36 import VERSION
 from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
+from tests.support.applied_fixes import fix_works, suggest_fixes, typed
 
 _FILES = ("node", "resources", "topology", "affinity", "volumes", "limits", "dra")
 

@@ -3,10 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from advice_scratch import failing_group_fixes
-from builders import made, node, pod, session
-from call_limit import max_calls
-from gang_builders import GATES, composite, group, members
 
 from kschedctl.advice.group_screen import group_suggestions
 from kschedctl.advice.search_limits import FULL_LIMITS
@@ -14,6 +10,10 @@ from kschedctl.scheduler.cache.pod_group_members import GroupMembers
 from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35
 from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
+from tests.support.applied_fixes import failing_group_fixes
+from tests.support.builders import made, node, pod, session
+from tests.support.call_limit import max_calls
+from tests.support.gangs import GATES, composite, group, members
 
 _TOPOLOGY = {"TopologyAwareWorkloadScheduling": True}
 _OWNED = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web"}

@@ -3,9 +3,9 @@
 import json
 
 import pytest
-from builders import node, pod
 
 from kschedctl import Cluster, explain_existing
+from tests.support.builders import node, pod
 
 
 @pytest.mark.parametrize("only_node", [node("n1", cpu="1900m"), node("n1", taints=["team=a:NoSchedule"])])

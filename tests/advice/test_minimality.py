@@ -7,22 +7,12 @@ from itertools import combinations
 
 import msgspec
 import pytest
-from advice_scratch import suggest_fixes
-from builders import Data, made, node, pod, session
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice import screen
 from kschedctl.advice.costs import COSTS, fix_cost
 from kschedctl.advice.fix_kinds import Risk
-from kschedctl.advice.fix_step import (
-    FixStep,
-    FixSteps,
-    ObjectPatch,
-    PodEviction,
-    PodPatch,
-    Reference,
-    pod_patches,
-)
+from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodEviction, PodPatch, Reference, pod_patches
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.verifier import FixVerifier
 from kschedctl.objects.constraints import Toleration
@@ -33,6 +23,8 @@ from kschedctl.objects.quantity import parse_quantity
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
+from tests.support.applied_fixes import suggest_fixes
+from tests.support.builders import Data, made, node, pod, session
 
 _CLUSTERS = 300
 _CLUSTERS_FOR_PAIRS = 18

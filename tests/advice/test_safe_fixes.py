@@ -5,14 +5,14 @@ import json
 import shlex
 
 import pytest
-from builders import node, pod
 
 from kschedctl import Cluster, explain
 from kschedctl.advice import kubectl
 from kschedctl.advice.fix_step import Reference
 from kschedctl.causes.near_misses import closest_name
-from tests.consistency import cli
-from tests.consistency import manifests as m
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support.builders import node, pod
 
 GPU = "nvidia.com/gpu"
 TWO_REPLICAS = "Scale Deployment shop/web to 2 replicas"

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from advice_scratch import fix_commands, fix_works, suggest_fixes
-from builders import ZONE, made, node, pod, session
 
 from kschedctl.advice.costs import parse_costs
 from kschedctl.advice.fix_step import Reference
@@ -14,6 +12,8 @@ from kschedctl.errors import UnsupportedError, UsageError
 from kschedctl.scheduler.cycle.options import TieBreak
 from kschedctl.scheduler.cycle.schedule_one import Scheduler
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
+from tests.support.applied_fixes import fix_commands, fix_works, suggest_fixes
+from tests.support.builders import ZONE, made, node, pod, session
 
 _REPLICA_SET = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web"}
 _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"

@@ -11,19 +11,13 @@ from kschedctl.autoscaling.instance_types.aws_labels import PREFIX, labels_from_
 from kschedctl.autoscaling.instance_types.from_nodes import instance_types_from_nodes
 from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
-from kschedctl.autoscaling.instance_types.model import (
-    ARCH,
-    CAPACITY_TYPE,
-    INSTANCE_TYPE,
-    OS,
-    InstanceType,
-    Offering,
-)
+from kschedctl.autoscaling.instance_types.model import ARCH, CAPACITY_TYPE, INSTANCE_TYPE, OS, InstanceType, Offering
 from kschedctl.autoscaling.instance_types.new_node import build_csi_node, build_node
 from kschedctl.errors import KschedError
 from kschedctl.objects.node import Node
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.well_known import REGION, ZONE
+from tests.support.karpenter import ec2
 
 EBS_ZONE, ZONE_ID = "topology.ebs.csi.aws.com/zone", "topology.k8s.aws/zone-id"
 STATUS = {
@@ -36,20 +30,6 @@ def node(name, zone, labels=None):
     located = {ZONE: zone, EBS_ZONE: zone, ZONE_ID: f"id-{zone}", REGION: "eu", INSTANCE_TYPE: "m5.large"}
     metadata = {"name": name, "labels": located | (labels or {})}
     return msgspec.convert({"metadata": metadata, "status": STATUS}, Node)
-
-
-def ec2(name="m5.large", cpus=2, mib=8192, enis=3, ips=10, arch="x86_64", **more):
-    return {
-        "InstanceType": name,
-        "SupportedUsageClasses": ["on-demand", "spot"],
-        "ProcessorInfo": {"SupportedArchitectures": [arch]},
-        "VCpuInfo": {"DefaultVCpus": cpus},
-        "MemoryInfo": {"SizeInMiB": mib},
-        "NetworkInfo": {
-            "NetworkCards": [{"MaximumNetworkInterfaces": enis}],
-            "Ipv4AddressesPerInterface": ips,
-        },
-    } | more
 
 
 @pytest.fixture

@@ -8,11 +8,11 @@ import tempfile
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from .cases import GROUPS, start_up
-from .inputs import Inputs
-from .plot import growth_plot
-from .results import Figure, load, save
-from .table import comparison_table, figure_table, number
+from tests.benchmarks.cases import GROUPS, start_up
+from tests.benchmarks.inputs import Inputs
+from tests.benchmarks.plot import growth_plot
+from tests.benchmarks.results import Figure, load, save
+from tests.benchmarks.table import comparison_table, figure_table, number
 
 SIZES = {"small": 100, "medium": 1_000, "large": 5_000}
 _PLOTS = {

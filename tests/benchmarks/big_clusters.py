@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from . import clusters
-from .clusters import CREATED, HOST, ZONE, ZONES, Data
+from tests.benchmarks import clusters
+from tests.benchmarks.clusters import CREATED, HOST, ZONE, ZONES, Data
 
 _CPUS: Final = (250, 500, 1000, 2000)
 """The possible CPU requests of a pod, in millicores."""

@@ -7,10 +7,10 @@ from statistics import median
 from types import MappingProxyType
 from typing import Final
 
-from .clusters import SHAPES
-from .inputs import QUICKSTART, Inputs
-from .processes import Run, engine, kschedctl, median_run, run
-from .results import Figure
+from tests.benchmarks.clusters import SHAPES
+from tests.benchmarks.inputs import QUICKSTART, Inputs
+from tests.benchmarks.processes import Run, engine, kschedctl, median_run, run
+from tests.benchmarks.results import Figure
 
 _YAML_LIMIT: Final = 1_000
 """Larger clusters are not stored as YAML in practice."""

@@ -30,9 +30,8 @@ from kschedctl.simulation.session import Session
 from kschedctl.sources.snapshot import Header, Snapshot
 from kschedctl.sources.snapshot_writer import save_snapshot
 from kschedctl.whatif.transaction.transaction import Transaction
-
-from . import clusters
-from .clusters import Data
+from tests.benchmarks import clusters
+from tests.benchmarks.clusters import Data
 
 Measured = dict[str, Any]
 

@@ -16,13 +16,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from . import clusters
-from .big_clusters import BigCluster
-from .plot import growth_plot
-from .processes import kschedctl
-from .results import Figure, load, save
-from .scale import ScaleInputs
-from .table import markdown, number
+from tests.benchmarks import clusters
+from tests.benchmarks.big_clusters import BigCluster
+from tests.benchmarks.plot import growth_plot
+from tests.benchmarks.processes import kschedctl
+from tests.benchmarks.results import Figure, load, save
+from tests.benchmarks.scale import ScaleInputs
+from tests.benchmarks.table import markdown, number
 
 _BASE: Final = BigCluster(2_000, 40_000, 1_000, 500, fill=0.95)
 SERIES: Final[dict[str, tuple[str, tuple[int, ...]]]] = {

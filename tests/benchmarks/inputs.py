@@ -8,8 +8,8 @@ from functools import cached_property
 from itertools import chain
 from pathlib import Path
 
-from . import clusters
-from .processes import ROOT, engine
+from tests.benchmarks import clusters
+from tests.benchmarks.processes import ROOT, engine
 
 _SIMULATED = {"plain": 10_000, "spread": 2_000, "anti": 2_000, "preferred": 2_000}
 """Number of pending pods to simulate for each shape."""

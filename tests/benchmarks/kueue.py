@@ -9,9 +9,9 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from tests import queue_builders as q
 from tests.benchmarks.processes import execute, kschedctl, median_run
-from tests.consistency import manifests as m
+from tests.support import kueue as q
+from tests.support import manifests as m
 
 
 def scenario() -> dict[str, Any]:

@@ -19,10 +19,10 @@ from pathlib import Path
 from statistics import median
 from typing import Final
 
-from . import clusters, openb
-from .clusters import Data
-from .processes import engine, execute, kschedctl
-from .table import markdown, number
+from tests.benchmarks import clusters, openb
+from tests.benchmarks.clusters import Data
+from tests.benchmarks.processes import engine, execute, kschedctl
+from tests.benchmarks.table import markdown, number
 
 _NODES: Final = 5_000
 _PODS: Final = 5_000

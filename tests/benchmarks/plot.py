@@ -6,8 +6,8 @@ import math
 from collections.abc import Sequence
 from html import escape
 
-from .results import Figure
-from .table import number
+from tests.benchmarks.results import Figure
+from tests.benchmarks.table import number
 
 _WIDTH, _HEIGHT = 860, 480
 _LEFT, _TOP, _RIGHT, _BOTTOM = 70, 40, 320, 50

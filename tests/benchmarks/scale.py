@@ -15,10 +15,10 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
-from . import clusters
-from .big_clusters import BigCluster
-from .processes import Run, execute, kschedctl, median_run
-from .table import markdown, number
+from tests.benchmarks import clusters
+from tests.benchmarks.big_clusters import BigCluster
+from tests.benchmarks.processes import Run, execute, kschedctl, median_run
+from tests.benchmarks.table import markdown, number
 
 _ZONE: Final = f"{clusters.ZONE}=zone-0"
 _GATE: Final = {

@@ -12,8 +12,8 @@ import time
 from pathlib import Path
 
 from kschedctl.sources.missing_kinds import cluster_role
-from tests.consistency import manifests as m
-from tests.e2e.control_plane import ControlPlane
+from tests.support import manifests as m
+from tests.support.control_plane import ControlPlane
 
 REASONS = ("Scheduled", "Pulling", "Pulled", "Created", "Started", "Killing", "SuccessfulCreate", "Unhealthy")
 REASONS += ("BackOff", "FailedScheduling")

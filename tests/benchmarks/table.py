@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from .results import Figure, speed_ups
+from tests.benchmarks.results import Figure, speed_ups
 
 
 def figure_table(figures: Sequence[Figure]) -> str:

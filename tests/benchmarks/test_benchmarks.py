@@ -6,12 +6,12 @@ from xml.etree import ElementTree
 
 import pytest
 
-from . import clusters, engine, growth, loops, openb, scale
-from .__main__ import main
-from .big_clusters import BigCluster
-from .plot import growth_plot
-from .results import Figure, load, save, speed_ups
-from .table import comparison_table, figure_table
+from tests.benchmarks import clusters, engine, growth, loops, openb, scale
+from tests.benchmarks.__main__ import main
+from tests.benchmarks.big_clusters import BigCluster
+from tests.benchmarks.plot import growth_plot
+from tests.benchmarks.results import Figure, load, save, speed_ups
+from tests.benchmarks.table import comparison_table, figure_table
 
 pytestmark = pytest.mark.slow
 

@@ -6,10 +6,9 @@ import pytest
 
 from commands.main import run
 from kschedctl.sources.document import load_document
-
-from .processes import Run
-from .production.__main__ import ROWS, Measurement, main, summary
-from .production.files import FILES, input_file
+from tests.benchmarks.processes import Run
+from tests.benchmarks.production.__main__ import ROWS, Measurement, main, summary
+from tests.benchmarks.production.files import FILES, input_file
 
 pytestmark = pytest.mark.slow
 

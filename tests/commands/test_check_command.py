@@ -18,8 +18,8 @@ from commands.exporter import Exporter, parse_address
 from kschedctl import Cluster, check
 from kschedctl.errors import ClusterError
 from kschedctl.writers import prometheus
-from tests.check_builders import app, checked, nodes, write
-from tests.consistency import manifests as m
+from tests.support import manifests as m
+from tests.support.check_clusters import app, checked, nodes, write
 
 FIXTURES = Path(__file__).parents[2] / "fixtures/check"
 CLUSTER = ("-c", str(FIXTURES / "cluster.yaml"))

@@ -18,7 +18,7 @@ import yaml
 from packaging.requirements import Requirement
 
 from commands import ci
-from tests.builders import node, pod
+from tests.support.builders import node, pod
 
 ROOT = Path(__file__).parents[2]
 ACTION = yaml.safe_load((ROOT / "action.yml").read_text())

@@ -3,9 +3,10 @@
 import json
 
 import pytest
-from builders import node, pod
-from extender_builders import extender, names, with_extenders
-from extender_server import Server
+
+from tests.support.builders import node, pod
+from tests.support.extender_server import Server
+from tests.support.extenders import extender, names, with_extenders
 
 
 @pytest.fixture

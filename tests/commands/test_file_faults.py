@@ -14,8 +14,8 @@ from commands.errors import run_guarded
 from kschedctl.errors import InputError
 from kschedctl.operations.sweep_results_file import SweepResultsFile
 from kschedctl.sources.content import Input
-from tests.builders import node, pod
-from tests.consistency import cli
+from tests.support import cli
+from tests.support.builders import node, pod
 
 QUOTA = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "q"}, "spec": {"hard": {"pods": "9"}}}
 COMMANDS = [

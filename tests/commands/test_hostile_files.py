@@ -9,7 +9,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from builders import node, pod
+
+from tests.support.builders import node, pod
 
 ROOT = Path(__file__).parents[2]
 SHOP = json.loads((ROOT / "fixtures/snapshots/shop.json").read_text())

@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 import yaml
-from builders import node, pod
+
+from tests.support.builders import node, pod
 
 SHOP = Path(__file__).parents[2] / "fixtures/snapshots/shop.json"
 

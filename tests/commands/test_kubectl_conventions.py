@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 import yaml
-from builders import node, pod
 
 from commands.durations import parse_seconds, parse_timeout
+from tests.support.builders import node, pod
 
 CLUSTER = ("-c", "cluster.yaml")
 STATIC_POD = "proxy-ip-10-42-14-22.eu-west-1.compute.internal"

@@ -5,7 +5,8 @@ import re
 from pathlib import Path
 
 import pytest
-from builders import pod
+
+from tests.support.builders import pod
 
 ROOT = Path(__file__).parents[2]
 STORED = Path(__file__).parent / "golden"

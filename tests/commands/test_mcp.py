@@ -8,12 +8,12 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from builders import node, pod
-from check_builders import write
-from mcp_client import connected
 
 from commands.mcp_results import MAX_RESULT_BYTES
 from kschedctl.whatif.changes.change_syntax import CHANGE_SYNTAXES
+from tests.support.builders import node, pod
+from tests.support.check_clusters import write
+from tests.support.mcp_client import connected
 
 ROOT = Path(__file__).parents[2]
 FIXTURES = ROOT / "fixtures"

@@ -8,10 +8,10 @@ import jsonschema
 import networkx as nx
 import pytest
 import yaml
-from builders import node, pod
 
 from kschedctl.operations.preempt import evaluate_preemption
 from kschedctl.scheduler.dra import search
+from tests.support.builders import node, pod
 
 STORED = Path(__file__).parent / "golden"
 VERBS = ["explain", "preempt"]

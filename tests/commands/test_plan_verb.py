@@ -3,12 +3,12 @@ from pathlib import Path
 
 import jsonschema
 import pytest
-from builders import node, pod
 
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.plan.model import NodePlan
 from kschedctl.reports.schema import shipped_schema
-from tests.autoscaling.test_instance_types import ec2
+from tests.support.builders import node, pod
+from tests.support.karpenter import ec2
 
 STORED = Path(__file__).parent / "golden"
 RELEASE = ("fixtures/plan/release.yaml", "-c", "fixtures/plan/cluster.yaml")

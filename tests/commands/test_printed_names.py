@@ -4,7 +4,8 @@ import json
 from pathlib import Path
 
 import pytest
-from builders import node, pod
+
+from tests.support.builders import node, pod
 
 SUFFIX = ".eu-west-1.compute.internal"
 POOL, ZONE = "eks.amazonaws.com/nodegroup", "topology.kubernetes.io/zone"

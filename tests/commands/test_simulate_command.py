@@ -4,10 +4,10 @@ from pathlib import Path
 import jsonschema
 import pytest
 import yaml
-from builders import node, pod
 
 from kschedctl.reports.schema import shipped_schema
 from kschedctl.reports.simulate.model import Simulation
+from tests.support.builders import node, pod
 
 ROOT = Path(__file__).parents[2]
 STORED = Path(__file__).parent / "golden"

@@ -10,13 +10,13 @@ from pathlib import Path
 import jsonschema
 import pytest
 import yaml
-from builders import node
 
 from kschedctl.objects.kinds import KINDS
 from kschedctl.reports.schema import shipped_schema
 from kschedctl.reports.snapshot.diff import SnapshotDiff
 from kschedctl.reports.snapshot.info import SnapshotInfo
 from kschedctl.sources.load import load
+from tests.support.builders import node
 
 ROOT = Path(__file__).parents[2]
 STORED = Path(__file__).parent / "golden"

@@ -8,11 +8,11 @@ import sys
 from pathlib import Path
 
 import pytest
-from builders import node, pod
-from live.proxy import closed_port
-from live.server import CERTIFICATE, TOKENS, items, running, status
 
 from kschedctl.sources.load import load
+from tests.support.builders import node, pod
+from tests.support.live.proxy import closed_port
+from tests.support.live.server import CERTIFICATE, TOKENS, items, running, status
 
 ROOT = Path(__file__).parents[2]
 

@@ -7,14 +7,14 @@ from pathlib import Path
 import jsonschema
 import pytest
 import yaml
-from builders import node, pod
-from extender_builders import extender, names, with_extenders
-from extender_server import Server
 
 from kschedctl.operations import sweep as asking
 from kschedctl.parallel import WorkerError
 from kschedctl.reports.schema import shipped_schema
 from kschedctl.reports.sweep.model import SweepReport
+from tests.support.builders import node, pod
+from tests.support.extender_server import Server
+from tests.support.extenders import extender, names, with_extenders
 
 STORED = Path(__file__).parent / "golden"
 FILE = "fixtures/sweep/sweep.yaml"

@@ -5,7 +5,8 @@ import webbrowser
 from functools import cache
 
 import pytest
-from hostile_builders import write_hostile_inputs
+
+from tests.support.hostile_inputs import write_hostile_inputs
 
 RELEASE = "fixtures/release-shop"
 QUICK = "fixtures/quickstart"

@@ -6,10 +6,10 @@ import sys
 
 import pytest
 import yaml
-from builders import node, pod
 
 from commands.streams import configure_streams
 from kschedctl.sources.atomic_write import open_atomic
+from tests.support.builders import node, pod
 
 
 @pytest.mark.parametrize("output", ["json", "yaml", "html", "markdown"])

@@ -18,7 +18,7 @@ from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.disruption.failure_tolerance import FailureUnit
-from tests.builders import old
+from tests.support.builders import old
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")
 

@@ -8,12 +8,8 @@ from pathlib import Path
 import pytest
 
 import kschedctl
-from kschedctl.scheduler.framework.configuration import (
-    SchedulerConfiguration,
-    inconsistencies,
-    load_configuration,
-)
-from tests.commands.test_earlier_releases import check_calls
+from kschedctl.scheduler.framework.configuration import SchedulerConfiguration, inconsistencies, load_configuration
+from tests.support.compat import check_calls
 
 EXPORTS = json.loads((Path(__file__).parent / "releases/exports.json").read_text())
 CALLED_BELOW = {

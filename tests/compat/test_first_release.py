@@ -6,8 +6,8 @@ import msgspec
 import numpy as np
 import pytest
 
-from tests.builders import old
-from tests.whatif.builders import controlled, made, node, objects, pod, workload
+from tests.support.builders import old
+from tests.support.whatif import controlled, made, node, objects, pod, workload
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")
 

@@ -3,8 +3,8 @@
 import pytest
 
 import kschedctl
-from tests.builders import old
-from tests.whatif.builders import controlled, made, node, objects, owned_replica_set, pod, replica, workload
+from tests.support.builders import old
+from tests.support.whatif import controlled, made, node, objects, owned_replica_set, pod, replica, workload
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")
 

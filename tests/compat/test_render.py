@@ -13,8 +13,8 @@ from kschedctl.whatif.simulate import SimulationSpec, simulate
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.report_kinds import REPORT_KINDS
 from kschedctl.writers.saved_reports import read_saved_reports
-from tests.compat.test_runners import OPTIONS, URGENT, cluster_of
-from tests.whatif.builders import made, pod
+from tests.support.compat import OPTIONS, URGENT, cluster_of
+from tests.support.whatif import made, pod
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")
 LOOK = DisplayOptions()

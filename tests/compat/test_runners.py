@@ -6,23 +6,16 @@ from types import SimpleNamespace
 import pytest
 
 import kschedctl
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from tests.whatif.builders import controlled, made, node, objects, pod, replica, workload
+from tests.support.compat import OPTIONS, URGENT, cluster_of
+from tests.support.whatif import controlled, made, objects, pod, workload
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")
 
-OPTIONS = SchedulingOptions()
-OBJECTS = [node("a"), node("b", cpu="2"), replica("web", "a", cpu="2")]
-URGENT = pod("urgent", cpu="4", priority=10)
 RUNNERS = ["queue.simulator:Simulator", "queue.in_flight:InFlight"]
 
 
 def old(path):
     return resolve_name(f"kschedctl.whatif.{path}")
-
-
-def cluster_of(*more):
-    return kschedctl.Cluster(objects(OBJECTS, *more), kschedctl.scheduler_of())
 
 
 def start(*more):

@@ -8,8 +8,7 @@ from kschedctl.conformance.golden_files import golden_files
 from kschedctl.conformance.scenario import GoldenCase
 from kschedctl.conformance.table import table_pieces
 from kschedctl.writers.formats import DisplayOptions
-
-from .golden_lines import case, write
+from tests.support.conformance import case, write
 
 RIGHT = {"pod": "default/p0", "outcome": "Gated", "gated": "waiting"}
 WRONG = RIGHT | {"gated": "going"}

@@ -3,13 +3,13 @@
 from pathlib import Path
 
 import pytest
-from ratchet import KNOWN_AGREEMENT, verdict
 
 from kschedctl.conformance.agreement import Agreement
 from kschedctl.conformance.case_result import replay_cases
 from kschedctl.conformance.golden_files import golden_files
 from kschedctl.conformance.table import table_pieces
 from kschedctl.writers.formats import DisplayOptions
+from tests.support.conformance import KNOWN_AGREEMENT, verdict
 
 CORPUS = Path(__file__).parents[3] / "shared" / "conformance"
 """The full corpus, next to the repository."""

@@ -10,8 +10,7 @@ from kschedctl.conformance import case_result as answer_module
 from kschedctl.conformance.case_result import ReplayFailure, replay_cases
 from kschedctl.conformance.golden_files import BUNDLED_GOLDEN_DIR, golden_files
 from kschedctl.errors import InputError, UnsupportedError, UsageError
-
-from .golden_lines import case, write
+from tests.support.conformance import case, write
 
 SCHEDULED = {"pod": "default/p0", "outcome": "Scheduled"}
 

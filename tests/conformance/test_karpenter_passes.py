@@ -6,7 +6,7 @@ import json
 import pytest
 
 from kschedctl.conformance.golden_files import BUNDLED_KARPENTER_CASES
-from tests.consistency import cli
+from tests.support import cli
 
 
 @pytest.fixture

@@ -12,13 +12,12 @@ from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.consistency import cli
-from tests.consistency import manifests as m
-
-from . import convergence, node_agents
-from .control_plane import ControlPlane
-from .node_agents import is_terminating, pod_path
-from .prediction import Snapshot
+from tests.e2e import convergence
+from tests.e2e.prediction import Snapshot
+from tests.support import cli, node_agents
+from tests.support import manifests as m
+from tests.support.control_plane import ControlPlane
+from tests.support.node_agents import is_terminating, pod_path
 
 _DUMPED_KINDS = (
     "nodes,pods,svc,rs,sts,ds,deploy,jobs,pv,pvc,sc,csinodes,pdb,priorityclasses,limitranges,quota,namespaces"
@@ -232,3 +231,8 @@ class Cluster:
 
 def _state(pod):
     return "terminating" if is_terminating(pod) else pod["status"]["phase"].lower()
+
+
+def expect_event(cluster, text):
+    path = f"/api/v1/namespaces/{cluster.namespace}/events"
+    cluster.wait(text, lambda: any(text in event["message"] for event in cluster.plane.items(path)))

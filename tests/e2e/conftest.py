@@ -16,7 +16,7 @@ def pytest_configure(config):
 
 @pytest.fixture(scope="session")
 def control_plane(tmp_path_factory):
-    from .control_plane import ControlPlane
+    from tests.support.control_plane import ControlPlane
 
     # A canceled CI job must stop the servers too.
     previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -27,7 +27,7 @@ def control_plane(tmp_path_factory):
 
 @pytest.fixture
 def cluster(control_plane, tmp_path, monkeypatch):
-    from .cluster import Cluster
+    from tests.e2e.cluster import Cluster
 
     monkeypatch.setenv("KUBECONFIG", str(control_plane.kubeconfig))
     for name in [name for name in os.environ if name.lower().endswith("_proxy")]:

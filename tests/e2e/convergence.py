@@ -2,10 +2,9 @@
 
 import uuid
 
-from tests.consistency import manifests as m
-
-from . import node_agents
-from .node_agents import condition, is_ready, is_terminating, pod_path
+from tests.support import manifests as m
+from tests.support import node_agents
+from tests.support.node_agents import condition, is_ready, is_terminating, pod_path
 
 WORKLOAD_PATHS = (
     *(

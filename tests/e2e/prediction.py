@@ -4,7 +4,7 @@ import json
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.consistency import cli
+from tests.support import cli
 
 
 class WrongPredictionError(AssertionError):

@@ -2,13 +2,12 @@
 
 import pytest
 
-from tests.consistency import cli
-from tests.consistency import manifests as m
-from tests.consistency import rejections as r
-
-from .cluster import Pods
-from .convergence import POD_PATH
-from .node_agents import condition
+from tests.e2e.cluster import Pods, expect_event
+from tests.e2e.convergence import POD_PATH
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support import server_cases as r
+from tests.support.node_agents import condition
 
 
 @pytest.fixture(autouse=True)
@@ -64,11 +63,6 @@ def test_storage_quota_limits_a_stateful_set(cluster, hard):
     scale.check(passed=False, pending=0)
     scale.compare("new pods", scale.report["placed"], 1)
     capacity.compare("additional replicas", capacity.report["sets"], 1)
-
-
-def expect_event(cluster, text):
-    path = f"/api/v1/namespaces/{cluster.namespace}/events"
-    cluster.wait(text, lambda: any(text in event["message"] for event in cluster.plane.items(path)))
 
 
 @pytest.mark.parametrize(

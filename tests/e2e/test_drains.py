@@ -2,10 +2,9 @@
 
 import pytest
 
-from tests.consistency import manifests as m
-
-from .cluster import Pods
-from .node_agents import UNREADY_IMAGE
+from tests.e2e.cluster import Pods
+from tests.support import manifests as m
+from tests.support.node_agents import UNREADY_IMAGE
 
 WEB = m.deployment("web", 2, m.pod_spec(1000))
 

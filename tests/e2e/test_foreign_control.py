@@ -10,9 +10,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 import trustme
 
-from tests.consistency import manifests as m
-
-from .cluster import Pods
+from tests.e2e.cluster import Pods
+from tests.support import manifests as m
 
 SPEC = m.pod_spec(500)
 WEB = m.deployment("web", 1, SPEC)

@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from tests.inventory.lists import admission_plugins, classified, drain_flags, pod_fields
+from tests.accuracy.inventory.lists import admission_plugins, classified, drain_flags, pod_fields
 
 pytestmark = pytest.mark.smoke
 

@@ -8,11 +8,10 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from tests.consistency import manifests as m
-from tests.scheduler.cache.mutation.clusters import container, hpa
-
-from .cluster import Pods
-from .control_plane import HOST
+from tests.e2e.cluster import Pods
+from tests.support import manifests as m
+from tests.support.control_plane import HOST
+from tests.support.mutated_workloads import container, hpa
 
 WEBHOOKS = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
 GPU = "nvidia.com/gpu"

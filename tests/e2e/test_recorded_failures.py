@@ -1,9 +1,8 @@
 """`explain` reads the conditions and Events of real controllers."""
 
-from tests.consistency import cli
-from tests.consistency import manifests as m
-
-from .cluster import Pods
+from tests.e2e.cluster import Pods
+from tests.support import cli
+from tests.support import manifests as m
 
 
 def test_refused_pods_are_listed_until_the_cause_is_gone(cluster):

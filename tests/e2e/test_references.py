@@ -4,10 +4,8 @@ from pathlib import Path
 
 from kschedctl import Cluster
 from kschedctl.objects.references import ObjectNames
-from tests.consistency import manifests as m
-
-from .cluster import Pods
-from .test_admission import expect_event
+from tests.e2e.cluster import Pods, expect_event
+from tests.support import manifests as m
 
 
 def test_predicts_missing_service_account_and_config_map(cluster):

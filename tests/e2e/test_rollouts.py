@@ -2,11 +2,10 @@
 
 import pytest
 
-from tests.consistency import manifests as m
-from tests.consistency.rollouts import WITH_UNREACHABLE_NODE
-
-from .cluster import Pods
-from .node_agents import pod_path
+from tests.e2e.cluster import Pods
+from tests.support import manifests as m
+from tests.support.node_agents import pod_path
+from tests.support.server_cases import WITH_UNREACHABLE_NODE
 
 NEW_IMAGE = "example.com/app:2"
 NO_SURGE = {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}

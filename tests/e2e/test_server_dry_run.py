@@ -5,13 +5,12 @@ import json
 
 import pytest
 
-from tests.consistency import cli
-from tests.consistency import manifests as m
-from tests.consistency import rejections as r
-
-from .cluster import Pods
-from .convergence import POD_PATH
-from .webhook_server import serve_webhook
+from tests.e2e.cluster import Pods
+from tests.e2e.convergence import POD_PATH
+from tests.e2e.webhook_server import serve_webhook
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support import server_cases as r
 
 ADMISSION = "admissionregistration.k8s.io/v1"
 PODS = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}

@@ -5,10 +5,9 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from tests.consistency import cli
-from tests.consistency import manifests as m
-
-from .control_plane import ControlPlane
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support.control_plane import ControlPlane
 
 COMPONENTS = ("kube-scheduler", "kube-controller-manager")
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"

@@ -4,12 +4,10 @@ import json
 
 import pytest
 
-from tests.autoscaling.karpenter import clusters as karpenter
-from tests.consistency import cli
-from tests.consistency import manifests as m
-
-from .cluster import Pods
-from .node_agents import UNREADY_IMAGE
+from tests.e2e.cluster import Pods
+from tests.support import cli, karpenter
+from tests.support import manifests as m
+from tests.support.node_agents import UNREADY_IMAGE
 
 KINDS = ("Pod", "Deployment", "StatefulSet", "DaemonSet", "Job")
 MOUNT = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}

@@ -4,9 +4,8 @@ from functools import partial
 
 import pytest
 
-from tests.consistency import manifests as m
-
-from .cluster import Pods
+from tests.e2e.cluster import Pods
+from tests.support import manifests as m
 
 
 @pytest.mark.parametrize("change", [{"image": "example.com/app:2"}, {"env": {"A": "b"}}], ids=["image", "env"])

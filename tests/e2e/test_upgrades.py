@@ -1,8 +1,7 @@
 """`kschedctl drain --replace` against the same steps, carried out with kubectl."""
 
-from tests.consistency import manifests as m
-
-from .cluster import Pods
+from tests.e2e.cluster import Pods
+from tests.support import manifests as m
 
 
 def test_upgrade_with_zonal_volumes_needs_a_surge(cluster):

@@ -2,9 +2,8 @@
 
 import pytest
 
-from tests.consistency import manifests as m
-
-from .cluster import Pods
+from tests.e2e.cluster import Pods
+from tests.support import manifests as m
 
 
 @pytest.fixture(autouse=True)

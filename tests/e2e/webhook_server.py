@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import trustme
 
-from .control_plane import HOST
+from tests.support.control_plane import HOST
 
 
 @contextlib.contextmanager

@@ -10,10 +10,10 @@ from msgspec.structs import replace
 from kschedctl.admission.dry_run import DryRunAnswer, DryRunOutcome, DryRunResults, ObjectName
 from kschedctl.cel import policy_scope
 from kschedctl.operations import manifests
-from tests.consistency import manifests as m
-from tests.findings.asking import BASE, SPEC, YES, live_deployment, outcome, report_of, service
-from tests.findings.test_reference_cluster import exit_code
-from tests.reference_cluster import policy, webhook
+from tests.support import manifests as m
+from tests.support.cli import exit_code
+from tests.support.findings import BASE, SPEC, YES, live_deployment, outcome, report_of, service
+from tests.support.reference_cluster import policy, webhook
 
 DENIED, UNKNOWN, MUTATED = (1, {"admission-policy"}), (2, {"admission-policy"}), (2, {"mutation-unknown"})
 WEB = m.deployment("web", 2, SPEC)
@@ -21,8 +21,8 @@ IS_ADMIN = "request.userInfo.username == 'admin'"
 PARAMETERS = {"paramKind": {"apiVersion": "v1", "kind": "ConfigMap"}}
 
 
-def gate(run, policies, release=(WEB,)):
-    return outcome(run, "gate", [*BASE, *policies], release)
+def gate(run_on, policies, release=(WEB,)):
+    return outcome(run_on, "gate", [*BASE, *policies], release)
 
 
 @pytest.mark.slow(keep=7)
@@ -50,31 +50,31 @@ def gate(run, policies, release=(WEB,)):
         ("services", "false", YES),
     ],
 )
-def test_verdict(run, resource, expression, expected):
-    assert gate(run, policy("p", [resource], expression)) == expected
+def test_verdict(run_on, resource, expression, expected):
+    assert gate(run_on, policy("p", [resource], expression)) == expected
 
 
 @pytest.mark.parametrize("question", ["explain", "simulate", "gate"])
 @pytest.mark.parametrize(("resource", "stage"), [("deployments", "apply"), ("pods", "create")])
-def test_denial_names_its_stage_and_validation(run, question, resource, stage):
-    code, report = report_of(run, question, [*BASE, *policy("p", [resource], "true", "false")], [WEB])
+def test_denial_names_its_stage_and_validation(run_on, question, resource, stage):
+    code, report = report_of(run_on, question, [*BASE, *policy("p", [resource], "true", "false")], [WEB])
     assert (code, [each["stage"] for each in report["findings"] if each["weight"] == "blocker"]) == (1, [stage])
     settings = [each for entry in report["blocked"] for each in entry["cause"]["settings"]]
     assert ("p", "/spec/validations/1") in [(each["object"]["name"], each["path"]) for each in settings]
 
 
 @pytest.mark.parametrize(("expression", "expected"), [("true", YES), ("false", UNKNOWN)])
-def test_unknown_match_condition_matters_only_if_a_validation_fails(run, expression, expected):
+def test_unknown_match_condition_matters_only_if_a_validation_fails(run_on, expression, expected):
     conditions = [{"name": "admin", "expression": IS_ADMIN}]
-    assert gate(run, policy("p", ["deployments"], expression, matchConditions=conditions)) == expected
+    assert gate(run_on, policy("p", ["deployments"], expression, matchConditions=conditions)) == expected
 
 
 @pytest.mark.parametrize(("maximum", "expected"), [("1", DENIED), ("2", YES), (None, UNKNOWN)])
-def test_parameters_come_from_the_release(run, maximum, expected):
+def test_parameters_come_from_the_release(run_on, maximum, expected):
     policies = policy("p", ["deployments"], "object.spec.replicas <= int(params.data.max)", **PARAMETERS)
     policies[1]["spec"]["paramRef"] = {"name": "limits", "parameterNotFoundAction": "Deny"}
     parameters = m.manifest("v1", "ConfigMap", "limits" if maximum else "other", m.NAMESPACE, data={"max": maximum})
-    assert gate(run, policies, [WEB, parameters]) == expected
+    assert gate(run_on, policies, [WEB, parameters]) == expected
 
 
 @pytest.mark.parametrize(
@@ -85,20 +85,20 @@ def test_parameters_come_from_the_release(run, maximum, expected):
         ("object.spec.template == oldObject.spec.template", UNKNOWN),
     ],
 )
-def test_old_object_has_only_stored_fields(run, expression, expected):
-    assert gate(run, [*live_deployment(), *policy("p", ["deployments"], expression)]) == expected
+def test_old_object_has_only_stored_fields(run_on, expression, expected):
+    assert gate(run_on, [*live_deployment(), *policy("p", ["deployments"], expression)]) == expected
 
 
 @pytest.mark.parametrize(("expression", "expected"), [("true", YES), ("false", UNKNOWN)])
-def test_webhook_may_prevent_a_denial(run, expression, expected):
+def test_webhook_may_prevent_a_denial(run_on, expression, expected):
     mutator = webhook("Mutating", "defaults.example.com", "default/defaults", "", ["pods"], failurePolicy="Ignore")
-    assert gate(run, [mutator, *policy("p", ["pods"], expression)]) == expected
+    assert gate(run_on, [mutator, *policy("p", ["pods"], expression)]) == expected
 
 
-def test_policy_in_the_release_is_certain_only_if_it_is_already_in_force(run):
+def test_policy_in_the_release_is_certain_only_if_it_is_already_in_force(run_on):
     policies = policy("p", ["pods"], "false")
-    assert gate(run, [], [WEB, *policies]) == UNKNOWN
-    assert gate(run, policy("p", ["pods"], "false", failurePolicy="Fail"), [WEB, *policies]) == DENIED
+    assert gate(run_on, [], [WEB, *policies]) == UNKNOWN
+    assert gate(run_on, policy("p", ["pods"], "false", failurePolicy="Fail"), [WEB, *policies]) == DENIED
 
 
 @pytest.mark.parametrize(
@@ -110,8 +110,8 @@ def test_policy_in_the_release_is_certain_only_if_it_is_already_in_force(run):
         (m.manifest("v1", "ConfigMap", "a", m.NAMESPACE, x={1: [None, {2: 10**30}]}), "has(object.x)", UNKNOWN),
     ],
 )
-def test_other_kinds(run, manifest, expression, expected):
-    assert gate(run, policy("p", [f"{manifest['kind'].lower()}s"], expression), [WEB, manifest]) == expected
+def test_other_kinds(run_on, manifest, expression, expected):
+    assert gate(run_on, policy("p", [f"{manifest['kind'].lower()}s"], expression), [WEB, manifest]) == expected
 
 
 @pytest.mark.parametrize("question", ["drain", "drainable"])
@@ -123,53 +123,55 @@ def test_other_kinds(run, manifest, expression, expected):
         ("object.spec.containers.all(c, has(c.securityContext))", YES),
     ],
 )
-def test_replacement_pod_is_judged_by_its_stored_fields(run, question, expression, expected):
+def test_replacement_pod_is_judged_by_its_stored_fields(run_on, question, expression, expected):
     cluster = [*BASE, *live_deployment(), *policy("p", ["pods"], expression)]
-    assert outcome(run, question, cluster, [service()]) == expected
+    assert outcome(run_on, question, cluster, [service()]) == expected
 
 
 @pytest.mark.parametrize(
     ("patch", "expected"),
     [("spec: Object.spec{nodeSelector: {'a': 'b'}}", MUTATED), ("metadata: Object.metadata{labels: {'a': 'b'}}", YES)],
 )
-def test_mutating_policy_is_unknown_if_it_can_change_scheduling(run, patch, expected):
+def test_mutating_policy_is_unknown_if_it_can_change_scheduling(run_on, patch, expected):
     mutation = {"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": f"Object{{{patch}}}"}}
     policies = policy("p", ["pods"], mutations=[mutation])
     del policies[0]["spec"]["validations"], policies[1]["spec"]["validationActions"]
-    assert gate(run, [obj | {"kind": obj["kind"].replace("Validating", "Mutating")} for obj in policies]) == expected
+    assert (
+        gate(run_on, [obj | {"kind": obj["kind"].replace("Validating", "Mutating")} for obj in policies]) == expected
+    )
 
 
-def test_missing_cel_library_is_an_unknown(run, monkeypatch):
+def test_missing_cel_library_is_an_unknown(run_on, monkeypatch):
     monkeypatch.setitem(sys.modules, "cel_expr_python", None)
     policy_scope._environment.cache_clear()
     policy_scope._compile.cache_clear()
-    assert gate(run, policy("p", ["pods"], "true")) == UNKNOWN
+    assert gate(run_on, policy("p", ["pods"], "true")) == UNKNOWN
 
 
 @pytest.mark.parametrize(("image", "expected"), [("mirror.example/app:1", YES), ("example.com/app:1", UNKNOWN)])
-def test_running_pod_shows_whether_a_webhook_prevents_a_denial(run, image, expected):
+def test_running_pod_shows_whether_a_webhook_prevents_a_denial(run_on, image, expected):
     mutator = webhook("Mutating", "mirror.example.com", "default/mirror", "", ["pods"], failurePolicy="Ignore")
     policies = policy("p", ["pods"], "object.spec.containers.all(c, c.image.startsWith('mirror.'))")
     cluster = [*BASE, *live_deployment(pod_spec=m.pod_spec(500, image=image)), mutator, *policies]
-    assert outcome(run, "drain", cluster) == expected
+    assert outcome(run_on, "drain", cluster) == expected
 
 
 @pytest.mark.parametrize(("outcome_name", "expected"), [("ACCEPTED", []), ("SKIPPED", ["admission-policy"])])
-def test_decisive_dry_run_outranks_the_evaluation(run, monkeypatch, outcome_name, expected):
+def test_decisive_dry_run_outranks_the_evaluation(run_on, monkeypatch, outcome_name, expected):
     answers = {ObjectName("Deployment", m.NAMESPACE, "web"): DryRunAnswer(DryRunOutcome[outcome_name])}
     load = manifests.load_manifests
     monkeypatch.setattr(
         manifests, "load_manifests", lambda *a, **k: replace(load(*a, **k), dry_run=DryRunResults(answers, answers))
     )
-    _, codes = outcome(run, "simulate", [*BASE, *policy("p", ["pods", "deployments"], "false")], [WEB])
+    _, codes = outcome(run_on, "simulate", [*BASE, *policy("p", ["pods", "deployments"], "false")], [WEB])
     assert [code for code in codes if code == "admission-policy"] == expected
 
 
-def test_custom_parameter_without_a_namespace_may_be_cluster_scoped(run):
+def test_custom_parameter_without_a_namespace_may_be_cluster_scoped(run_on):
     kind = {"apiVersion": "cert-manager.io/v1", "kind": "Limits"}
     policies = policy("p", ["deployments"], "object.spec.replicas <= params.max", paramKind=kind)
     policies[1]["spec"]["paramRef"] = {"name": "limits", "parameterNotFoundAction": "Deny"}
-    assert gate(run, policies, [WEB, m.manifest(*kind.values(), "limits", max=1)]) == DENIED
+    assert gate(run_on, policies, [WEB, m.manifest(*kind.values(), "limits", max=1)]) == DENIED
 
 
 @pytest.mark.parametrize(("flags", "expected"), [((), 1), (("--redact", "names"), 2)])
@@ -184,8 +186,8 @@ def test_snapshot_keeps_a_denial_and_a_redacted_one_is_unknown(in_tmp_path, flag
 @pytest.mark.parametrize(
     ("name", "action", "expected"), [("other", "Deny", DENIED), ("other", "Allow", YES), ("limits", "Deny", UNKNOWN)]
 )
-def test_parameter_that_the_cluster_lacks(run, name, action, expected):
+def test_parameter_that_the_cluster_lacks(run_on, name, action, expected):
     policies = policy("p", ["deployments"], "params.data.allow == 'yes'", **PARAMETERS)
     policies[1]["spec"]["paramRef"] = {"name": "limits", "parameterNotFoundAction": action}
     config_maps = [m.manifest("v1", "ConfigMap", each, m.NAMESPACE) for each in ("kube-root-ca.crt", name)]
-    assert gate(run, [*policies, *config_maps]) == expected
+    assert gate(run_on, [*policies, *config_maps]) == expected

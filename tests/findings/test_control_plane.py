@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from kschedctl.sources.load import load
 from kschedctl.sources.snapshot_conversion import to_snapshot
 from kschedctl.sources.snapshot_writer import save_snapshot
-from tests.consistency import cli
-from tests.consistency import manifests as m
-from tests.findings import recorded_states as s
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support import recorded_states as s
 
 SCHEDULER, MANAGER = "kube-scheduler", "kube-controller-manager"
 OLD = s.deployment("old")
@@ -58,17 +58,17 @@ STATES = {
 
 @pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("name", STATES)
-def test_release_depends_on_a_working_control_plane(run, name):
+def test_release_depends_on_a_working_control_plane(run_on, name):
     objects, weight = STATES[name]
-    _, out = run("gate", [*BASE, *objects], [WEB], "-o", "json")
+    _, out = run_on("gate", [*BASE, *objects], [WEB], "-o", "json")
     assert weights(json.loads(out)) == [weight] * bool(weight)
 
 
 @pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("stopped", [SCHEDULER, MANAGER])
-def test_every_command_has_the_check(run, command, stopped):
+def test_every_command_has_the_check(run_on, command, stopped):
     leases = [s.lease(name, 20 * (name == stopped)) for name in (SCHEDULER, MANAGER)]
-    code, out = run(command, [*BASE, *leases], [WEB], "-o", "json")
+    code, out = run_on(command, [*BASE, *leases], [WEB], "-o", "json")
     assert (code, weights(json.loads(out))) == (1, ["blocker"])
 
 
@@ -80,9 +80,9 @@ def test_every_command_has_the_check(run, command, stopped):
         (SCHEDULER, m.deployment("foreign", 1, m.pod_spec(100, schedulerName="other"))),
     ],
 )
-def test_pods_that_do_not_need_the_component_are_not_concerned(run, stopped, manifest):
+def test_pods_that_do_not_need_the_component_are_not_concerned(run_on, stopped, manifest):
     objects = [*BASE, s.lease(stopped, 5), untried(3) if stopped == SCHEDULER else SCALED]
-    _, out = run("gate", objects, [manifest], "-o", "json")
+    _, out = run_on("gate", objects, [manifest], "-o", "json")
     assert weights(json.loads(out)) == []
 
 

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from tests.consistency import manifests as m
-from tests.findings.asking import BASE, NODES, PROBE, outcome
-from tests.simulation.owned import running
+from tests.support import manifests as m
+from tests.support.findings import BASE, NODES, PROBE, outcome
+from tests.support.running_workloads import running
 
 POOL = "cloud.google.com/gke-nodepool"
 REST = BASE[len(NODES) :]
@@ -60,19 +60,22 @@ DISCOVERED_LABELS = (
         ({"topology.gke.io/zone": "a"}, {}, affinity("topology.gke.io/zone", "Exists"), False),
     ],
 )
-def test_upgrade_depends_on_a_label_that_differs_in_the_pool(run, first, second, fields, is_unknown):
+def test_upgrade_depends_on_a_label_that_differs_in_the_pool(run_on, first, second, fields, is_unknown):
     nodes = [labeled("a1", {POOL: "main"} | first), labeled("a2", {POOL: "main"} | second)]
     cluster = [*nodes, *REST, *replicas(["a1"], **fields)]
     expected = (2, {"upgrade-loses-labels"}) if is_unknown else (0, set())
-    assert outcome(run, "upgradable", cluster) == expected
-    assert outcome(run, "drain", cluster, [], "--replace", "--allow-caveat", "upgrade-assumed") == expected
+    assert outcome(run_on, "upgradable", cluster) == expected
+    assert outcome(run_on, "drain", cluster, [], "--replace", "--allow-caveat", "upgrade-assumed") == expected
 
 
-def test_nodes_without_a_pool_are_no_evidence(run):
+def test_nodes_without_a_pool_are_no_evidence(run_on):
     nodes = [labeled("a1", {"disk": "ssd"}), labeled("a2", {})]
     for node in nodes:
         del node["metadata"]["labels"]["pool"]
-    assert outcome(run, "upgradable", [*nodes, *REST, *replicas(["a1"], nodeSelector={"disk": "ssd"})]) == (0, set())
+    assert outcome(run_on, "upgradable", [*nodes, *REST, *replicas(["a1"], nodeSelector={"disk": "ssd"})]) == (
+        0,
+        set(),
+    )
 
 
 @pytest.mark.slow(keep=2)
@@ -89,34 +92,34 @@ def test_nodes_without_a_pool_are_no_evidence(run):
         ({"zones": 1}, replicas(["a1", "a2"], "Job", restartPolicy="Never"), False),
     ],
 )
-def test_failure_stops_all_replicas(run, survives, workload, is_lost):
+def test_failure_stops_all_replicas(run_on, survives, workload, is_lost):
     cluster = [m.node("a1", "a"), m.node("a2", "a"), m.node("b1", "b"), *REST, *workload]
     manifests, flags = [PROBE | {"spec": m.pod_spec(10)}], ("--strict-caveats", "--fail-mode", "gone")
-    code, out = run("gate", cluster, manifests, *flags, "-o", "json", expectations={"survives": survives})
+    code, out = run_on("gate", cluster, manifests, *flags, "-o", "json", expectations={"survives": survives})
     notes = [finding for finding in json.loads(out)["findings"] if finding["code"] == "all-replicas-lost"]
     assert (code, [[each["name"] for each in note["objects"]] for note in notes]) == (0, [["web"]] * is_lost)
-    text = run("gate", cluster, manifests, *flags, expectations={"survives": survives})[1]
+    text = run_on("gate", cluster, manifests, *flags, expectations={"survives": survives})[1]
     assert ("ReplicaSet/web" in text.splitlines()[0]) == is_lost
     assert all(note["nextStep"] and note["nextStep"] in text for note in notes)
 
 
-def test_spread_fails_the_gate_and_the_note_does_not_lead(run):
+def test_spread_fails_the_gate_and_the_note_does_not_lead(run_on):
     cluster = [m.node("a1", "a"), m.node("a2", "a"), m.node("b1", "b"), *REST, *replicas(["a1", "a2"])]
     spread = [{"workload": f"{m.NAMESPACE}/ReplicaSet/web", "over": m.ZONE, "minDomains": 2}]
     question = ("gate", cluster, [PROBE | {"spec": m.pod_spec(10)}])
     expectations = {"survives": {"zones": 1}, "spread": spread}
-    code, out = run(*question, "-o", "json", expectations=expectations)
+    code, out = run_on(*question, "-o", "json", expectations=expectations)
     (note,) = (finding for finding in json.loads(out)["findings"] if finding["code"] == "all-replicas-lost")
     assert code == 1
-    assert note["nextStep"] not in run(*question, expectations=expectations)[1]
+    assert note["nextStep"] not in run_on(*question, expectations=expectations)[1]
 
 
 @pytest.mark.parametrize("label", ["pod-template-hash", "rollouts-pod-template-hash", "other"])
-def test_advised_constraint_counts_only_the_pods_of_one_revision(run, label):
+def test_advised_constraint_counts_only_the_pods_of_one_revision(run_on, label):
     owner, *pods = replicas(["a1", "a1"])
     for pod in pods:
         pod["metadata"]["labels"] = pod["metadata"]["labels"] | {label: "1"}
     cluster, manifests = [m.node("a1"), m.node("a2"), *REST, owner, *pods], [PROBE | {"spec": m.pod_spec(10)}]
-    out = run("gate", cluster, manifests, "-o", "json", expectations={"survives": {"nodes": 1}})[1]
+    out = run_on("gate", cluster, manifests, "-o", "json", expectations={"survives": {"nodes": 1}})[1]
     (note,) = (finding for finding in json.loads(out)["findings"] if finding["code"] == "all-replicas-lost")
     assert (f"matchLabelKeys: [{label}]" in note["nextStep"]) == (label != "other")

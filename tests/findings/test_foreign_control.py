@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.consistency import manifests as m
-from tests.findings.asking import (
+from tests.support import manifests as m
+from tests.support.findings import (
     BASE,
     DRAINS,
     PROBE,
@@ -18,8 +18,8 @@ from tests.findings.asking import (
     report_of,
     scaled_object,
 )
-from tests.reference_cluster import webhook
-from tests.simulation.owned import owned, running
+from tests.support.reference_cluster import webhook
+from tests.support.running_workloads import owned, running
 
 HUGE = m.pod_spec(6000)
 GATES = {"schedulingGates": [{"name": "example.com/approval"}]}
@@ -33,9 +33,9 @@ def guard(resources=("pods/eviction",), name="guard.example.com", kind="Validati
 
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("question", DRAINS)
-def test_eviction_webhook_leaves_every_drain_open(run, question):
-    assert outcome(run, question, [*BASE, *live_deployment(), guard()]) == (2, {"eviction-webhook"})
-    assert outcome(run, question, [*BASE, *live_deployment(), guard(["pods/exec"])]) == YES
+def test_eviction_webhook_leaves_every_drain_open(run_on, question):
+    assert outcome(run_on, question, [*BASE, *live_deployment(), guard()]) == (2, {"eviction-webhook"})
+    assert outcome(run_on, question, [*BASE, *live_deployment(), guard(["pods/exec"])]) == YES
 
 
 @pytest.mark.parametrize(
@@ -52,48 +52,48 @@ def test_eviction_webhook_leaves_every_drain_open(run, question):
         (guard(["*", "pods/eviction"], "validation.gatekeeper.sh"), False),
     ],
 )
-def test_webhook_counts_only_if_it_receives_the_eviction(run, configuration, intercepts):
+def test_webhook_counts_only_if_it_receives_the_eviction(run_on, configuration, intercepts):
     expected = (2, {"eviction-webhook"}) if intercepts else YES
-    assert outcome(run, "drain", [*BASE, *live_deployment(), configuration]) == expected
+    assert outcome(run_on, "drain", [*BASE, *live_deployment(), configuration]) == expected
 
 
-def test_eviction_webhook_has_no_say_without_evictions(run):
+def test_eviction_webhook_has_no_say_without_evictions(run_on):
     cluster = [*BASE, *live_deployment(), guard()]
-    assert outcome(run, "drain", cluster, [PROBE], "--disable-eviction") == YES
-    assert outcome(run, "simulate", cluster, [PROBE], "--remove-node", "a1") == YES
+    assert outcome(run_on, "drain", cluster, [PROBE], "--disable-eviction") == YES
+    assert outcome(run_on, "simulate", cluster, [PROBE], "--remove-node", "a1") == YES
 
 
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("question", [*DRAINS, "survives"])
-def test_pod_of_an_unknown_controller_may_not_be_replaced(run, question):
+def test_pod_of_an_unknown_controller_may_not_be_replaced(run_on, question):
     cluster = [*BASE[:3], *BASE[4:], *live_deployment()]
-    assert outcome(run, question, [*cluster, custom_pod(LEDGER, "books-0", "a1")]) == (2, {"unknown-controller"})
+    assert outcome(run_on, question, [*cluster, custom_pod(LEDGER, "books-0", "a1")]) == (2, {"unknown-controller"})
     clone_set = m.manifest("apps.kruise.io/v1alpha1", "CloneSet", "books")
-    assert outcome(run, question, [*cluster, custom_pod(clone_set, "books-0", "a1")]) == YES
+    assert outcome(run_on, question, [*cluster, custom_pod(clone_set, "books-0", "a1")]) == YES
 
 
-def test_pdb_of_an_unknown_controller_blocks_and_the_fix_names_its_resource(run):
+def test_pdb_of_an_unknown_controller_blocks_and_the_fix_names_its_resource(run_on):
     pdb = owned(budget("books", {"app": "books-0"}), LEDGER)
-    code, report = report_of(run, "drain", [*BASE, custom_pod(LEDGER, "books-0", "a1"), pdb])
+    code, report = report_of(run_on, "drain", [*BASE, custom_pod(LEDGER, "books-0", "a1"), pdb])
     assert code == 1
     assert "Ledger books" in report["deadlocks"][0]["nextStep"]
 
 
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("question", ["simulate", "gate", "capacity", "plan"])
-def test_gated_pods_are_checked_as_if_released(run, question):
-    assert outcome(run, question, BASE, [m.deployment("api", 2, SPEC | GATES)]) == (2, {"foreign-gate"})
-    assert report_of(run, question, BASE, [m.deployment("api", 2, HUGE | GATES)])[1]["verdict"] == "no"
+def test_gated_pods_are_checked_as_if_released(run_on, question):
+    assert outcome(run_on, question, BASE, [m.deployment("api", 2, SPEC | GATES)]) == (2, {"foreign-gate"})
+    assert report_of(run_on, question, BASE, [m.deployment("api", 2, HUGE | GATES)])[1]["verdict"] == "no"
 
 
 @pytest.mark.parametrize("question", DRAINS)
-def test_replacement_gets_the_gate_of_its_template(run, question):
+def test_replacement_gets_the_gate_of_its_template(run_on, question):
     cluster = [*BASE, *live_deployment(spec=SPEC | GATES, pod_spec=SPEC)]
-    assert outcome(run, question, cluster) == (2, {"foreign-gate"})
+    assert outcome(run_on, question, cluster) == (2, {"foreign-gate"})
 
 
-def test_pod_that_is_gated_in_the_input_stays_gated(run):
-    _, report = report_of(run, "simulate", [*BASE, m.pod("queued", SPEC | GATES)])
+def test_pod_that_is_gated_in_the_input_stays_gated(run_on):
+    _, report = report_of(run_on, "simulate", [*BASE, m.pod("queued", SPEC | GATES)])
     assert report["cluster"]["alreadyPending"] == ["shop/queued"]
 
 
@@ -114,11 +114,11 @@ profiles: [{schedulerName: default-scheduler}, {schedulerName: convoy}]
         ("default-scheduler", "convoy.example.com/pod-group", YES),
     ],
 )
-def test_pod_group_of_another_scheduler_is_unknown(run, question, scheduler, label, expected):
+def test_pod_group_of_another_scheduler_is_unknown(run_on, question, scheduler, label, expected):
     Path("profiles.yaml").write_text(PROFILES)
     release = m.deployment("solver", 2, SPEC | {"schedulerName": scheduler})
     release["spec"]["template"]["metadata"]["labels"][label] = "solver"
-    assert outcome(run, question, BASE, [release], "--scheduler-config", "profiles.yaml") == expected
+    assert outcome(run_on, question, BASE, [release], "--scheduler-config", "profiles.yaml") == expected
 
 
 API_SERVICE = m.manifest("v1", "Service", "kubernetes", "default")
@@ -138,14 +138,14 @@ GUARD_SERVICE = m.manifest("v1", "Service", "guard", m.NAMESPACE, spec={"selecto
     ],
 )
 @pytest.mark.parametrize("question", ["explain", "gate"])
-def test_webhook_without_a_backend_may_reject_new_pods(run, question, objects, is_open):
-    assert outcome(run, question, [*BASE, *objects]) == ((2, {"webhook-unavailable"}) if is_open else YES)
+def test_webhook_without_a_backend_may_reject_new_pods(run_on, question, objects, is_open):
+    assert outcome(run_on, question, [*BASE, *objects]) == ((2, {"webhook-unavailable"}) if is_open else YES)
 
 
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("question", ["explain", "gate"])
-def test_release_may_bring_its_own_webhook(run, question):
-    assert outcome(run, question, BASE, [guard(["pods"]), GUARD_SERVICE, m.deployment("guard", 1, SPEC)]) == YES
+def test_release_may_bring_its_own_webhook(run_on, question):
+    assert outcome(run_on, question, BASE, [guard(["pods"]), GUARD_SERVICE, m.deployment("guard", 1, SPEC)]) == YES
 
 
 def cron(count):
@@ -170,34 +170,34 @@ def borrowed_template():
         ([cron("15")], m.deployment("api", 1, SPEC), False),
     ],
 )
-def test_pods_that_something_creates_later_must_fit(run, cluster, release, is_open):
+def test_pods_that_something_creates_later_must_fit(run_on, cluster, release, is_open):
     expected = (2, {"later-pods-pending"}) if is_open else YES
-    assert outcome(run, "gate", [*BASE, *cluster], [release]) == expected
+    assert outcome(run_on, "gate", [*BASE, *cluster], [release]) == expected
 
 
 @pytest.mark.parametrize(
     ("labels", "expected"), [({"batch.example.com/queue": "night"}, (2, {"foreign-suspend"})), ({}, YES)]
 )
-def test_suspended_job_is_unknown_only_if_something_starts_it(run, labels, expected):
+def test_suspended_job_is_unknown_only_if_something_starts_it(run_on, labels, expected):
     spec = {"suspend": True, "template": {"spec": SPEC | {"restartPolicy": "Never"}}}
     job = m.manifest("batch/v1", "Job", "train", m.NAMESPACE, spec=spec)
     job["metadata"]["labels"] = labels
-    assert outcome(run, "gate", BASE, [job]) == expected
+    assert outcome(run_on, "gate", BASE, [job]) == expected
 
 
 @pytest.mark.parametrize(
     ("manager", "expected"), [("example.com/runner", (2, {"foreign-suspend"})), ("kubernetes.io/job-controller", YES)]
 )
-def test_job_with_another_manager_is_unknown(run, manager, expected):
+def test_job_with_another_manager_is_unknown(run_on, manager, expected):
     spec = {"managedBy": manager, "template": {"spec": SPEC | {"restartPolicy": "Never"}}}
-    assert outcome(run, "gate", BASE, [m.manifest("batch/v1", "Job", "train", m.NAMESPACE, spec=spec)]) == expected
+    assert outcome(run_on, "gate", BASE, [m.manifest("batch/v1", "Job", "train", m.NAMESPACE, spec=spec)]) == expected
 
 
-def test_fix_for_a_pod_that_an_operator_owns_belongs_in_its_resource(run):
+def test_fix_for_a_pod_that_an_operator_owns_belongs_in_its_resource(run_on):
     deployment, *objects = live_deployment(spec=SPEC | {"nodeSelector": {m.HOSTNAME: "a1"}})
 
     def owners():
-        findings = report_of(run, "drain", [*BASE, deployment, *objects])[1]["findings"]
+        findings = report_of(run_on, "drain", [*BASE, deployment, *objects])[1]["findings"]
         return [finding["objects"][0]["kind"] for finding in findings if finding["code"] == "operator-owned"]
 
     assert owners() == []

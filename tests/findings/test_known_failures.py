@@ -8,55 +8,15 @@ from xml.etree import ElementTree
 import pytest
 
 import kschedctl
-from tests.consistency import manifests as m
-from tests.simulation.owned import owned, running
-
-SPEC = m.pod_spec(500)
-PROBE = m.pod("probe", SPEC)
-BASELINE = {"name": m.NAMESPACE, "labels": {"pod-security.kubernetes.io/enforce": "baseline"}}
-NAMESPACES = [
-    m.manifest("v1", "Namespace", "default"),
-    m.manifest("v1", "Namespace", "shop", metadata=BASELINE),
-]
-CSI_NODES = [m.manifest("storage.k8s.io/v1", "CSINode", name, spec={"drivers": []}) for name in ("a1", "a2")]
-BASE = [
-    m.node("a1"),
-    m.node("a2", cpu=8000),
-    *NAMESPACES,
-    *CSI_NODES,
-    m.pod("idle", SPEC | {"nodeName": "a2"}),
-]
-MOUNTS = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
-
-
-def web(spec=SPEC):
-    deployment = m.deployment("web", 1, spec)
-    replica_set = owned(m.workload("ReplicaSet", "web-1", spec, replicas=1), deployment)
-    replica_set["spec"] |= {key: deployment["spec"][key] for key in ("selector", "template")}
-    pod = running(replica_set, "web-1-a", spec)
-    pod["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
-    return [deployment, replica_set, pod]
+from tests.support import manifests as m
+from tests.support.references import BASE, MOUNTS, NAMESPACES, PROBE, SPEC, runtime_class, volume, web
+from tests.support.running_workloads import running
 
 
 def job(backoff_limit):
     spec = SPEC | {"restartPolicy": "Never"}
     owner = m.workload("Job", "backup", spec, backoffLimit=backoff_limit) | {"apiVersion": "batch/v1"}
     return [owner, running(owner, "backup-a", spec)]
-
-
-def volume(*, attach_required=None, **source):
-    claim = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC | {"volumeName": "pvc-1"})
-    claim["metadata"] |= {"uid": "1", "annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
-    persistent = m.zonal_volume(claim, "a")
-    if source:
-        del persistent["spec"]["csi"]
-        persistent["spec"] |= source
-    driver = m.manifest("storage.k8s.io/v1", "CSIDriver", m.CSI_DRIVER, spec={"attachRequired": attach_required})
-    return [claim, persistent, driver, m.storage_class(), m.pod("writer", SPEC | MOUNTS | {"nodeName": "a1"})]
-
-
-def runtime_class(name):
-    return m.manifest("node.k8s.io/v1", "RuntimeClass", name, handler=name)
 
 
 class Input(NamedTuple):
@@ -90,20 +50,20 @@ BLOCKERS = {
 
 
 @pytest.fixture
-def ask(run):
-    def run_on(command, given, *flags, **fields):
-        return run(command, [*BASE, *given.cluster], given.manifests, *flags, drain=given.drain, **fields)
+def ask(run_on):
+    def run(command, given, *flags, **fields):
+        return run_on(command, [*BASE, *given.cluster], given.manifests, *flags, drain=given.drain, **fields)
 
-    return run_on
+    return run
 
 
 @pytest.fixture
 def report_of(ask):
-    def run_on(command, given, *flags, **fields):
+    def run(command, given, *flags, **fields):
         code, out = ask(command, given, *flags, "-o", "json", **fields)
         return code, json.loads(out)
 
-    return run_on
+    return run
 
 
 def weights(report, code):
@@ -180,8 +140,8 @@ def test_violation_that_the_release_creates_no_pod_for_is_not_a_blocker(report_o
     assert weights(report_of("simulate", Input(exempt, exempt[:1]))[1], "pod-security") == {"unknown"}
 
 
-def test_namespace_is_not_proven_missing_by_a_partial_list(run):
-    _, out = run("simulate", [m.node("a1"), NAMESPACES[1]], [m.pod("probe", SPEC, "other")], "-o", "json")
+def test_namespace_is_not_proven_missing_by_a_partial_list(run_on):
+    _, out = run_on("simulate", [m.node("a1"), NAMESPACES[1]], [m.pod("probe", SPEC, "other")], "-o", "json")
     assert weights(json.loads(out), "namespace-missing") == {"unknown"}
 
 
@@ -247,11 +207,11 @@ def test_drain_takes_the_shared_options(ask):
         (["v1.30.4"], "1.34", {"unknown"}),
     ],
 )
-def test_newest_kubelet_stands_in_for_a_missing_version(run, kubelets, simulated, weight):
+def test_newest_kubelet_stands_in_for_a_missing_version(run_on, kubelets, simulated, weight):
     nodes = [m.node(f"a{index}") for index in range(1, len(kubelets) + 1)]
     for node, version in zip(nodes, kubelets, strict=True):
         node["status"]["nodeInfo"] = {"kubeletVersion": version}
-    report = json.loads(run("simulate", nodes, [PROBE], "-o", "json")[1])
+    report = json.loads(run_on("simulate", nodes, [PROBE], "-o", "json")[1])
     assert report["scheduler"]["version"].startswith(simulated)
     assert (weights(report, "version-assumed"), weights(report, "unknown-version")) == (weight, set())
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.consistency import manifests as m
-from tests.findings import recorded_states as s
-from tests.findings.test_trying_fixes import run
+from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support.causes import run_with_fix
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -27,7 +27,7 @@ def webhook(policy="Fail"):
 
 
 def is_doubted(cluster, fix, command="simulate"):
-    findings = run(f"{command} -o json", cluster, fix).report["findings"]
+    findings = run_with_fix(f"{command} -o json", cluster, fix).report["findings"]
     return any(finding["code"].startswith("recorded") for finding in findings)
 
 

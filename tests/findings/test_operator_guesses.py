@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from commands import main
-from tests.consistency import manifests as m
-from tests.findings import recorded_states as s
+from tests.support import manifests as m
+from tests.support import recorded_states as s
 
 STORE = m.manifest("stores.example.com/v1", "Store", "vault", m.NAMESPACE)
 BUILT_IN = s.deployment("vault", spec=m.pod_spec(9000))

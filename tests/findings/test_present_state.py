@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from commands import main
-from tests.consistency import manifests as m
-from tests.findings.asking import BASE, NODES, PROBE, SPEC, live_deployment, report_of
-from tests.simulation.owned import running
+from tests.support import manifests as m
+from tests.support.findings import BASE, NODES, PROBE, SPEC, live_deployment, report_of
+from tests.support.running_workloads import running
 
 CONTROL_PLANE = {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}
 
@@ -49,8 +49,8 @@ def tainted(name, taint):
         (tainted("b1", {"key": "ToBeDeletedByClusterAutoscaler", "effect": "NoSchedule"}), {}, False),
     ],
 )
-def test_release_reports_nodes_that_a_daemon_set_may_miss(run, question, node, fields, is_reported):
-    code, report = report_of(run, question, [*BASE, node], [PROBE, m.workload("DaemonSet", "agent", SPEC | fields)])
+def test_release_reports_nodes_that_a_daemon_set_may_miss(run_on, question, node, fields, is_reported):
+    code, report = report_of(run_on, question, [*BASE, node], [PROBE, m.workload("DaemonSet", "agent", SPEC | fields)])
     assert (code, objects_of(report, "daemonset-skips-nodes")) == (0, [["agent"]] * is_reported)
 
 
@@ -165,12 +165,12 @@ def test_healthy_namespace_passes_whatever_is_pending_elsewhere(ask, verb):
     ("label", "is_traced"),
     [("cuda.driver.major", True), ("gpu.compute.major", True), ("mig-3g.20gb.count", True), ("gpu.present", False)],
 )
-def test_missing_gpu_label_is_traced_to_feature_discovery(run, label, is_traced):
+def test_missing_gpu_label_is_traced_to_feature_discovery(run_on, label, is_traced):
     agent = m.workload("DaemonSet", "gpu-feature-discovery", SPEC)
     crashing = running(agent, "gpu-feature-discovery-a1", SPEC)
     crashing["status"]["conditions"] = [{"type": "Ready", "status": "False"}]
     pod = m.pod("train", SPEC | {"nodeSelector": {f"nvidia.com/{label}": "9"}})
-    report = report_of(run, "explain", [*BASE, agent, crashing], [pod], "--no-fixes")[1]
+    report = report_of(run_on, "explain", [*BASE, agent, crashing], [pod], "--no-fixes")[1]
     assert ((report["cause"]["object"] or {}).get("name") == "gpu-feature-discovery") == is_traced
 
 
@@ -196,15 +196,15 @@ def limits(resources):
         (arch("In", "amd64") | limits({"cpu": "16"}) | {"nodeSelector": {"kubernetes.io/os": "linux"}}, False),
     ],
 )
-def test_platform_is_the_only_cause_if_fargate_has_no_such_node(run, question, fields, is_refused):
+def test_platform_is_the_only_cause_if_fargate_has_no_such_node(run_on, question, fields, is_refused):
     release = [m.deployment("api", 1, SPEC | fields | {"schedulerName": "fargate-scheduler"})]
-    code, report = report_of(run, question, BASE, release, "--platform", "eks")
+    code, report = report_of(run_on, question, BASE, release, "--platform", "eks")
     blockers = [finding["code"] for finding in report["findings"] if finding["weight"] == "blocker"]
     assert (code, blockers) == (is_refused, ["platform-unsupported"] * is_refused)
 
 
-def test_pod_that_fargate_already_refuses_fails_no_other_release(run):
+def test_pod_that_fargate_already_refuses_fails_no_other_release(run_on):
     stuck = m.pod("stuck", limits({"cpu": "17"}) | {"schedulerName": "fargate-scheduler", "priority": 0})
     stuck["metadata"] |= {"uid": "1", "creationTimestamp": "2026-03-02T10:00:00Z"}
-    assert report_of(run, "simulate", [*BASE, stuck], [PROBE], "--platform", "eks", "--ignore-pending")[0] == 0
-    assert report_of(run, "simulate", [*BASE, stuck], [PROBE], "--platform", "eks")[0] != 0
+    assert report_of(run_on, "simulate", [*BASE, stuck], [PROBE], "--platform", "eks", "--ignore-pending")[0] == 0
+    assert report_of(run_on, "simulate", [*BASE, stuck], [PROBE], "--platform", "eks")[0] != 0

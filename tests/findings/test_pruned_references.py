@@ -5,9 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.consistency import manifests as m
-from tests.findings.test_known_failures import BASE, MOUNTS, SPEC, runtime_class, volume, web
-from tests.findings.test_references import NEEDS, annotated, named
+from tests.support import manifests as m
+from tests.support.references import BASE, MOUNTS, NEEDS, SPEC, annotated, named, runtime_class, volume, web
 
 CLAIM = m.manifest("v1", "PersistentVolumeClaim", "data", m.NAMESPACE, spec=m.CLAIM_SPEC)
 CASES = {
@@ -23,16 +22,16 @@ PASSES = (0, set())
 
 
 @pytest.fixture
-def gate(run):
-    def run_on(cluster, base, head):
+def gate(run_on):
+    def run(cluster, base, head):
         other = named("ConfigMap", "other")
         Path("base.json").write_text(json.dumps(m.as_list([other, *base])))
         flags = ("--strict-caveats", "--no-fixes", "-o", "json")
         scenario = {"base": ["base.json"]}
-        code, out = run("gate", [*BASE, *STORAGE, *cluster], [other, *head], *flags, scenario_fields=scenario)
+        code, out = run_on("gate", [*BASE, *STORAGE, *cluster], [other, *head], *flags, scenario_fields=scenario)
         return code, {each["code"] for each in json.loads(out)["findings"] if each["weight"] != "note"}
 
-    return run_on
+    return run
 
 
 @pytest.mark.slow(keep=2)

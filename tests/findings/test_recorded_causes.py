@@ -5,9 +5,9 @@ import json
 import pytest
 
 from kschedctl.findings.start_failures import start_failure_of
-from tests.consistency import manifests as m
-from tests.findings import recorded_states as s
-from tests.findings.test_recorded_failures import BASE, IGNORED, LIVE, LIVE_RS, OTHER, WEB, recorded
+from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support.recorded_states import BASE, IGNORED, LIVE, LIVE_RS, OTHER, WEB, recorded
 
 FAILED_BINDING = 'running Bind plugin "DefaultBinder": failed calling webhook "bind.example.com": connection refused'
 UNBOUND = IGNORED | {
@@ -33,9 +33,9 @@ def webhook(**fields):
         ([WEB, webhook(namespaceSelector={"matchLabels": {"bind": "yes"}})], 0, []),
     ],
 )
-def test_webhook_that_fails_bindings_blocks_until_it_is_changed(run, manifests, exit_code, weights):
+def test_webhook_that_fails_bindings_blocks_until_it_is_changed(run_on, manifests, exit_code, weights):
     objects = [*BASE, LIVE, LIVE_RS, UNBOUND, webhook()]
-    code, out = run("gate", objects, manifests, "--strict-caveats", "-o", "json")
+    code, out = run_on("gate", objects, manifests, "--strict-caveats", "-o", "json")
     assert (code, [finding["weight"] for finding in recorded(out)]) == (exit_code, weights)
 
 
@@ -47,14 +47,14 @@ def test_webhook_that_fails_bindings_blocks_until_it_is_changed(run, manifests, 
         ("Bound", "old", "spec.claimRef"),
     ],
 )
-def test_pv_that_a_pvc_names_is_the_cause_if_it_refers_to_another(run, phase, holder, field):
+def test_pv_that_a_pvc_names_is_the_cause_if_it_refers_to_another(run_on, phase, holder, field):
     claim = s.pvc("data", volumeName="kept")
     claim["metadata"].pop("annotations", None)
     claim["status"] = {"phase": "Pending"}
     volume = m.zonal_volume(claim, "a") | {"status": {"phase": phase}}
     volume["metadata"]["name"] = "kept"
     volume["spec"]["claimRef"] = {"namespace": m.NAMESPACE, "name": holder, "uid": "gone"}
-    _, out = run("explain", [*BASE, claim, volume], [m.deployment("db", 1, s.with_pvc("data"))], "-o", "json")
+    _, out = run_on("explain", [*BASE, claim, volume], [m.deployment("db", 1, s.with_pvc("data"))], "-o", "json")
     cause = json.loads(out)["cause"]
     assert (cause["object"]["name"], cause["field"]) == ("kept", field)
     assert "ecreate" not in cause["nextStep"]

@@ -8,25 +8,14 @@ import yaml
 
 from commands import main
 from kschedctl.findings.start_failures import start_failure_of
-from tests.consistency import manifests as m
-from tests.findings import recorded_states as s
+from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support.recorded_states import BASE, IGNORED, LIVE, LIVE_RS, OTHER, WEB, recorded
 
-BASE = [
-    s.node("a1"),
-    m.manifest("v1", "Namespace", "shop"),
-    m.storage_class(),
-    *s.deployment("old"),
-    s.pod("ok", age=99),
-]
-BASE += [m.manifest("storage.k8s.io/v1", "CSINode", "a1"), m.manifest("v1", "Service", "svc", "shop"), m.pdb("none")]
-WEB = m.deployment("web", 2, s.SPEC)
-OTHER = m.deployment("other", 1, m.pod_spec(100, image="example.com/other:1"))
 STORE = m.stateful_set("store", 1, s.SPEC, zonal=True)
 CREATING = s.pod("creating", waiting="ContainerCreating")
 PULLING = s.pod("pulling", waiting="ImagePullBackOff")
 UNPROVISIONED = [s.pvc("data"), s.event(s.pvc("data"), "ProvisioningFailed", "VolumeLimitExceeded")]
-LIVE, LIVE_RS = s.deployment("web")
-IGNORED = s.pod("web-1", LIVE_RS, on="")
 NOT_PLACED = s.event(IGNORED, "FailedScheduling", "0/1 nodes are available", component="default-scheduler")
 UNMOUNTED = s.pod("web-1", LIVE_RS, waiting="ContainerCreating")
 UNREACHABLE = 'Internal error occurred: failed calling webhook "guard.example.com": connection refused'
@@ -98,15 +87,11 @@ HEALTHY = {
 }
 
 
-def recorded(out):
-    return [finding for finding in json.loads(out)["findings"] if finding["code"].startswith("recorded-")]
-
-
 @pytest.mark.slow(keep=9)
 @pytest.mark.parametrize("name", CONTRADICTED)
-def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run, command, name):
+def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run_on, command, name):
     objects, manifest, stage, quote = CONTRADICTED[name]
-    code, out = run(command, [*BASE, *objects], [manifest], "--strict-caveats", "-o", "json")
+    code, out = run_on(command, [*BASE, *objects], [manifest], "--strict-caveats", "-o", "json")
     (finding,) = recorded(out)
     assert (code, finding["code"], finding["weight"]) == (2, f"recorded-{stage}-failure", "unknown")
     assert quote in finding["message"]
@@ -115,31 +100,31 @@ def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run, comm
 @pytest.mark.slow(keep=10)
 @pytest.mark.parametrize("command", ["gate", "explain"])
 @pytest.mark.parametrize("name", HEALTHY)
-def test_prediction_outside_its_scope_passes(run, command, name):
+def test_prediction_outside_its_scope_passes(run_on, command, name):
     objects, manifest = HEALTHY[name]
-    code, out = run(command, [*BASE, *objects], [manifest], "--strict-caveats", "-o", "json")
+    code, out = run_on(command, [*BASE, *objects], [manifest], "--strict-caveats", "-o", "json")
     assert (code, recorded(out)) == (0, [])
 
 
-def test_any_reason_of_pods_that_never_ran_is_a_rejection(run):
-    _, out = run("gate", [*BASE, *failed_pods("NotInventedYet")], [WEB], "-o", "json")
+def test_any_reason_of_pods_that_never_ran_is_a_rejection(run_on):
+    _, out = run_on("gate", [*BASE, *failed_pods("NotInventedYet")], [WEB], "-o", "json")
     assert [finding["code"] for finding in recorded(out)] == ["recorded-start-failure"]
 
 
-def test_refusal_that_the_simulation_reproduces_can_be_fixed_by_a_release(run):
+def test_refusal_that_the_simulation_reproduces_can_be_fixed_by_a_release(run_on):
     objects = [*BASE, *s.deployment("web", failure="exceeded quota: team"), m.quota({"pods": "1"})]
-    assert run("gate", objects, [WEB, m.quota({"pods": "9"})], "--strict-caveats")[0] == 0
+    assert run_on("gate", objects, [WEB, m.quota({"pods": "9"})], "--strict-caveats")[0] == 0
     objects = [*BASE, *s.deployment("web", failure=s.DENIED), m.quota({"pods": "1"})]
-    assert run("gate", objects, [WEB, m.quota({"pods": "9"})], "--strict-caveats")[0] == 2
+    assert run_on("gate", objects, [WEB, m.quota({"pods": "9"})], "--strict-caveats")[0] == 2
 
 
 @pytest.mark.parametrize("expectation", [{"survives": {"nodes": 1}}, None])
-def test_displaced_pods_depend_on_the_node_that_they_would_move_to(run, expectation):
+def test_displaced_pods_depend_on_the_node_that_they_would_move_to(run_on, expectation):
     objects = [*BASE[:-4], *BASE[-3:], s.node("a2"), s.pod("old-1", s.deployment("old")[1], on="a2"), LIVE, LIVE_RS]
     arguments = {"expectations": expectation} if expectation else {"drain": "a2"}
     for waiting, codes in [("ContainerCreating", ["recorded-start-failure"]), (None, [])]:
         cluster = [*objects, s.pod("web-1", LIVE_RS, waiting=waiting)]
-        _, out = run("gate", cluster, [m.pdb("unused")], "-o", "json", **arguments)
+        _, out = run_on("gate", cluster, [m.pdb("unused")], "-o", "json", **arguments)
         assert [finding["code"] for finding in recorded(out)] == codes
 
 
@@ -185,10 +170,10 @@ def launching(reason):
         ("karpenter", [launching("AwaitingReconciliation")], False),
     ],
 )
-def test_any_warning_about_new_nodes_counts(run, autoscaler, records, is_unknown):
+def test_any_warning_about_new_nodes_counts(run_on, autoscaler, records, is_unknown):
     objects = [obj for obj in yaml.safe_load_all((FIXTURES / f"{autoscaler}.yaml").read_text()) if obj]
     clock, large = s.node("clock", tainted=True), m.deployment("large", 9, LARGE)
-    _, out = run("simulate", [*objects, clock, *records], [large], "--autoscale", "-o", "json", "--orders", "1")
+    _, out = run_on("simulate", [*objects, clock, *records], [large], "--autoscale", "-o", "json", "--orders", "1")
     assert {finding["code"] for finding in recorded(out)} == ({"recorded-scale-up-failure"} if is_unknown else set())
 
 
@@ -215,10 +200,10 @@ def test_attached_volume_is_recognized_in_any_wording(prefix):
         ("karpenter", [s.event(CLAIM, "InsufficientCapacityError", age=45), s.event(WAITING, "Other")], False),
     ],
 )
-def test_pool_that_the_autoscaler_did_not_grow(run, command, autoscaler, records, is_unknown):
+def test_pool_that_the_autoscaler_did_not_grow(run_on, command, autoscaler, records, is_unknown):
     objects = [obj for obj in yaml.safe_load_all((FIXTURES / f"{autoscaler}.yaml").read_text()) if obj]
     large = m.deployment("large", 9, LARGE)
-    _, out = run(command, [*objects, *records], [large], "--autoscale", "-o", "json", "--orders", "1")
+    _, out = run_on(command, [*objects, *records], [large], "--autoscale", "-o", "json", "--orders", "1")
     assert [finding["code"] for finding in recorded(out)] == ["recorded-scale-up-failure"] * is_unknown
 
 
@@ -231,10 +216,10 @@ def test_pool_that_the_autoscaler_did_not_grow(run, command, autoscaler, records
         ("karpenter", s.event(WAITING, "FailedScheduling", "no instance type", component="karpenter")),
     ],
 )
-def test_refused_pod_gets_no_node(run, autoscaler, refusal):
+def test_refused_pod_gets_no_node(run_on, autoscaler, refusal):
     objects = [obj for obj in yaml.safe_load_all((FIXTURES / f"{autoscaler}.yaml").read_text()) if obj]
     for records in ([refusal], []):
-        _, out = run("simulate", [*objects, WAITING, *records], [m.pdb("unused")], "--autoscale", "-o", "json")
+        _, out = run_on("simulate", [*objects, WAITING, *records], [m.pdb("unused")], "--autoscale", "-o", "json")
         causes = [group["cause"]["text"] for group in json.loads(out)["pending"] if "shop/waiting" in group["pods"]]
         assert [refusal["message"] in cause for cause in causes] == [True] * len(records)
 

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from commands import main
-from tests.consistency import manifests as m
-from tests.findings.asking import SPEC, service
-from tests.reference_cluster import reference_cluster
+from tests.support import manifests as m
+from tests.support.cli import exit_code
+from tests.support.findings import SPEC, service
+from tests.support.reference_cluster import reference_cluster
 
 STORAGE = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
 RELEASE = [
@@ -23,12 +23,6 @@ RELEASE = [
     m.manifest("networking.istio.io/v1", "VirtualService", "orders", m.NAMESPACE),
 ]
 EXPECTATIONS = {"schedulable": "all", "drainable": "*"}
-
-
-def exit_code(*arguments):
-    with pytest.raises(SystemExit) as exit_:
-        main.run(list(arguments))
-    return int(exit_.value.code or 0)
 
 
 @pytest.mark.slow(keep=3)

@@ -7,36 +7,26 @@ import pytest
 
 from commands import main
 from kschedctl.objects.references import required_references
-from tests.consistency import manifests as m
-from tests.findings.test_known_failures import BASE, PROBE, SPEC, runtime_class, web
+from tests.support import manifests as m
+from tests.support.references import (
+    BASE,
+    LISTED_KINDS,
+    NEEDS,
+    PROBE,
+    SPEC,
+    annotated,
+    container,
+    mounted,
+    named,
+    runtime_class,
+    web,
+)
 
 CODES = ("service-account-missing", "config-missing")
 HOOK, WAVE = "helm.sh/hook", "argocd.argoproj.io/sync-wave"
 
 
-def named(kind, name="orders", namespace=m.NAMESPACE, **annotations):
-    return annotated(m.manifest("v1", kind, name, namespace), annotations)
-
-
-def annotated(item, annotations):
-    return item | {"metadata": item["metadata"] | {"annotations": annotations}}
-
-
-def container(**fields):
-    return SPEC | {"containers": [SPEC["containers"][0] | fields]}
-
-
-def mounted(**source):
-    return container(volumeMounts=[{"name": "v", "mountPath": "/v"}]) | {"volumes": [{"name": "v", **source}]}
-
-
 LISTS = [named("ServiceAccount", "default"), named("ConfigMap", "kube-root-ca.crt")]
-NEEDS = {
-    "ServiceAccount": SPEC | {"serviceAccountName": "orders"},
-    "ConfigMap": mounted(configMap={"name": "orders"}),
-    "Secret": container(envFrom=[{"secretRef": {"name": "orders"}}]),
-}
-LISTED_KINDS = ("ServiceAccount", "ConfigMap")
 PASSES, BLOCKED, UNKNOWN, NOTED = (0, set()), (1, {"blocker"}), (2, {"unknown"}), (0, {"note"})
 
 
@@ -49,21 +39,23 @@ def outcome(code, out):
 
 
 @pytest.fixture
-def ask(run):
-    def run_on(cluster, manifests, *flags, command="gate", **fields):
-        return outcome(*run(command, [*BASE, *cluster], manifests, "--strict-caveats", "-o", "json", *flags, **fields))
+def ask(run_on):
+    def run(cluster, manifests, *flags, command="gate", **fields):
+        return outcome(
+            *run_on(command, [*BASE, *cluster], manifests, "--strict-caveats", "-o", "json", *flags, **fields)
+        )
 
-    return run_on
+    return run
 
 
 @pytest.fixture
 def cli(capsys):
-    def run_on(*arguments):
+    def run(*arguments):
         with pytest.raises(SystemExit) as exit_:
             main.run(list(arguments))
         return int(exit_.value.code or 0), capsys.readouterr().out
 
-    return run_on
+    return run
 
 
 @pytest.mark.parametrize(
@@ -119,11 +111,11 @@ def test_part_of_a_list_is_no_proof_of_absence(ask, kind):
     assert ask([named(kind, "other")], [api(kind)]) == UNKNOWN
 
 
-def test_default_output_shows_the_note(run):
-    assert "shop/Secret/orders" in run("gate", BASE, [api("Secret")])[1]
+def test_default_output_shows_the_note(run_on):
+    assert "shop/Secret/orders" in run_on("gate", BASE, [api("Secret")])[1]
 
 
-def test_custom_resource_may_create_it(ask, run):
+def test_custom_resource_may_create_it(ask, run_on):
     def creator(**spec):
         return m.manifest("cert-manager.io/v1", "Certificate", "tls", m.NAMESPACE, spec=spec)
 
@@ -241,13 +233,13 @@ def test_old_snapshot_raises_no_doubt_and_starts_no_rollout(ask, cli, kind):
     ("field", "known"),
     [("serviceAccountName", named("ServiceAccount")), ("runtimeClassName", runtime_class("orders"))],
 )
-def test_misspelled_name_is_a_no_with_a_verified_fix(run, command, field, known):
+def test_misspelled_name_is_a_no_with_a_verified_fix(run_on, command, field, known):
     release = [m.deployment("web", 1, SPEC | {field: "ordrs"})]
-    code, out = run(command, [*BASE, *LISTS, *web(), known], release, "--strict-caveats", "-o", "json")
+    code, out = run_on(command, [*BASE, *LISTS, *web(), known], release, "--strict-caveats", "-o", "json")
     report, path = json.loads(out), f"/spec/template/spec/{field}"
     assert (code, report["blocked"][0]["cause"]["settings"][0]["path"]) == (1, path)
     assert [(each["path"], each["value"]) for each in report["fixes"][0]["changes"][0]["patch"]] == [(path, "orders")]
-    assert "ordrs to orders" in run(command, [*BASE, *LISTS, *web(), known], release)[1]
+    assert "ordrs to orders" in run_on(command, [*BASE, *LISTS, *web(), known], release)[1]
 
 
 def test_undoing_another_change_does_not_bring_back_a_pruned_object(ask, cli):

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.consistency import manifests as m
-from tests.findings.asking import BASE, SPEC, YES, outcome
-from tests.findings.test_reference_cluster import exit_code
+from tests.support import manifests as m
+from tests.support.cli import exit_code
+from tests.support.findings import BASE, SPEC, YES, outcome
 
 MUTATED, WEB = (2, {"mutation-unknown"}), m.deployment("web", 2, SPEC)
 
@@ -20,8 +20,8 @@ MUTATED, WEB = (2, {"mutation-unknown"}), m.deployment("web", 2, SPEC)
         ("kyverno.io/v1", "ClusterPolicy", {"rules": [{"validate": {"message": "no"}}]}, YES),
     ],
 )
-def test_mutator_in_the_release(run, api_version, kind, spec, expected):
-    assert outcome(run, "gate", BASE, [WEB, m.manifest(api_version, kind, "rule", spec=spec)]) == expected
+def test_mutator_in_the_release(run_on, api_version, kind, spec, expected):
+    assert outcome(run_on, "gate", BASE, [WEB, m.manifest(api_version, kind, "rule", spec=spec)]) == expected
 
 
 @pytest.mark.parametrize(("location", "expected"), [("spec.nodeSelector", 0), ("spec.tolerations", 2)])

@@ -4,15 +4,15 @@ import json
 
 import pytest
 
-from tests.consistency import manifests as m
-from tests.findings.test_known_failures import BASE, SPEC
+from tests.support import manifests as m
+from tests.support.references import BASE, SPEC
 
 
 @pytest.mark.parametrize(("command", "code"), [("simulate", "api-removed"), ("gate", "served")])
-def test_removed_version_is_one_blocker(run, command, code):
+def test_removed_version_is_one_blocker(run_on, command, code):
     def ask(version):
         manifests = [m.deployment("web", 1, SPEC), m.manifest(f"networking.k8s.io/{version}", "Ingress", "web")]
-        exit_code, out = run(command, BASE, manifests, "--strict-caveats", "--no-fixes", "-o", "json")
+        exit_code, out = run_on(command, BASE, manifests, "--strict-caveats", "--no-fixes", "-o", "json")
         return exit_code, [each["code"] for each in json.loads(out)["findings"] if each["weight"] != "note"]
 
     assert [ask("v1beta1"), ask("v1")] == [(1, [code]), (0, [])]

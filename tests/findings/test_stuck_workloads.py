@@ -7,9 +7,9 @@ import pytest
 
 from commands import main
 from kschedctl import Cluster, explain_stuck
-from tests.call_limit import max_calls
-from tests.consistency import manifests as m
-from tests.findings import recorded_states as s
+from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support.call_limit import max_calls
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 

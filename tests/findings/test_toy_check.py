@@ -8,7 +8,7 @@ from kschedctl.findings import registry
 from kschedctl.findings.finding import Weight
 from kschedctl.findings.subjects import CreatedPods
 from kschedctl.simulation.stages import Stage
-from tests.consistency import manifests as m
+from tests.support import manifests as m
 
 NODES = [m.node("a1"), m.pod("old", m.pod_spec(100, nodeName="a1"))]
 
@@ -28,8 +28,8 @@ def weight(request, monkeypatch):
 
 
 @pytest.mark.slow(keep=4)
-def test_weight_decides_the_verdict_and_the_exit_code_of_every_command(run, command, weight):
-    code, out = run(command, NODES, [m.pod("toy", m.pod_spec(1000))], "--strict-caveats", "-o", "json")
+def test_weight_decides_the_verdict_and_the_exit_code_of_every_command(run_on, command, weight):
+    code, out = run_on(command, NODES, [m.pod("toy", m.pod_spec(1000))], "--strict-caveats", "-o", "json")
     report = json.loads(out)
     expected = {Weight.BLOCKER: (1, "no"), Weight.UNKNOWN: (2, "unknown"), Weight.NOTE: (0, "yes")}
     assert (code, report["verdict"]) == expected[weight]
@@ -37,5 +37,5 @@ def test_weight_decides_the_verdict_and_the_exit_code_of_every_command(run, comm
 
 
 @pytest.mark.slow(keep=6)
-def test_check_leaves_other_pods_alone(run, command, weight):
-    assert run(command, NODES, [m.pod("web", m.pod_spec(1000))], "--strict-caveats")[0] == 0
+def test_check_leaves_other_pods_alone(run_on, command, weight):
+    assert run_on(command, NODES, [m.pod("web", m.pod_spec(1000))], "--strict-caveats")[0] == 0

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from tests.consistency import manifests as m
-from tests.simulation.owned import owned, running
+from tests.support import manifests as m
+from tests.support.running_workloads import owned, running
 
 NODES = [m.node("a1", "a"), m.node("b1", "b")]
 READY = [{"type": "Ready", "status": "True"}]
@@ -60,8 +60,8 @@ def stuck_surge(kind, make_spec):
     return [*with_pods(owner, make_spec(1)), pod_of(owner, "web-new", make_spec(2) | {"affinity": affinity}, "", 2)]
 
 
-def result_of(run, *arguments, **options):
-    code, out = run(*arguments, "-o", "json", **options)
+def result_of(run_on, *arguments, **options):
+    code, out = run_on(*arguments, "-o", "json", **options)
     return code, {finding["code"] for finding in json.loads(out)["findings"] if finding["weight"] != "note"}
 
 
@@ -71,7 +71,7 @@ def result_of(run, *arguments, **options):
     "make_spec", [lambda v: with_port(100, v), lambda v: spec(3000, v)], ids=["host port", "capacity"]
 )
 @pytest.mark.parametrize("fix", ["none", "no surge", "other strategy", "template", "rollback", "both"])
-def test_fix_in_the_middle_of_a_stuck_surge(run, kind, make_spec, fix):
+def test_fix_in_the_middle_of_a_stuck_surge(run_on, kind, make_spec, fix):
     manifest = {
         "none": workload(kind, make_spec(2), SURGE),
         "no surge": workload(kind, make_spec(2), NO_SURGE),
@@ -81,19 +81,19 @@ def test_fix_in_the_middle_of_a_stuck_surge(run, kind, make_spec, fix):
         "both": workload(kind, make_spec(3), NO_SURGE),
     }[fix]
     for command in ("simulate", "gate") if fix == "no surge" else ("simulate",):
-        code, out = run(command, stuck_surge(kind, make_spec), [manifest])
+        code, out = run_on(command, stuck_surge(kind, make_spec), [manifest])
         assert code == (fix == "none"), out
 
 
 @pytest.mark.parametrize(("policy", "code"), [("OrderedReady", 1), ("Parallel", 0)])
 @pytest.mark.parametrize("version", [1, 3], ids=["rollback", "template"])
-def test_only_a_parallel_stateful_set_replaces_its_pending_pod(run, policy, code, version):
+def test_only_a_parallel_stateful_set_replaces_its_pending_pod(run_on, policy, code, version):
     def database(pod_spec):
         return workload("StatefulSet", pod_spec, podManagementPolicy=policy, serviceName="web")
 
     live = database(spec(9000, 2)) | {"status": {"currentRevision": "r1", "updateRevision": "r2"}}
     cluster = [*with_pods(live, spec(100))[:-1], pod_of(live, "web-1", spec(9000, 2), "", 2)]
-    assert run("simulate", cluster, [database(spec(100, version))])[0] == code
+    assert run_on("simulate", cluster, [database(spec(100, version))])[0] == code
 
 
 @pytest.mark.slow(keep=4)
@@ -108,14 +108,14 @@ def test_only_a_parallel_stateful_set_replaces_its_pending_pod(run, policy, code
     ],
 )
 @pytest.mark.parametrize(("cpu", "quota"), [(200, "20"), (9000, "20"), (1500, "1")])
-def test_template_that_does_not_roll_is_tried(run, kind, fields, cpu, quota):
+def test_template_that_does_not_roll_is_tried(run_on, kind, fields, cpu, quota):
     cluster = [*with_pods(workload(kind, spec(100), **fields), spec(100)), m.quota({"requests.cpu": quota})]
     expected = set() if cpu == 200 else {"later-pods-pending"}
-    assert result_of(run, "gate", cluster, [workload(kind, spec(cpu, 2), **fields)]) == (0, expected)
+    assert result_of(run_on, "gate", cluster, [workload(kind, spec(cpu, 2), **fields)]) == (0, expected)
 
 
 @pytest.mark.parametrize(("suspend", "expected"), [(False, 1), (True, 2)])
-def test_new_template_of_a_cron_job_is_tried(run, suspend, expected):
+def test_new_template_of_a_cron_job_is_tried(run_on, suspend, expected):
     def cron_job(cpu):
         job = {"spec": {"template": {"spec": spec(cpu, restartPolicy="Never")}}}
         fields = {"schedule": "0 * * * *", "suspend": suspend, "jobTemplate": job}
@@ -123,7 +123,7 @@ def test_new_template_of_a_cron_job_is_tried(run, suspend, expected):
 
     for cpu, code in ((200, 0), (9000, expected)):
         assert (
-            result := run(
+            result := run_on(
                 "gate",
                 [
                     *NODES,
@@ -138,19 +138,21 @@ def test_new_template_of_a_cron_job_is_tried(run, suspend, expected):
 
 
 @pytest.mark.parametrize("tolerates", [True, False])
-def test_pod_that_tolerates_a_failed_node_is_not_replaced(run, tolerates):
+def test_pod_that_tolerates_a_failed_node_is_not_replaced(run_on, tolerates):
     pod_spec = spec(100, tolerations=[{"operator": "Exists"}] if tolerates else [])
     pod_spec["tolerations"] += [] if tolerates else [{"key": "dedicated", "operator": "Exists"}]
     cluster = with_pods(live := workload("Deployment", pod_spec), pod_spec)
     unreachable, survives = ("--fail-mode", "unreachable"), {"survives": {"zones": 1}}
     for change in (("--fail-domain", f"{m.ZONE}=b"), ("--remove-node", "b1")):
-        assert run("simulate", cluster, [live], *change, *unreachable, "--strict-caveats")[0] == tolerates
+        assert run_on("simulate", cluster, [live], *change, *unreachable, "--strict-caveats")[0] == tolerates
     assumed = (0, {"fail-mode-assumed"} if tolerates else set())
-    assert result_of(run, "simulate", cluster, [live], "--fail-domain", f"{m.ZONE}=b") == assumed
-    assert result_of(run, "gate", cluster, [live], expectations=survives) == assumed
-    assert run("gate", cluster, [live], *unreachable, expectations=survives)[0] == tolerates
-    assert run("gate", cluster, [live], "--fail-mode", "gone", "--strict-caveats", expectations=survives)[0] == 0
-    assert run("simulate", cluster, [workload("Deployment", spec(100))], "--remove-node", "b1", *unreachable)[0] == 0
+    assert result_of(run_on, "simulate", cluster, [live], "--fail-domain", f"{m.ZONE}=b") == assumed
+    assert result_of(run_on, "gate", cluster, [live], expectations=survives) == assumed
+    assert run_on("gate", cluster, [live], *unreachable, expectations=survives)[0] == tolerates
+    assert run_on("gate", cluster, [live], "--fail-mode", "gone", "--strict-caveats", expectations=survives)[0] == 0
+    assert (
+        run_on("simulate", cluster, [workload("Deployment", spec(100))], "--remove-node", "b1", *unreachable)[0] == 0
+    )
 
 
 def test_one_quota_figure_covers_all_workloads():

@@ -11,9 +11,9 @@ from kschedctl.kueue.quota_tree import build_queues
 from kschedctl.objects.kueue import Cohort, CohortSpec
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.products.add_on_versions import KUEUE
-from tests.consistency import cli
-from tests.consistency import manifests as m
-from tests.findings.asking import BASE, SPEC, YES, live_deployment, outcome
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support.findings import BASE, SPEC, YES, live_deployment, outcome
 
 REJECTED = 1, {"apply-rejected"}
 CLAIMS = {"resourceClaims": [{"name": "gpu", "resourceClaimName": "gpu"}]}
@@ -47,9 +47,9 @@ def stored_pod():
         pytest.param({"env": {"MODE": "a"}}, REJECTED, id="map"),
     ],
 )
-def test_bare_pod_may_change_only_its_image(run, fields, expected):
+def test_bare_pod_may_change_only_its_image(run_on, fields, expected):
     release = m.pod("tool", container(**{"args": ["serve"], **fields}))
-    assert outcome(run, "simulate", [*BASE, stored_pod()], [release]) == expected
+    assert outcome(run_on, "simulate", [*BASE, stored_pod()], [release]) == expected
 
 
 def test_redaction_drops_the_digests_and_keeps_the_version(in_tmp_path):
@@ -65,9 +65,9 @@ REDACT = "--redact", "names"
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("value", "expected"), [(80, REJECTED), ("80", YES)])
-def test_types_are_checked_in_kinds_that_are_not_simulated(run, value, expected):
+def test_types_are_checked_in_kinds_that_are_not_simulated(run_on, value, expected):
     settings = m.manifest("v1", "ConfigMap", "a", m.NAMESPACE, data={"port": value}, newerField=[1])
-    assert outcome(run, "simulate", BASE, [settings, m.deployment("api", 1, SPEC)]) == expected
+    assert outcome(run_on, "simulate", BASE, [settings, m.deployment("api", 1, SPEC)]) == expected
 
 
 def kueue(version):
@@ -100,10 +100,10 @@ def queued(obj, queue="a", **annotations):
         (queued(m.deployment("web", 2, SPEC)), False),
     ],
 )
-def test_kueue_refuses_updates(run, release, is_refused):
+def test_kueue_refuses_updates(run_on, release, is_refused):
     web, *rest = live_deployment()
     cluster = [*BASE, *kueue("0.17.8"), queued(m.stateful_set("db", 2, SPEC)), queued(web), *rest]
-    assert ("apply-rejected" in outcome(run, "simulate", cluster, [release], "--orders", "1")[1]) == is_refused
+    assert ("apply-rejected" in outcome(run_on, "simulate", cluster, [release], "--orders", "1")[1]) == is_refused
 
 
 @pytest.mark.slow(keep=2)
@@ -117,10 +117,10 @@ def test_kueue_refuses_updates(run, release, is_refused):
         ("0.19.0", {}, {"kueue.x-k8s.io/admission-gated-by": "example.com/a"}, True),
     ],
 )
-def test_changed_default_of_kueue_is_unknown_if_it_concerns_the_job(run, version, fields, annotations, is_unknown):
+def test_changed_default_of_kueue_is_unknown_if_it_concerns_the_job(run_on, version, fields, annotations, is_unknown):
     template = {"spec": SPEC | fields | {"restartPolicy": "Never"}}
     job = queued(m.manifest("batch/v1", "Job", "train", m.NAMESPACE, spec={"template": template}), **annotations)
-    codes = outcome(run, "simulate", [*BASE, *kueue(version)], [job], "--orders", "1")[1]
+    codes = outcome(run_on, "simulate", [*BASE, *kueue(version)], [job], "--orders", "1")[1]
     assert ("queue-feature-ignored" in codes) == is_unknown
 
 

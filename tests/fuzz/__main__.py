@@ -6,7 +6,6 @@ import argparse
 import gc
 import os
 import resource
-import sys
 import tempfile
 import time
 from collections import Counter
@@ -15,9 +14,7 @@ from functools import cache
 from pathlib import Path
 
 from commands import program
-
-from .campaign import Tally, campaign, generators
-from .seeds import ROOT
+from tests.fuzz.campaign import Tally, campaign, generators
 
 _A_TIME = 200
 _TOLD = 10_000
@@ -78,6 +75,5 @@ def _tell(tally: Tally, kinds: Counter[str]) -> None:
 
 if __name__ == "__main__":
     program.root_command = cache(program.root_command)  # build the CLI once, not for every input
-    sys.path.append(str(ROOT / "tests"))  # for the API server of the client tests
     resource.setrlimit(resource.RLIMIT_AS, (_MOST_MEMORY, _MOST_MEMORY))
     raise SystemExit(main())

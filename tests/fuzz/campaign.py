@@ -18,13 +18,12 @@ import yaml
 
 from kschedctl.errors import KschedError
 from kschedctl.sources.load import load
-
-from .invocations import ASKS, arguments_of, whole, write_files
-from .mutation import damaged_bytes, damaged_tree
-from .program import SECONDS, OutOfTimeError, limited, run, violations
-from .seeds import ROOT, Seed, seeds
-from .served import served, unreadable
-from .values import Maker, any_kind, encoded
+from tests.fuzz.invocations import ASKS, arguments_of, whole, write_files
+from tests.fuzz.mutation import damaged_bytes, damaged_tree
+from tests.fuzz.program import SECONDS, OutOfTimeError, limited, run, violations
+from tests.fuzz.seeds import ROOT, Seed, seeds
+from tests.fuzz.served import served, unreadable
+from tests.fuzz.values import Maker, any_kind, encoded
 
 _SNAPSHOT = (ROOT / "fixtures/snapshots/shop.json").read_bytes()
 

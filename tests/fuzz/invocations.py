@@ -11,10 +11,10 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from .mutation import damaged_bytes, damaged_tree
-from .program import run
-from .seeds import ROOT, Seed, documents
-from .values import encoded
+from tests.fuzz.mutation import damaged_bytes, damaged_tree
+from tests.fuzz.program import run
+from tests.fuzz.seeds import ROOT, Seed, documents
+from tests.fuzz.values import encoded
 
 _TERMINAL = ("table", "wide")
 _ALL = (*_TERMINAL, "json", "yaml", "markdown", "html", "name")

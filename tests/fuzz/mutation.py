@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from random import Random
 from typing import Any
 
-from .values import hostile
+from tests.fuzz.values import hostile
 
 _PIECES = (
     *(

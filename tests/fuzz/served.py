@@ -7,19 +7,16 @@ import json
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from kschedctl.errors import KschedError
 from kschedctl.objects.kinds import KINDS, Kind
 from kschedctl.sources.load import load
-
-from .mutation import damaged_bytes, damaged_tree
-from .program import Done, run
-from .seeds import seeds
-from .values import Maker, encoded, hostile
-
-if TYPE_CHECKING:
-    from live.server import ApiServer, Reply
+from tests.fuzz.mutation import damaged_bytes, damaged_tree
+from tests.fuzz.program import Done, run
+from tests.fuzz.seeds import seeds
+from tests.fuzz.values import Maker, encoded, hostile
+from tests.support.live.server import CERTIFICATE, TOKENS, ApiServer, Reply, running
 
 TIMEOUT = "1"
 """Timeout in seconds. The client retries a failing server until it expires."""
@@ -34,11 +31,7 @@ _DISCOVERY = ("/version", "/api", "/apis", "/apis/resource.k8s.io", "/apis/sched
 
 
 def served(number: int, folder: Path) -> tuple[Done, Sequence[str], str]:
-    """Run input `number` against the fake server. Return the result, the arguments and the output format.
-
-    The server comes from the client tests, whose directory must be on `sys.path`.
-    """
-    from live.server import CERTIFICATE, TOKENS, running
+    """Run input `number` against the fake server. Return the result, the arguments and the output format."""
 
     rng = Random(f"served {number}")
     with contextlib.suppress(FileNotFoundError):
@@ -117,7 +110,6 @@ def _items(rng: Random, kind: Kind) -> list[Any]:
 
 
 def _with(rng: Random, body: Any, code: int) -> Reply:
-    from live.server import Reply
 
     content = encoded([body])
     if rng.random() < 0.05:

@@ -3,14 +3,14 @@
 import random
 
 import pytest
-from call_limit import max_calls
 
-from .__main__ import main
-from .campaign import campaign, generators
-from .mutation import damaged_bytes, damaged_tree
-from .program import Done, violations
-from .seeds import seeds
-from .values import Maker, any_kind
+from tests.fuzz.__main__ import main
+from tests.fuzz.campaign import campaign, generators
+from tests.fuzz.mutation import damaged_bytes, damaged_tree
+from tests.fuzz.program import Done, violations
+from tests.fuzz.seeds import seeds
+from tests.fuzz.values import Maker, any_kind
+from tests.support.call_limit import max_calls
 
 INPUTS = {"typed": 100, "damaged": 100, "read": 700, "bytes": 700, "served": 25}
 

@@ -13,8 +13,7 @@ from msgspec import inspect
 
 from kschedctl.objects.kinds import KIND_BY_GVK, KINDS, Kind
 from kschedctl.objects.meta import TopLevel
-
-from .seeds import observed
+from tests.fuzz.seeds import observed
 
 _DEEPEST = 6
 

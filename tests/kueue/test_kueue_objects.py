@@ -11,8 +11,8 @@ import pytest
 from kschedctl import KschedError
 from kschedctl.conformance.golden_files import BUNDLED_KUEUE_CASES
 from kschedctl.sources.load import load
-from tests import queue_builders as q
-from tests.consistency import cli
+from tests.support import cli
+from tests.support import kueue as q
 
 QUOTA = ("resourceGroups", 0, "flavors", 0, "resources", 0)
 

@@ -7,9 +7,8 @@ from pathlib import Path
 import pytest
 
 from kschedctl.live import Connection, connect
-
-from .clock import RetryClock
-from .server import CERTIFICATE, TOKENS, ApiServer, running
+from tests.support.live.clock import RetryClock
+from tests.support.live.server import CERTIFICATE, TOKENS, ApiServer, running
 
 
 @pytest.fixture

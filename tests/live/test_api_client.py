@@ -10,9 +10,8 @@ from kubernetes.client import ApiClient, Configuration
 from kschedctl.errors import ClusterError
 from kschedctl.live import Connection, exec_plugin
 from kschedctl.live import kubeconfig as loader
-
-from .clock import NEVER
-from .server import CERTIFICATE, DATA, TOKENS, status
+from tests.support.live.clock import NEVER
+from tests.support.live.server import CERTIFICATE, DATA, TOKENS, status
 
 pytestmark = pytest.mark.filterwarnings("ignore:kschedctl.*is deprecated")
 VERSION = "client.authentication.k8s.io/v1"

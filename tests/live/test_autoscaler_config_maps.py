@@ -2,10 +2,8 @@
 
 import pytest
 
-from tests.autoscaling.cluster_autoscaler.clusters import deployment, group, status
-
-from .server import Reply
-from .test_snapshot import take
+from tests.support.cluster_autoscaler import deployment, group, status
+from tests.support.live.server import Reply, take
 
 STATUS = "/api/v1/namespaces/{}/configmaps/cluster-autoscaler-status"
 

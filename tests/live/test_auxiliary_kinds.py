@@ -6,11 +6,9 @@ from kschedctl import Cluster, SimulationQuestion, simulate
 from kschedctl.objects.kinds import KINDS
 from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.whatif.changes.changes import Autoscale
-from tests.scheduler.cache.mutation.clusters import hpa, nodes, running, scaled_object
-from tests.whatif.builders import CONFIGURATION, objects
-
-from .server import Reply
-from .test_snapshot import take
+from tests.support.live.server import Reply, take
+from tests.support.mutated_workloads import hpa, nodes, running, scaled_object
+from tests.support.whatif import CONFIGURATION, objects
 
 HPAS = "/apis/autoscaling/v2/horizontalpodautoscalers"
 

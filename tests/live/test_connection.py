@@ -12,9 +12,8 @@ import pytest
 import kschedctl.live
 from kschedctl.errors import ClusterError
 from kschedctl.live import connect, take_snapshot
-
-from .proxy import closed_port
-from .server import CERTIFICATE, TOKENS, status
+from tests.support.live.proxy import closed_port
+from tests.support.live.server import CERTIFICATE, TOKENS, status
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
 

@@ -5,11 +5,10 @@ import os
 from pathlib import Path
 
 import pytest
-from builders import node, pod
 
 from commands.main import run
-
-from .server import items, status
+from tests.support.builders import node, pod
+from tests.support.live.server import items, status
 
 
 @pytest.fixture

@@ -16,8 +16,8 @@ from kschedctl.errors import ClusterError
 from kschedctl.live import Connection
 from kschedctl.operations.apply_changes import with_changes_applied
 from kschedctl.whatif.changes.changes import Delete
-from tests.consistency import cli
-from tests.consistency import manifests as m
+from tests.support import cli
+from tests.support import manifests as m
 
 SIDECAR = {"name": "proxy", "image": "example.com/proxy:1", "resources": {"requests": {"cpu": "1500m"}}}
 RESOURCES = [

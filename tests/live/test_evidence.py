@@ -4,11 +4,8 @@ import pytest
 
 from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.extensions import CustomResourceDefinition
-from tests.sources.test_dumps import DB
-from tests.sources.test_evidence import event, of_type
-
-from .server import Reply, items, status
-from .test_snapshot import PODS, take
+from tests.support.dumps import DB, event, of_type
+from tests.support.live.server import PODS, Reply, items, status, take
 
 EVENTS = "/api/v1/events"
 

@@ -10,9 +10,8 @@ import pytest
 
 from kschedctl.errors import ClusterError
 from kschedctl.live import connect, take_snapshot
-
-from .clock import NEVER
-from .server import CERTIFICATE, TOKENS
+from tests.support.live.clock import NEVER
+from tests.support.live.server import CERTIFICATE, TOKENS
 
 API = "client.authentication.k8s.io/v1"
 NOW = datetime(2026, 3, 1, tzinfo=UTC)

@@ -8,9 +8,7 @@ from kschedctl.errors import ClusterError
 from kschedctl.live import TakeOptions, take_snapshot
 from kschedctl.objects.kinds import KINDS
 from kschedctl.sources.snapshot import Snapshot
-
-from .server import Reply, items, status
-from .test_snapshot import NOW, OLD_TOKEN, PDBS, PODS
+from tests.support.live.server import NOW, OLD_TOKEN, PDBS, PODS, Reply, items, status
 
 FAULTS = {
     "410": status(410, "Expired", "the provided continue parameter is too old"),

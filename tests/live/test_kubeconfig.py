@@ -12,10 +12,9 @@ import yaml
 from kschedctl.errors import ClusterError
 from kschedctl.live import connect
 from kschedctl.live.addresses import proxy_for
-
-from .clock import NEVER
-from .proxy import proxy_to
-from .server import CERTIFICATE, DATA
+from tests.support.live.clock import NEVER
+from tests.support.live.proxy import proxy_to
+from tests.support.live.server import CERTIFICATE, DATA
 
 KEY = DATA / "server-key.pem"
 API = "client.authentication.k8s.io/v1"

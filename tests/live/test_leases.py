@@ -10,9 +10,7 @@ from kschedctl.sources.load import load
 from kschedctl.sources.redaction import redact_names
 from kschedctl.sources.snapshot_conversion import to_snapshot
 from kschedctl.sources.snapshot_writer import save_snapshot
-
-from .server import Reply
-from .test_snapshot import take
+from tests.support.live.server import Reply, take
 
 PATH = "/apis/coordination.k8s.io/v1/namespaces/{}/leases/{}"
 OLD, NEW = "2026-03-01T08:00:00.000000Z", "2026-03-01T09:00:00.123456Z"

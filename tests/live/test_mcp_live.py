@@ -3,10 +3,10 @@
 import json
 
 import pytest
-from builders import node, pod
-from mcp_client import connected
 
-from .server import TOKENS, items, status
+from tests.support.builders import node, pod
+from tests.support.live.server import TOKENS, items, status
+from tests.support.mcp_client import connected
 
 
 @pytest.mark.slow

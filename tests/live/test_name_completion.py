@@ -4,12 +4,11 @@ import shlex
 from pathlib import Path
 
 import pytest
-from builders import node, pod
-from check_builders import app, write
 
 from commands.main import run
-
-from .server import Reply, status
+from tests.support.builders import node, pod
+from tests.support.check_clusters import app, write
+from tests.support.live.server import Reply, status
 
 
 @pytest.fixture

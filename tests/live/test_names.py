@@ -3,9 +3,7 @@
 import pytest
 
 from kschedctl.objects.references import ObjectNames
-
-from .server import Reply, items
-from .test_snapshot import take
+from tests.support.live.server import Reply, items, take
 
 PATH = "/api/v1/namespaces/default/{}"
 

@@ -6,7 +6,7 @@ import pytest
 
 from kschedctl.errors import ClusterError
 from kschedctl.live import connect
-from tests.live.server import CERTIFICATE, status
+from tests.support.live.server import CERTIFICATE, status
 
 DISCOVERY = "/.well-known/openid-configuration"
 EXPIRED = ".".join(base64.urlsafe_b64encode(part).decode().rstrip("=") for part in (b"{}", b'{"exp":1}', b"s"))

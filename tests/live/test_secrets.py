@@ -10,9 +10,8 @@ import pytest
 from commands.main import run
 from kschedctl.errors import ClusterError
 from kschedctl.live import TakeOptions, connect, take_snapshot
-
-from .proxy import closed_port, proxy_to
-from .server import CERTIFICATE, TOKENS, Reply, status
+from tests.support.live.proxy import closed_port, proxy_to
+from tests.support.live.server import CERTIFICATE, TOKENS, Reply, status
 
 SECRET = "MARKED-s3cr3t-0123456789"
 BASIC = base64.b64encode(f"jane:{SECRET}".encode()).decode()

@@ -6,7 +6,6 @@ import re
 import threading
 from _thread import interrupt_main
 from collections import Counter
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -14,23 +13,13 @@ import msgspec
 import pytest
 
 from kschedctl.errors import ClusterError
-from kschedctl.live import Connection, TakeOptions, connect, read_cluster, take_snapshot
+from kschedctl.live import connect, read_cluster, take_snapshot
 from kschedctl.objects.kinds import KINDS
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.snapshot import Snapshot
-
-from .server import DATA, ApiServer, Reply, items, status
-
-NOW = datetime(2026, 3, 1, 10, 0, tzinfo=UTC)
-PODS, NODES, PDBS = "/api/v1/pods", "/api/v1/nodes", "/apis/policy/v1/poddisruptionbudgets"
-OLD_TOKEN = "eyJ2IjoibWV0YS5rOHMuaW8vdjEiLCJydiI6NzQ5LCJzdGFydCI6ImRlZmF1bHQvZTIyMFx1MDAwMCJ9"
-"""A token that the recorded server answers with 410."""
-
-
-def take(connection: Connection, **options: Any) -> Snapshot:
-    return take_snapshot(connection, NOW, TakeOptions(**{"timeout": 20.0, **options}))
+from tests.support.live.server import DATA, NODES, NOW, OLD_TOKEN, PDBS, PODS, ApiServer, Reply, items, status, take
 
 
 def recorded() -> Counter[str]:

@@ -11,8 +11,7 @@ from kschedctl.live import Connection, read_cluster, take_snapshot
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain import explain_pending
 from kschedctl.sources.reduction import reduce_object
-
-from .server import DATA
+from tests.support.live.server import DATA
 
 NOW = datetime(2026, 11, 28, 16, 0, tzinfo=UTC)
 DEFAULT, GROUPS = "responses-1.37", "responses-1.37-workload"

@@ -8,8 +8,7 @@ import yaml
 
 from kschedctl.live import read_cluster, take_snapshot
 from kschedctl.operations.cluster import Cluster
-
-from .server import Reply, items
+from tests.support.live.server import Reply, items
 
 NOW = datetime(2026, 12, 20, tzinfo=UTC)
 FIXTURE = Path(__file__).parents[2] / "fixtures/upgrade-1.38/cluster.yaml"

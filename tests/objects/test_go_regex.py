@@ -5,9 +5,9 @@ import re
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from profiles import examples
 
 from kschedctl.objects.go_regex import RegexError, find, find_all, pattern_error
+from tests.support.hypothesis_profiles import examples
 
 ATOMS = [
     "a",

@@ -9,7 +9,7 @@ from msgspec import inspect
 
 from kschedctl.objects import kueue
 from kschedctl.objects.kinds import KINDS, Kind
-from tests.sources.test_redacted_fields import struct_types
+from tests.support.sources import struct_types
 
 UNREAD = {type_: set(type_.unread_fields.split()) for type_ in struct_types() if type_.unread_fields}
 LIST = re.compile(r"list\[(\w+)\]", re.IGNORECASE)

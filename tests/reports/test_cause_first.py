@@ -5,10 +5,10 @@ import re
 from pathlib import Path
 
 import pytest
-from builders import node, pod
 
-from tests.consistency import cli
-from tests.simulation.files import catalogue, scenario
+from tests.support import cli
+from tests.support.builders import node, pod
+from tests.support.own_formats import catalogue, scenario
 
 GOLDEN = Path(__file__).parents[1] / "commands" / "golden"
 SUFFIX = ".eu-west-1.compute.internal"

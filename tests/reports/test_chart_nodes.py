@@ -4,7 +4,6 @@ import json
 
 import msgspec
 import pytest
-from builders import node, pod
 
 from commands import main
 from kschedctl.reports.capacity import document as capacity
@@ -14,6 +13,7 @@ from kschedctl.reports.drain import document as drain
 from kschedctl.reports.explain import document as explain
 from kschedctl.reports.simulate import document as simulate
 from kschedctl.writers.report_kinds import REPORT_KINDS
+from tests.support.builders import node, pod
 
 LAYOUTS = {"capacity": capacity, "drain": drain, "explain": explain, "simulate": simulate}
 OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web"}

@@ -5,7 +5,6 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from builders import node, pod
 
 from commands import main
 from kschedctl.reports.charts import BarChart, CurveChart, NodeGrid, StackedBars, TreeChart
@@ -23,6 +22,7 @@ from kschedctl.reports.simulate.model import QueueReport, QueueSample, Simulatio
 from kschedctl.reports.simulate.timeline_charts import queue_length_charts, timeline_charts
 from kschedctl.reports.tone import Tone
 from kschedctl.scheduler.plugins.registry import IN_TREE
+from tests.support.builders import node, pod
 
 OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet"}
 QUICK, SHOP = "fixtures/quickstart", "fixtures/release-shop/cluster.yaml"

@@ -5,15 +5,15 @@ import re
 from pathlib import Path
 
 import pytest
-from builders import ZONE, node, pod
 
 from kschedctl.reports.document import FactList, Headline, ReportDocument, TextLines, with_cause_first
 from kschedctl.reports.table import Column, Row, Table
 from kschedctl.reports.tone import Tone
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.terminal.document import table_pieces, wide_pieces
-from tests.consistency import cli
-from tests.simulation.files import catalogue, scenario
+from tests.support import cli
+from tests.support.builders import ZONE, node, pod
+from tests.support.own_formats import catalogue, scenario
 
 NODES = [f"ip-10-0-{number}-17.eu-west-1.compute.internal" for number in range(32)]
 

@@ -1,12 +1,12 @@
 """Wording of the events that would requeue a pod."""
 
 import pytest
-from builders import session
 
 from kschedctl.reports.requeue_events import requeue_cause_text, requeue_event_texts, retry_clause
 from kschedctl.scheduler.framework.cluster_event import Action, Resource
 from kschedctl.scheduler.framework.versions import SUPPORTED
 from kschedctl.scheduler.queue.event_factory import RESOURCE_BY_TYPE, ClusterEventFactory
+from tests.support.builders import session
 
 
 @pytest.mark.parametrize(

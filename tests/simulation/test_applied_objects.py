@@ -2,31 +2,17 @@
 
 import pytest
 
-from tests.simulation.files import VERSION, scenario
-from tests.simulation.test_shared_rules import NODES, WEB, manifest, pdb
-from tests.whatif.builders import controlled, node, pod, replica, workload
+from tests.support.own_formats import VERSION, scenario
+from tests.support.two_zones import CLASS, NODES, QUOTA, USER, WEB, manifest, pdb, pv, pvc
+from tests.support.whatif import controlled, node, pod, replica, workload
 
 SMALL = [node("a", cpu="4")]
-SIZE = {"storage": "1Gi"}
-USER = pod("p", cpu="1", volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "c"}}])
-QUOTA = manifest("ResourceQuota", spec={"hard": {"pods": "2"}})
-CLASS = manifest("StorageClass", "storage.k8s.io/v1", "fast", provisioner="ebs.csi.aws.com")
 DEFAULT_CLASS = CLASS | {
     "metadata": {"name": "fast", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
 }
 ELSEWHERE = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "disk", "operator": "Exists"}]}]}
 AGENT = workload("DaemonSet", "agent", cpu="3")
 AVAILABLE = {"status": {"phase": "Available"}}
-
-
-def pvc(storage_class):
-    spec = {"accessModes": ["ReadWriteOnce"], "storageClassName": storage_class}
-    return manifest("PersistentVolumeClaim", name="c", spec=spec | {"resources": {"requests": SIZE}})
-
-
-def pv(storage_class, **spec):
-    spec |= {"accessModes": ["ReadWriteOnce"], "storageClassName": storage_class, "capacity": SIZE}
-    return manifest("PersistentVolume", name="v", spec=spec)
 
 
 @pytest.mark.slow(keep=20)

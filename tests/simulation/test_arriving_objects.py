@@ -2,10 +2,9 @@
 
 import pytest
 
-from tests.simulation.files import VERSION
-from tests.simulation.test_applied_objects import CLASS, QUOTA, USER, pv, pvc
-from tests.simulation.test_shared_rules import manifest
-from tests.whatif.builders import node, pod, replica, workload
+from tests.support.own_formats import VERSION
+from tests.support.two_zones import CLASS, QUOTA, USER, manifest, pv, pvc
+from tests.support.whatif import node, pod, replica, workload
 
 CLUSTER = [node("a"), replica("w", "a")]
 LARGE_DEFAULT = manifest("LimitRange", spec={"limits": [{"type": "Container", "defaultRequest": {"cpu": "9"}}]})

@@ -1,6 +1,6 @@
 """A pod without a controller does not inherit the cached admission result of a different pod."""
 
-from builders import node, pod
+from tests.support.builders import node, pod
 
 
 def test_sidecar_caveat_names_only_the_bare_pod_labeled_for_injection(ask):

@@ -4,9 +4,9 @@ import msgspec
 import pytest
 
 from kschedctl import Cluster, SimulationQuestion, simulate
-from tests.simulation.files import scenario
-from tests.simulation.test_helm_hooks import hook
-from tests.whatif.builders import node, pod, replica, workload
+from tests.support.own_formats import scenario
+from tests.support.releases import helm_hook
+from tests.support.whatif import node, pod, replica, workload
 
 
 def obj(kind, name, api_version="v1", **spec):
@@ -34,7 +34,7 @@ LIMITS = [
     ("manifests", "expected"),
     [
         ([web()], None),
-        ([web(), hook("pre-install", "9")], ("apply", "helm-hook", "Job", "migrate")),
+        ([web(), helm_hook("pre-install", "9")], ("apply", "helm-hook", "Job", "migrate")),
         ([web(nodeSelector={"a b": "c"})], ("apply", "invalid", "Deployment", "web")),
         ([web(), QUOTA], ("create", "quota-exceeded", "ResourceQuota", "compute")),
         ([web(), *LIMITS], ("create", "invalid", "LimitRange", "b-strict")),

@@ -7,7 +7,7 @@ import pytest
 from kschedctl.scheduler.cycle.evaluation_cache import EvaluationCache
 from kschedctl.scheduler.cycle.schedule_one import Scheduler
 from kschedctl.scheduler.queue.queueing_hints import PluginQueueingHints
-from tests.builders import node, pod
+from tests.support.builders import node, pod
 
 ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 GATE = {

@@ -6,10 +6,9 @@ import pytest
 
 from kschedctl.workloads.deletion_order import replica_deletion_order
 from kschedctl.workloads.deployment import ReplicaSetSize, scale
-from tests.builders import made
-from tests.consistency import manifests as m
-
-from .owned import owned, running
+from tests.support import manifests as m
+from tests.support.builders import made
+from tests.support.running_workloads import owned, running
 
 NOT_READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]}
 STRICT_SURGE = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}

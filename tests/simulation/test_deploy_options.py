@@ -2,45 +2,46 @@
 
 import pytest
 
-from tests.builders import pod
-from tests.simulation.files import caveats
-from tests.simulation.test_deploy_tools import (
+from tests.support.builders import pod
+from tests.support.own_formats import caveats
+from tests.support.releases import (
     ARGO,
     CLAIM,
+    CLUSTER,
     COMPLETE,
     FLUX,
     KUSTOMIZATION,
     OLD,
+    RUNNING,
+    SIMULATE,
+    STRICT,
     VOLUMES,
+    WITH_DISK,
     annotated,
     blockers,
     deployment,
+    helm_hook,
     job,
     labeled,
-    storage_class,
+    member,
     wave,
+    web,
+    with_live,
+    with_spec,
 )
-from tests.simulation.test_helm_hooks import CLUSTER, RUNNING, SIMULATE, hook, web
 
-STRICT = f"{SIMULATE} --strict-caveats"
 GATE = "gate -c cluster.json -f chart.json --base base.json --strict-caveats"
 OPTIONS = f"{ARGO}sync-options"
-CSI_NODE = {"apiVersion": "storage.k8s.io/v1", "kind": "CSINode", "metadata": {"name": "n1"}, "spec": {"drivers": []}}
-WITH_DISK = [*CLUSTER, CSI_NODE, storage_class("WaitForFirstConsumer")]
-
-
-def with_spec(obj, **spec):
-    return obj | {"spec": obj["spec"] | spec}
-
-
-def with_live(cluster, mark, entries):
-    return [mark(obj, entries) if obj["kind"] == "Deployment" else obj for obj in cluster]
 
 
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("name", "expected"), [("seed", 0), ("data", 0), ("backup", 1)])
 def test_hooks_of_equal_weight_run_by_name_and_then_by_kind(ask, name, expected):
-    chart = [hook("pre-install", name=name, volumes=VOLUMES), annotated(CLAIM, {"helm.sh/hook": "pre-install"}), web()]
+    chart = [
+        helm_hook("pre-install", name=name, volumes=VOLUMES),
+        annotated(CLAIM, {"helm.sh/hook": "pre-install"}),
+        web(),
+    ]
     assert ask(STRICT, cluster=WITH_DISK, chart=chart)[0] == expected
 
 
@@ -54,14 +55,14 @@ def test_helm_deletes_a_succeeded_hook_when_its_phase_ends(ask, policy, expected
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("events", "expected"), [("pre-install,test", 1), ("pre-install,crd-install", 0)])
 def test_helm_skips_a_hook_with_an_invalid_event(ask, events, expected):
-    assert ask(STRICT, cluster=CLUSTER, chart=[web(), hook(events, "9")])[0] == expected
+    assert ask(STRICT, cluster=CLUSTER, chart=[web(), helm_hook(events, "9")])[0] == expected
 
 
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("release", "expected"), [("shop", 0), ("other", 1)])
 def test_new_workload_in_an_installed_release_runs_no_install_hook(ask, release, expected):
     cluster = with_live(RUNNING, annotated, {"meta.helm.sh/release-name": "shop"})
-    install_hook = labeled(hook("pre-install", "9"), {"app.kubernetes.io/instance": release})
+    install_hook = labeled(helm_hook("pre-install", "9"), {"app.kubernetes.io/instance": release})
     assert ask(SIMULATE, cluster=cluster, chart=[web(), deployment("api", 1), install_hook])[0] == expected
 
 
@@ -88,7 +89,7 @@ def test_failed_job_holds_back_later_waves(ask, condition, expected):
 
 
 def test_suspended_hook_never_ends(ask):
-    chart = [web(), with_spec(hook("post-install", "1"), suspend=True)]
+    chart = [web(), with_spec(helm_hook("post-install", "1"), suspend=True)]
     assert caveats(ask(SIMULATE, cluster=CLUSTER, chart=chart)[1]) == ["wave-deadlock"]
 
 
@@ -161,10 +162,6 @@ def kustomization(name, *dependencies, **spec):
     header = dict(zip(("apiVersion", "kind"), KUSTOMIZATION, strict=True))
     spec |= {"path": f"./{name}", "dependsOn": [{"name": each} for each in dependencies]}
     return header | {"metadata": {"name": name, "namespace": "flux-system"}, "spec": spec}
-
-
-def member(obj, name):
-    return labeled(obj, {f"{FLUX}name": name, f"{FLUX}namespace": "flux-system"})
 
 
 @pytest.mark.slow(keep=1)

@@ -2,10 +2,26 @@
 
 import pytest
 
-from tests.simulation.files import caveats
-from tests.simulation.test_deploy_options import STRICT, WITH_DISK, member, with_live, with_spec
-from tests.simulation.test_deploy_tools import CHART, CLAIM, COMPLETE, VOLUMES, annotated, deployment, labeled
-from tests.simulation.test_helm_hooks import CLUSTER, RUNNING, SIMULATE, hook, web
+from tests.support.own_formats import caveats
+from tests.support.releases import (
+    CHART,
+    CLAIM,
+    CLUSTER,
+    COMPLETE,
+    RUNNING,
+    SIMULATE,
+    STRICT,
+    VOLUMES,
+    WITH_DISK,
+    annotated,
+    deployment,
+    helm_hook,
+    labeled,
+    member,
+    web,
+    with_live,
+    with_spec,
+)
 
 POLICY = "helm.sh/hook-delete-policy"
 MANAGED = {"meta.helm.sh/release-name": "shop"}
@@ -24,7 +40,7 @@ def findings(ask):
 @pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("policy", "expected"), [("before-hook-creation", []), ("hook-failed", ["object-exists"])])
 def test_previous_run_of_a_hook_is_in_the_way(findings, policy, expected):
-    job = annotated(hook("pre-upgrade", "1"), {POLICY: policy})
+    job = annotated(helm_hook("pre-upgrade", "1"), {POLICY: policy})
     assert findings([*RUNNING, job | COMPLETE], [web(), job]) == expected
     assert findings(RUNNING, [web(), job]) == []
 
@@ -48,7 +64,11 @@ def test_helm_waits_for_an_unused_pvc(findings, labels, volumes, expected):
 @pytest.mark.slow
 @pytest.mark.parametrize(("volumes", "expected"), [(VOLUMES, []), ([], ["helm-wait-times-out"])])
 def test_post_hook_is_too_late_to_bind_a_pvc(findings, volumes, expected):
-    chart = [labeled(CLAIM, CHART), deployment("db", 1, volumes=volumes), hook("post-install", "1", volumes=VOLUMES)]
+    chart = [
+        labeled(CLAIM, CHART),
+        deployment("db", 1, volumes=volumes),
+        helm_hook("post-install", "1", volumes=VOLUMES),
+    ]
     assert findings(WITH_DISK, chart) == expected
 
 
@@ -56,7 +76,7 @@ def test_post_hook_is_too_late_to_bind_a_pvc(findings, volumes, expected):
 @pytest.mark.parametrize(("policy", "expected"), [("hook-succeeded", []), ("before-hook-creation", ["wave-deadlock"])])
 def test_completed_hook_pod_protects_its_pvc(findings, policy, expected):
     claim = annotated(CLAIM, {"helm.sh/hook": "pre-install", POLICY: "hook-succeeded"})
-    job = annotated(hook("pre-install", volumes=VOLUMES), {POLICY: policy})
+    job = annotated(helm_hook("pre-install", volumes=VOLUMES), {POLICY: policy})
     assert findings(WITH_DISK, [web(), claim, job]) == expected
 
 

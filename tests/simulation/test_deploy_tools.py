@@ -4,40 +4,33 @@ import json
 
 import pytest
 
-from tests.builders import pod
-from tests.simulation.files import caveats
-from tests.simulation.test_helm_hooks import CLUSTER, RUNNING, SIMULATE, as_pod, scheduled, template, web
-
-ARGO = "argocd.argoproj.io/"
-FLUX = "kustomize.toolkit.fluxcd.io/"
-COMPLETE = {"status": {"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]}}
-
-
-def annotated(obj, annotations):
-    metadata = obj["metadata"]
-    return obj | {"metadata": metadata | {"annotations": metadata.get("annotations", {}) | annotations}}
-
-
-def wave(obj, number):
-    return annotated(obj, {f"{ARGO}sync-wave": str(number)})
-
-
-def job(cpu, name="migrate", **spec):
-    job_spec = {"template": template(name, cpu, restartPolicy="Never", **spec)}
-    return {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": name}, "spec": job_spec}
-
-
-def hook(events, cpu, name="migrate", **spec):
-    return annotated(job(cpu, name, **spec), {f"{ARGO}hook": events})
-
-
-def deployment(name, replicas, cpu="1", **pod_spec):
-    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": name}}}
-    return web() | {"metadata": {"name": name}, "spec": spec | {"template": template(name, cpu, **pod_spec)}}
-
-
-def blockers(report):
-    return {w["name"]: (w["blockedBy"]["code"], w["blockedBy"]["name"]) for w in report["workloads"] if w["blockedBy"]}
+from tests.support.builders import pod
+from tests.support.own_formats import caveats
+from tests.support.releases import (
+    ARGO,
+    CHART,
+    CLAIM,
+    CLUSTER,
+    COMPLETE,
+    FLUX,
+    INSTANCE,
+    KUSTOMIZATION,
+    OLD,
+    RUNNING,
+    SIMULATE,
+    VOLUMES,
+    annotated,
+    argo_hook,
+    as_pod,
+    blockers,
+    deployment,
+    job,
+    labeled,
+    scheduled,
+    storage_class,
+    wave,
+    web,
+)
 
 
 @pytest.mark.slow(keep=1)
@@ -47,14 +40,14 @@ def blockers(report):
     [("PreSync", 1), ("Sync", 0), ("PostSync", 0), ("PostSync, PreSync", 1)],
 )
 def test_presync_hook_must_fit_alongside_the_old_pods(ask, form, events, expected):
-    assert ask(SIMULATE, cluster=RUNNING, chart=[web(cpu="100m"), form(hook(events, "3"))])[0] == expected
+    assert ask(SIMULATE, cluster=RUNNING, chart=[web(cpu="100m"), form(argo_hook(events, "3"))])[0] == expected
 
 
 @pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("events", ["Skip", "SyncFail", "PostDelete", "PreDelete", "presync"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate -f"])
 def test_hook_that_a_sync_does_not_run_is_ignored(ask, events, command):
-    chart = [web(), hook(events, "9")]
+    chart = [web(), argo_hook(events, "9")]
     assert ask(f"{command} chart.json -c cluster.json --strict-caveats", cluster=CLUSTER, chart=chart)[0] == 0
 
 
@@ -66,7 +59,12 @@ def test_live_objects_show_which_tool_runs_helm_hooks(ask, marker, expected):
 
 
 def test_unhealthy_wave_blocks_later_waves(ask):
-    chart = [wave(deployment("c", 1), 10), wave(deployment("b", 1, "9"), 2), deployment("a", 1), hook("PostSync", "1")]
+    chart = [
+        wave(deployment("c", 1), 10),
+        wave(deployment("b", 1, "9"), 2),
+        deployment("a", 1),
+        argo_hook("PostSync", "1"),
+    ]
     code, report = ask(SIMULATE, cluster=CLUSTER, chart=chart)
     assert (code, scheduled(report)["a"]) == (1, 1)
     assert blockers(report) == {"b": ("unschedulable", None), "c": ("sync-wave", "b"), "migrate": ("sync-wave", "b")}
@@ -97,30 +95,12 @@ def test_pending_pod_of_an_unchanged_workload_blocks_no_wave(ask):
     assert (code, [finding["workload"] for finding in findings]) == (1, ["Deployment/big"])
 
 
-def storage_class(mode):
-    header = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": "disk"}}
-    return header | {"provisioner": "example.com/disk", "volumeBindingMode": mode}
-
-
-CLAIM = {
-    "apiVersion": "v1",
-    "kind": "PersistentVolumeClaim",
-    "metadata": {"name": "data"},
-    "spec": {
-        "accessModes": ["ReadWriteOnce"],
-        "storageClassName": "disk",
-        "resources": {"requests": {"storage": "1Gi"}},
-    },
-}
-VOLUMES = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
-
-
 @pytest.mark.parametrize(
     ("mode", "number", "expected"),
     [("WaitForFirstConsumer", -1, 1), ("WaitForFirstConsumer", 0, 0), ("Immediate", -1, 0), ("Immediate", 1, 1)],
 )
 def test_pvc_must_bind_in_its_wave(ask, mode, number, expected):
-    chart = [wave(CLAIM, number), deployment("db", 1, volumes=VOLUMES), hook("PostSync", "1")]
+    chart = [wave(CLAIM, number), deployment("db", 1, volumes=VOLUMES), argo_hook("PostSync", "1")]
     code, report = ask(SIMULATE, cluster=[*CLUSTER, storage_class(mode)], chart=chart)
     assert (code, "wave-deadlock" in caveats(report)) == (expected, (mode, number) == ("WaitForFirstConsumer", -1))
 
@@ -136,7 +116,9 @@ def quota(pods):
 
 @pytest.mark.parametrize(("events", "expected"), [("PreSync", 1), ("PostSync", 0)])
 def test_quota_is_raised_in_its_own_step(ask, events, expected):
-    assert ask(SIMULATE, cluster=[*RUNNING, quota("3")], chart=[web(), quota("9"), hook(events, "1")])[0] == expected
+    assert (
+        ask(SIMULATE, cluster=[*RUNNING, quota("3")], chart=[web(), quota("9"), argo_hook(events, "1")])[0] == expected
+    )
 
 
 def test_limit_range_applies_to_the_pods_of_its_step(ask):
@@ -144,20 +126,13 @@ def test_limit_range_applies_to_the_pods_of_its_step(ask):
         "limits": [{"type": "Container", "defaultRequest": {"example.com/x": "1"}, "default": {"example.com/x": "1"}}]
     }
     limit_range = {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "small"}, "spec": limits}
-    report = ask(SIMULATE, cluster=CLUSTER, chart=[web(), limit_range, hook("PreSync", "1")])[1]
+    report = ask(SIMULATE, cluster=CLUSTER, chart=[web(), limit_range, argo_hook("PreSync", "1")])[1]
     assert (scheduled(report)["migrate"], set(blockers(report))) == (1, {"web"})
 
 
 def test_waves_in_a_replay_are_a_caveat(ask):
     chart = [web(1), wave(deployment("api", 1), 1)]
     assert caveats(ask(f"{SIMULATE} --queue replay", cluster=CLUSTER, chart=chart)[1]) == ["hooks-not-phased"]
-
-
-OLD = [*CLUSTER, deployment("old", 3)] + [
-    pod(f"old-1-{i}", "n1", cpu="1", owner=owner, labels={"app": "old", "pod-template-hash": "1"})
-    for owner in [{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "old-1"}]
-    for i in range(3)
-]
 
 
 @pytest.fixture
@@ -260,15 +235,8 @@ def bundle(api_version, kind, **spec):
     }
 
 
-def labeled(obj, labels, **metadata):
-    return obj | {"metadata": obj["metadata"] | {"labels": labels} | metadata}
-
-
 HELM_RELEASE = ("helm.toolkit.fluxcd.io/v2", "HelmRelease")
-KUSTOMIZATION = ("kustomize.toolkit.fluxcd.io/v1", "Kustomization")
 APPLICATION = ("argoproj.io/v1alpha1", "Application")
-INSTANCE = {"app.kubernetes.io/instance": "shop"}
-CHART = INSTANCE | {"app.kubernetes.io/managed-by": "Helm"}
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}}
 
 

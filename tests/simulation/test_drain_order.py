@@ -9,8 +9,8 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.disruption.drain import drain as drain_nodes
-from tests.scheduler.cache.mutation.clusters import running
-from tests.whatif.builders import CONFIGURATION, controlled, node, objects, pod, replica, workload
+from tests.support.mutated_workloads import running
+from tests.support.whatif import CONFIGURATION, controlled, node, objects, pod, replica, workload
 
 UNREACHABLE = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
 

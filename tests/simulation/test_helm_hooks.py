@@ -2,46 +2,9 @@
 
 import pytest
 
-from tests.builders import node, pod
-from tests.simulation.files import catalogue, caveats, scenario
-
-CLUSTER = [node("n1"), pod("dns", "n1", namespace="kube-system")]
-SIMULATE = "simulate -c cluster.json -f chart.json"
-
-
-def template(app, cpu, **spec):
-    return {"metadata": {"labels": {"app": app}}, "spec": pod(app, cpu=cpu, **spec)["spec"]}
-
-
-def web(replicas=3, cpu="1"):
-    spec = {
-        "replicas": replicas,
-        "selector": {"matchLabels": {"app": "web"}},
-        "template": template("web", cpu),
-    }
-    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": spec}
-
-
-def hook(events, cpu="2", name="migrate", *, weight="0", parallelism=1, **spec):
-    return {
-        "apiVersion": "batch/v1",
-        "kind": "Job",
-        "metadata": {"name": name, "annotations": {"helm.sh/hook": events, "helm.sh/hook-weight": weight}},
-        "spec": {"parallelism": parallelism, "template": template(name, cpu, restartPolicy="Never", **spec)},
-    }
-
-
-def as_pod(job):
-    return job | {"apiVersion": "v1", "kind": "Pod", "spec": job["spec"]["template"]["spec"]}
-
-
-def scheduled(report):
-    return {workload["name"]: workload["placed"] for workload in report["workloads"]}
-
-
-OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-1"}
-LABELS = {"app": "web", "pod-template-hash": "1"}
-RUNNING = [*CLUSTER, web(), *(pod(f"web-1-{i}", "n1", cpu="1", owner=OWNER, labels=LABELS) for i in range(3))]
+from tests.support.builders import pod
+from tests.support.own_formats import catalogue, caveats, scenario
+from tests.support.releases import CLUSTER, RUNNING, SIMULATE, as_pod, helm_hook, scheduled, web
 
 
 @pytest.mark.slow(keep=6)
@@ -50,7 +13,7 @@ RUNNING = [*CLUSTER, web(), *(pod(f"web-1-{i}", "n1", cpu="1", owner=OWNER, labe
 def test_hook_that_an_install_does_not_run_is_ignored(ask, events, command):
     files = {
         "cluster": CLUSTER,
-        "chart": [web(), hook(events, "9")],
+        "chart": [web(), helm_hook(events, "9")],
         "gate": scenario({"schedulable": "manifests"}),
     }
     assert ask(f"{command} chart.json -c cluster.json --strict-caveats", **files)[0] == 0
@@ -60,7 +23,7 @@ def test_hook_that_an_install_does_not_run_is_ignored(ask, events, command):
 @pytest.mark.parametrize("options", ["", "--effects immediate", "--single-pass", "--detail", "--timeline"])
 @pytest.mark.parametrize("form", [dict, as_pod])
 def test_pre_install_hooks_finish_one_by_one_before_the_release(ask, options, form):
-    chart = [web(), form(hook("pre-install", "3")), form(hook("pre-install", "3", "seed"))]
+    chart = [web(), form(helm_hook("pre-install", "3")), form(helm_hook("pre-install", "3", "seed"))]
     code, report = ask(f"{SIMULATE} {options}", cluster=CLUSTER, chart=chart)
     assert (code, scheduled(report), caveats(report)) == (0, {"migrate": 1, "seed": 1, "web": 3}, [])
     assert report["load"][0]["after"]["requested"] == 3000
@@ -70,25 +33,25 @@ def test_pre_install_hooks_finish_one_by_one_before_the_release(ask, options, fo
 @pytest.mark.parametrize(("cpu", "expected"), [("1", 0), ("2", 1)])
 @pytest.mark.parametrize("events", ["post-install", "pre-install,post-install"])
 def test_post_install_hook_must_fit_alongside_the_release(ask, events, cpu, expected):
-    code, report = ask(SIMULATE, cluster=CLUSTER, chart=[hook(events, cpu), web()])
+    code, report = ask(SIMULATE, cluster=CLUSTER, chart=[helm_hook(events, cpu), web()])
     assert (code, scheduled(report)["web"]) == (expected, 3)
 
 
 def test_post_upgrade_hook_waits_for_the_rollout(ask):
-    code, report = ask(SIMULATE, cluster=RUNNING, chart=[hook("post-upgrade", "3"), web(cpu="100m")])
+    code, report = ask(SIMULATE, cluster=RUNNING, chart=[helm_hook("post-upgrade", "3"), web(cpu="100m")])
     assert (code, scheduled(report)) == (0, {"web": 3, "migrate": 1})
 
 
 def test_parallel_hook_pods_may_run_one_after_another(ask):
-    assert ask(SIMULATE, cluster=CLUSTER, chart=[web(), hook("pre-install", "3", parallelism=3)])[0] == 0
+    assert ask(SIMULATE, cluster=CLUSTER, chart=[web(), helm_hook("pre-install", "3", parallelism=3)])[0] == 0
 
 
 def test_pending_hook_blocks_higher_weight_hooks_and_the_release(ask):
     chart = [
         web(),
-        hook("pre-install", "1", "a", weight="10"),
-        hook("pre-install", "9", weight="2"),
-        hook("pre-install", "1", "z", weight="-1"),
+        helm_hook("pre-install", "1", "a", weight="10"),
+        helm_hook("pre-install", "9", weight="2"),
+        helm_hook("pre-install", "1", "z", weight="-1"),
     ]
     code, report = ask(SIMULATE, cluster=CLUSTER, chart=chart)
     assert (code, scheduled(report)) == (1, {"z": 1, "migrate": 0, "a": 0, "web": 0})
@@ -100,20 +63,20 @@ def test_pending_hook_blocks_higher_weight_hooks_and_the_release(ask):
 @pytest.mark.parametrize("rollout", ["rolling", "recreate"])
 @pytest.mark.parametrize(("events", "expected"), [("pre-upgrade", 1), ("pre-install", 0)])
 def test_pre_upgrade_hook_must_fit_alongside_the_old_pods(ask, rollout, events, expected):
-    done = hook(events) | {"status": {"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]}}
-    chart = [web(cpu="500m"), hook(events)]
+    done = helm_hook(events) | {"status": {"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]}}
+    chart = [web(cpu="500m"), helm_hook(events)]
     assert ask(f"{SIMULATE} --rollout {rollout}", cluster=[*RUNNING, done], chart=chart)[0] == expected
 
 
 def test_old_pods_are_recreated_after_the_hook(ask):
-    chart = [web(4), hook("pre-upgrade", "1")]
+    chart = [web(4), helm_hook("pre-upgrade", "1")]
     assert scheduled(ask(f"{SIMULATE} --rollout recreate", cluster=RUNNING, chart=chart)[1])["web"] == 4
 
 
 def test_pre_hook_cannot_use_a_pvc_of_the_release(ask):
     size = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}, "spec": size}
-    job = hook("pre-install", volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}])
+    job = helm_hook("pre-install", volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}])
     assert 'persistentvolumeclaim "data" not found' in str(
         ask(SIMULATE, cluster=CLUSTER, chart=[web(), claim, job])[1]
     )
@@ -134,7 +97,7 @@ def test_scale_flags_apply_to_a_release_that_waits_for_a_hook(ask, options, repl
         "metadata": {"name": "web"},
         "spec": spec,
     }
-    code, report = ask(f"{SIMULATE} {options}", cluster=CLUSTER, chart=[web(), hpa, hook("pre-install", "4")])
+    code, report = ask(f"{SIMULATE} {options}", cluster=CLUSTER, chart=[web(), hpa, helm_hook("pre-install", "4")])
     assert (code, scheduled(report)["web"]) == (0, replicas)
 
 
@@ -144,17 +107,17 @@ def test_scale_flags_apply_to_a_release_that_waits_for_a_hook(ask, options, repl
 )
 def test_plan_adds_nodes_for_the_hook_phase_with_peak_demand(ask, events, free, cost):
     cluster = [*CLUSTER, pod("other", "n1", cpu=str(4 - free))]
-    files = {"cluster": cluster, "chart": [web(7), hook(events, "2")], "types": catalogue("n1")}
+    files = {"cluster": cluster, "chart": [web(7), helm_hook(events, "2")], "types": catalogue("n1")}
     code, report = ask("plan -c cluster.json -f chart.json --catalogue types.json", **files)
     assert (code, report["cost"]) == (0, cost)
 
 
 def test_explain_evaluates_a_chart_containing_only_a_hook(ask):
-    assert ask("explain chart.json -c cluster.json", cluster=CLUSTER, chart=[hook("test", "9")])[0] == 1
+    assert ask("explain chart.json -c cluster.json", cluster=CLUSTER, chart=[helm_hook("test", "9")])[0] == 1
 
 
 @pytest.mark.parametrize(("events", "has_caveat"), [("pre-install", True), ("post-install", True), ("test", False)])
 def test_hooks_in_a_replay_are_a_caveat(ask, events, has_caveat):
-    report = ask(f"{SIMULATE} --queue replay", cluster=CLUSTER, chart=[hook(events), web()])[1]
+    report = ask(f"{SIMULATE} --queue replay", cluster=CLUSTER, chart=[helm_hook(events), web()])[1]
     assert ("hooks-not-phased" in caveats(report)) is has_caveat
     assert "hooks-not-phased" not in caveats(ask(SIMULATE)[1])

@@ -1,10 +1,10 @@
 """Every command names a node's pool alike."""
 
 import pytest
-from builders import made
 
 from kschedctl.objects.node_group_members import GroupMatcher
-from tests.whatif.builders import node, workload
+from tests.support.builders import made
+from tests.support.whatif import node, workload
 
 
 def nodes(label):

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.consistency import manifests as m
-from tests.reports.test_root_causes import run
-from tests.simulation.owned import running
+from tests.support import manifests as m
+from tests.support.causes import run
+from tests.support.running_workloads import running
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 OWNER = {"apiVersion": "example.com/v1", "kind": "Database", "name": "db", "uid": "1", "controller": True}

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.consistency import cli
-from tests.scheduler.cache.mutation.clusters import manifest
-from tests.whatif.builders import controlled, node, pod
+from tests.support import cli
+from tests.support.mutated_workloads import manifest
+from tests.support.whatif import controlled, node, pod
 
 WEB = {"app": "web"}
 

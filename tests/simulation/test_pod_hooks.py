@@ -14,10 +14,9 @@ from kschedctl.simulation.controllers.registry import CONTROLLERS
 from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.simulation.store import pod_key
 from kschedctl.workloads import WorkloadKey
-from tests.autoscaling.karpenter import clusters as karpenter
-from tests.consistency import cli
-from tests.simulation.files import VERSION, catalogue, scenario
-from tests.whatif.builders import node, pod, replica, workload
+from tests.support import cli, karpenter
+from tests.support.own_formats import VERSION, catalogue, scenario
+from tests.support.whatif import node, pod, replica, workload
 
 QUEUE = WorkloadKey("ClusterQueue", "", "team-a")
 HELD = BlockReason(Stage.HOLD, "queued", QUEUE, "no free slot")

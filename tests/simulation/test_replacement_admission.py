@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.consistency import manifests as m
-from tests.findings import recorded_states as s
-from tests.findings.test_trying_fixes import run
+from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support.causes import run_with_fix
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -38,7 +38,7 @@ def stuck(template, admitted, kind="ReplicaSet", **fields):
 
 
 def verdict(cluster, fix, options=DELETE):
-    return run(f"simulate -o json {options}", cluster, fix).report["verdict"]
+    return run_with_fix(f"simulate -o json {options}", cluster, fix).report["verdict"]
 
 
 @pytest.mark.slow(keep=2)
@@ -96,7 +96,7 @@ def test_new_pod_races_the_replacement_of_the_old_pod_that_blocks_it(is_stuck):
         cluster += [owner, s.pod(f"web-{number}-x", owner, on="a1" if number == 1 else "")]
     fix = [m.deployment("web", 1, s.SPEC, strategy=strategy)]
     assert verdict(cluster, fix, "") == "no"
-    report = run("simulate -o json --delete shop/pod/web-1-x", cluster, fix).report
+    report = run_with_fix("simulate -o json --delete shop/pod/web-1-x", cluster, fix).report
     assert report["verdict"] == "unknown"
     assert "order-dependent" in [finding["code"] for finding in report["findings"]]
     assert verdict([*cluster, m.node("a2")], fix, "--delete shop/pod/web-1-x") == "yes"
@@ -106,12 +106,12 @@ def test_new_pod_races_the_replacement_of_the_old_pod_that_blocks_it(is_stuck):
 def test_cause_names_the_limit_range_only_for_a_default(resources, fix):
     owner, pod = stuck(spec(resources), spec(cpu("5")))
     pod["metadata"]["annotations"] = {"kubernetes.io/limit-ranger": "LimitRanger plugin set: cpu request"}
-    (group,) = run("simulate -o json", [owner, pod, limit_range("5")], fix).report["pending"]
+    (group,) = run_with_fix("simulate -o json", [owner, pod, limit_range("5")], fix).report["pending"]
     assert (group["cause"].get("object") or {}).get("kind") == (None if resources else "LimitRange")
 
 
 @pytest.mark.parametrize(("amount", "kind"), [("1", "move"), ("5", None)])
 def test_deleting_the_pending_pod_is_the_fix_after_a_lower_default(amount, kind):
     cluster = [*stuck(spec(), spec(cpu("5"))), limit_range("5")]
-    remedies = run("simulate -o json", cluster, [limit_range(amount)]).report.get("remedies", [])
+    remedies = run_with_fix("simulate -o json", cluster, [limit_range(amount)]).report.get("remedies", [])
     assert [remedy["changes"][0]["kind"] for remedy in remedies[:1]] == [kind] * bool(kind)

@@ -2,22 +2,12 @@
 
 import pytest
 
-from tests.simulation.files import catalogue, caveats, scenario
-from tests.whatif.builders import controlled, node, pod, replica, workload
+from tests.support.own_formats import catalogue, caveats, scenario
+from tests.support.two_zones import NODES, WEB, manifest, pdb
+from tests.support.whatif import controlled, node, pod, replica, workload
 
-WEB = {"app": "web"}
-NODES = [node("a", "z1", cpu="4"), node("b", "z2", cpu="4")]
 RUNNING = [*NODES, replica("w1", "a", cpu="1", labels=WEB), replica("w2", "b", cpu="1", labels=WEB)]
 ZEROS = dict.fromkeys(("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods"), 0)
-
-
-def manifest(kind, version="v1", name="x", **fields):
-    return {"apiVersion": version, "kind": kind, "metadata": {"name": name}} | fields
-
-
-def pdb(status=None, **spec):
-    data = manifest("PodDisruptionBudget", "policy/v1", spec={"selector": {"matchLabels": WEB}} | spec)
-    return data | ({"status": status} if status else {})
 
 
 @pytest.mark.slow(keep=2)

@@ -3,10 +3,9 @@
 import pytest
 
 from kschedctl.simulation.controllers.staged_rollout import _approximate_weighted_counts
-from tests.builders import node, pod
-from tests.simulation.files import caveats
-from tests.simulation.test_deploy_tools import deployment, hook, wave
-from tests.simulation.test_helm_hooks import SIMULATE, template
+from tests.support.builders import node, pod
+from tests.support.own_formats import caveats
+from tests.support.releases import SIMULATE, argo_hook, deployment, template, wave
 
 OWNER = {"apiVersion": "argoproj.io/v1alpha1", "kind": "Rollout", "name": "web", "controller": True}
 BLUE_GREEN = {"blueGreen": {"activeService": "web"}}
@@ -104,7 +103,7 @@ def test_weight_is_approximated_without_emptying_a_replica_set(replicas, weight,
 
 @pytest.mark.parametrize(("version", "cpu", "expected"), [("2", 8, 0), ("2", 7, 1), ("1", 7, 0)])
 def test_later_steps_wait_until_the_stable_pods_are_gone(ask, version, cpu, expected):
-    chart = [hook("PreSync", "1"), rollout(BLUE_GREEN, version), wave(deployment("api", 3), 1)]
+    chart = [argo_hook("PreSync", "1"), rollout(BLUE_GREEN, version), wave(deployment("api", 3), 1)]
     code, report = ask(SIMULATE, cluster=cluster(cpu), chart=chart)
     assert (code, report["load"][0]["after"]["requested"]) == (expected, 7000)
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.simulation.files import caveats
-from tests.whatif.builders import node, owned_replica_set, replica, workload
+from tests.support.own_formats import caveats
+from tests.support.whatif import node, owned_replica_set, replica, workload
 
 
 def web(annotations=None, spec=None, **container):

@@ -10,8 +10,8 @@ from kschedctl.objects.node import Node
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.controllers.registry import CONTROLLERS
 from kschedctl.simulation.nodes import add_nodes
-from tests.simulation.files import VERSION, catalogue, scenario
-from tests.whatif.builders import made, node, placements, pod, replica, run, workload
+from tests.support.own_formats import VERSION, catalogue, scenario
+from tests.support.whatif import made, node, placements, pod, replica, run, workload
 
 
 class ToyAutoscaler(Controller):

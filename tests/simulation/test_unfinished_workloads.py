@@ -3,10 +3,10 @@
 import pytest
 
 from kschedctl import Cluster
-from tests.consistency import manifests as m
-from tests.consistency.rollouts import WITH_UNREACHABLE_NODE
-from tests.simulation.files import caveats
-from tests.simulation.owned import owned, running
+from tests.support import manifests as m
+from tests.support.own_formats import caveats
+from tests.support.running_workloads import owned, running
+from tests.support.server_cases import WITH_UNREACHABLE_NODE
 
 OLD, NEW = m.pod_spec(500), m.pod_spec(3000)
 REVISION = "controller-revision-hash"

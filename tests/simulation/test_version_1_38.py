@@ -6,9 +6,9 @@ import pytest
 import yaml
 
 from kschedctl.scheduler.framework.versions import DEFAULT, NEWEST
-from tests.consistency import cli
-from tests.simulation.files import caveats, scenario
-from tests.whatif.builders import controlled, node, pod, workload
+from tests.support import cli
+from tests.support.own_formats import caveats, scenario
+from tests.support.whatif import controlled, node, pod, workload
 
 FIXTURE = Path(__file__).parents[2] / "fixtures/upgrade-1.38/cluster.yaml"
 NEW = "-c c.json --kubernetes-version 1.38"

@@ -7,8 +7,7 @@ import pytest
 from kschedctl.errors import InputErrors, KschedError
 from kschedctl.sources import content
 from kschedctl.sources.load import load
-
-from .builders import NODE, POD, json_bytes, list_of, node, pod
+from tests.support.sources import NODE, POD, json_bytes, list_of, node, pod
 
 BOMB = "l0: &l0 x\n" + "".join(f"l{i + 1}: &l{i + 1} [{', '.join([f'*l{i}'] * 9)}]\n" for i in range(9))
 TOO_DEEP_LIST = b'{"apiVersion": "v1", "kind": "List", "items": [' * 12 + b"]}" * 12

@@ -2,81 +2,22 @@
 
 import gzip
 import io
-import json
-import tarfile
 from pathlib import Path
 
 import pytest
-import yaml
 
 from kschedctl.errors import InputError
 from kschedctl.sources import archive, content
 from kschedctl.sources.load import load
-
-from .builders import list_of, node, pod
+from tests.support.dumps import BUNDLE, CLUSTER_INFO, MUST_GATHER, NODE, PODS, VELERO, codes, served, untyped, write
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 
-def served(name, namespace, version="7", **spec):
-    return pod(**spec) | {"metadata": {"name": name, "namespace": namespace, "resourceVersion": version}}
-
-
-def untyped(obj):
-    return {key: value for key, value in obj.items() if key not in ("apiVersion", "kind")}
-
-
-NODE, DB, DNS = node("n1"), served("db", "shop"), served("dns", "kube-system")
-PODS = {"default": [], "kube-public": [], "kube-system": [DNS], "shop": [DB]}
-CLUSTER_INFO = {
-    "nodes.json": list_of(untyped(NODE), kind="NodeList"),
-    **{f"{ns}/pods.json": list_of(*map(untyped, pods), kind="PodList") for ns, pods in PODS.items()},
-    "shop/db/logs.txt": "a log",
-}
-BUNDLE = {
-    "analysis.json": [{"involvedObject": {"apiVersion": "v1"}}],
-    "cluster-info/cluster_version.json": {"string": "v1.35.2"},
-    "cluster-resources/groups.json": [{"name": "apps"}],
-    "cluster-resources/nodes.json": list_of(NODE, kind="NodeList"),
-    "cluster-resources/pods-errors.json": None,
-    **{f"cluster-resources/pods/{ns}.json": list_of(*pods, kind="PodList") for ns, pods in PODS.items()},
-    "run-pod/collector.json": pod("collector"),
-}
 OLD_BUNDLE = {
     "cluster-resources/nodes.json": {"metadata": {}, "items": [untyped(NODE)]},
     **{f"cluster-resources/pods/{ns}.json": list(map(untyped, pods)) or None for ns, pods in PODS.items()},
 }
-MUST_GATHER = {
-    "a-sha256-1/cluster-scoped-resources/core/nodes/n1.yaml": NODE,
-    "a-sha256-1/etcd_info/member_list.json": {"members": []},
-    "a-sha256-1/namespaces/shop/core/pods.yaml": list_of(DB, kind="PodList"),
-    "a-sha256-1/namespaces/shop/core/secrets.yaml": "not parsed",
-    "a-sha256-1/namespaces/shop/pods/db/db.yaml": DB,
-    "b-sha256-2/namespaces/kube-system/core/pods.yaml": list_of(DNS, kind="PodList"),
-}
-VELERO = {
-    "resources/nodes/cluster/n1.json": NODE,
-    "resources/nodes/v1-preferredversion/cluster/n1.json": NODE,
-    "resources/pods/namespaces/shop/db.json": DB,
-    "resources/pods/v1-preferredversion/namespaces/kube-system/dns.json": DNS,
-    "resources/secrets/namespaces/shop/key.json": "not parsed",
-}
-
-
-def write(files, compression=None):
-    for name, data in files.items():
-        path = Path("dump", name)
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(yaml.safe_dump(data) if name.endswith(".yaml") else json.dumps(data, indent=1))
-    if compression is None:
-        return "dump"
-    with tarfile.open("dump.tar", f"w:{compression}") as tar:
-        tar.add("dump", "." if compression == "gz" else "export/dump")
-    return "dump.tar"
-
-
-def codes(loaded):
-    return [note.code for header in loaded.headers for note in header.notes]
 
 
 @pytest.mark.slow(keep=3)

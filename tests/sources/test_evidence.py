@@ -16,37 +16,12 @@ from kschedctl.sources.load import load
 from kschedctl.sources.redaction import redact_names
 from kschedctl.sources.snapshot_conversion import to_snapshot
 from kschedctl.sources.snapshot_writer import save_snapshot
-
-from .builders import list_of
-from .test_dumps import BUNDLE, CLUSTER_INFO, DB, MUST_GATHER, NODE, VELERO, untyped
+from tests.support.dumps import BUNDLE, CLUSTER_INFO, CRD, DB, MUST_GATHER, NODE, VELERO, event, of_type, untyped
+from tests.support.sources import list_of
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 
-def event(name="e", reason="FailedMount", about="db", time="2026-03-01T09:00:00Z", **fields):
-    return {
-        "apiVersion": "v1",
-        "kind": "Event",
-        "metadata": {"name": name, "namespace": "shop"},
-        "involvedObject": {"apiVersion": "v1", "kind": "Pod", "name": about, "namespace": "shop"},
-        "reason": reason,
-        "message": "private text",
-        "source": {"component": "kubelet"},
-        "eventTime": None,
-        "lastTimestamp": time,
-    } | fields
-
-
-CRD = {
-    "apiVersion": "apiextensions.k8s.io/v1",
-    "kind": "CustomResourceDefinition",
-    "metadata": {"name": "flocks.example.com"},
-    "spec": {
-        "group": "example.com",
-        "names": {"kind": "Flock", "plural": "flocks"},
-        "versions": [{"name": "v1", "subresources": {"scale": {"specReplicasPath": ".spec.size"}}}],
-    },
-}
 WEBHOOKS = {
     "apiVersion": "admissionregistration.k8s.io/v1",
     "kind": "ValidatingWebhookConfiguration",
@@ -71,10 +46,6 @@ def written(files):
 
 def loaded(*objects, name="cluster.json"):
     return load([f"{written({name: list_of(*objects)})}/{name}"])
-
-
-def of_type(type_, objects):
-    return [obj for obj in objects if type(obj) is type_]
 
 
 EVENT_LIST = list_of(untyped(event()), untyped(event("routine", "Pulled")), kind="EventList")

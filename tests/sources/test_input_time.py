@@ -8,9 +8,9 @@ from kschedctl import Cluster
 from kschedctl.sources.load import load
 from kschedctl.sources.snapshot_conversion import to_snapshot
 from kschedctl.sources.snapshot_writer import save_snapshot
-from tests.consistency import cli
-from tests.consistency import manifests as m
-from tests.findings import recorded_states as s
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support import recorded_states as s
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 

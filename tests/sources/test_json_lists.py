@@ -5,12 +5,12 @@ import math
 import random
 
 import pytest
-from builders import node, pod
 
 from kschedctl.errors import KschedError
 from kschedctl.sources import document
 from kschedctl.sources.json_lists import read_list
 from kschedctl.sources.load import load
+from tests.support.builders import node, pod
 
 ITEMS = [
     node("a"),

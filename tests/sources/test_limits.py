@@ -11,8 +11,7 @@ from kschedctl.errors import InputError, InputErrors, KschedError
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.sources import content
 from kschedctl.sources.load import load
-
-from .builders import NODE, POD
+from tests.support.sources import NODE, POD
 
 MEGABYTE = 2**20
 

@@ -8,8 +8,7 @@ import yaml
 from kschedctl.errors import InputError
 from kschedctl.sources.document import load_document
 from kschedctl.sources.load import load
-
-from .builders import NODE, POD, list_of, node
+from tests.support.sources import NODE, POD, list_of, node
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 BREAKS = ["\n", "\r\n", "\r", "\x85", "\u2028", "\u2029"]

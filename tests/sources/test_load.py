@@ -16,25 +16,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.sources.document import load_document, load_documents
 from kschedctl.sources.load import LoadedObjects, load
-
-from .builders import NODE, POD, json_bytes, list_of, node, pod
-
-
-class Notes:
-    """An observer that records its messages."""
-
-    def __init__(self) -> None:
-        self.texts: list[str] = []
-        self.warnings: list[str] = []
-
-    def progress(self, what: str, done: int, total: int | None) -> None: ...
-
-    def warning(self, text: str) -> None:
-        self.warnings.append(text)
-
-    def note(self, text: str) -> None:
-        self.texts.append(text)
-
+from tests.support.sources import NODE, POD, Notes, json_bytes, list_of, node, pod
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 

@@ -13,11 +13,7 @@ from kschedctl.objects.kinds import STORED_KINDS
 from kschedctl.objects.pod_volumes import EphemeralVolumeSource
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.sources.redaction import redact_names
-from kschedctl.sources.redaction.cel_literals import (
-    compared_literals,
-    only_compares_strings,
-    replace_literals,
-)
+from kschedctl.sources.redaction.cel_literals import compared_literals, only_compares_strings, replace_literals
 from kschedctl.sources.redaction.field_policy import (
     FIELD_RULES,
     KEPT,
@@ -30,32 +26,9 @@ from kschedctl.sources.redaction.field_policy import (
 )
 from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.snapshot import Header, Snapshot
+from tests.support.sources import struct_types
 
 PRIVATE = "private"
-
-
-def struct_types():
-    """Return every struct type reachable from any kind."""
-    result: dict[type, None] = {}
-
-    def walk(type_: inspect.Type) -> None:
-        match type_:
-            case inspect.StructType():
-                if type_.cls not in result:
-                    result[type_.cls] = None
-                    for field in type_.fields:
-                        walk(field.type)
-            case inspect.UnionType():
-                for option in type_.types:
-                    walk(option)
-            case inspect.VarTupleType() | inspect.ListType():
-                walk(type_.item_type)
-            case inspect.DictType():
-                walk(type_.value_type)
-
-    for kind in STORED_KINDS:
-        walk(inspect.type_info(kind.type))
-    return list(result)
 
 
 def filled(type_: inspect.Type, field: str = "", *, harmless: bool = False) -> Any:

@@ -15,8 +15,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.sources.redaction import redact_names
 from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.snapshot import Header, Snapshot
-
-from .golden import CATEGORIES, some_cases
+from tests.support.conformance import CATEGORIES, some_cases
 
 NO_NAMES = re.compile(r'"(?:apiVersion|uid)":"[^"]*"')
 """Fields that hold no names, but whose values can coincide with a name, such as `v1`."""

@@ -5,12 +5,11 @@ import io
 
 from hypothesis import given
 from hypothesis import strategies as st
-from profiles import examples
 
 from kschedctl.errors import InputErrors, KschedError
 from kschedctl.sources.load import load
-
-from .builders import NODE, POD, json_bytes, list_of, node, pod
+from tests.support.hypothesis_profiles import examples
+from tests.support.sources import NODE, POD, json_bytes, list_of, node, pod
 
 SEEDS = [
     (NODE + "---\n" + POD + "spec:\n  containers:\n  - {name: c, resources: {requests: {cpu: 1}}}\n").encode(),

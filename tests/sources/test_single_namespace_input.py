@@ -7,8 +7,7 @@ import pytest
 from kschedctl.operations.cluster import Cluster
 from kschedctl.sources.load import load
 from kschedctl.sources.snapshot_conversion import to_snapshot
-
-from .builders import json_bytes, list_of, node, pod
+from tests.support.sources import json_bytes, list_of, node, pod
 
 
 def printed(namespace, name):

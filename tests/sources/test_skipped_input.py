@@ -10,10 +10,8 @@ import yaml
 from kschedctl.errors import InputError
 from kschedctl.observer import SilentObserver
 from kschedctl.sources.load import load
-
-from .builders import list_of
-from .test_dumps import BUNDLE, CLUSTER_INFO, DB, NODE, codes, write
-from .test_evidence import CRD, event
+from tests.support.dumps import BUNDLE, CLUSTER_INFO, CRD, DB, NODE, codes, event, write
+from tests.support.sources import list_of
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 MALFORMED = "object-malformed"

@@ -20,9 +20,8 @@ from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.snapshot import Header, MissingKind, Note, PolicyRule, RecordedOrigin, Snapshot
 from kschedctl.sources.snapshot_schema import snapshot_schema
 from kschedctl.sources.snapshot_writer import save_snapshot
-
-from .builders import node, pod
-from .golden import CATEGORIES, some_cases
+from tests.support.conformance import CATEGORIES, some_cases
+from tests.support.sources import node, pod
 
 HEADER = Header(
     taken_at="2026-03-01T10:00:00Z",

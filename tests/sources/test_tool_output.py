@@ -9,8 +9,7 @@ import yaml
 
 from kschedctl.errors import InputError, InputErrors
 from kschedctl.sources.load import load
-
-from .builders import NODE, POD, list_of, node, pod
+from tests.support.sources import NODE, POD, list_of, node, pod
 
 
 def as_json(data):

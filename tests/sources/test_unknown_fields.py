@@ -11,9 +11,7 @@ from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.sources.load import load
 from kschedctl.sources.unknown_fields import unknown_fields
 from kschedctl.sources.yaml import read_yaml
-
-from .builders import NODE, POD, json_bytes, list_of, pod
-from .test_load import Notes
+from tests.support.sources import NODE, POD, Notes, json_bytes, list_of, pod
 
 ROOT = Path(__file__).parents[2]
 

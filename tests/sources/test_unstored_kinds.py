@@ -15,8 +15,7 @@ from kschedctl.sources.redaction import redact_names
 from kschedctl.sources.snapshot import API_VERSION, KIND
 from kschedctl.sources.snapshot_conversion import to_snapshot
 from kschedctl.sources.snapshot_writer import save_snapshot
-
-from .builders import node
+from tests.support.sources import node
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 

@@ -5,8 +5,6 @@ from collections import Counter
 from collections.abc import Sequence
 
 import pytest
-from builders import profile
-from call_limit import max_calls
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.errors import UsageError
@@ -28,8 +26,9 @@ from kschedctl.whatif.capacity.headroom import parse_headroom
 from kschedctl.whatif.changes.changes import AddNode, DrainNodes, RemoveNode
 from kschedctl.whatif.changes.replicas import ReplicaSource
 from kschedctl.workloads import Workload
-
-from .builders import CONFIGURATION, Data, controlled, node, objects, pod, replica, workload
+from tests.support.builders import profile
+from tests.support.call_limit import max_calls
+from tests.support.whatif import CONFIGURATION, Data, controlled, node, objects, pod, replica, workload
 
 ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 OPTIONS = SchedulingOptions()

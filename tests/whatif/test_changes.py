@@ -23,8 +23,7 @@ from kschedctl.whatif.changes.changes import (
     TaintNodes,
 )
 from kschedctl.whatif.changes.targets import find_nodes, parse_selector
-
-from .builders import (
+from tests.support.whatif import (
     controlled,
     node,
     nodes_of,

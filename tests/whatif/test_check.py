@@ -8,8 +8,8 @@ from kschedctl.errors import UsageError
 from kschedctl.reports.check.document import _risk_table
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.risks.effects import RiskEffect
-from tests.check_builders import annotated, app, checked, nodes, risks, running
-from tests.consistency import manifests as m
+from tests.support import manifests as m
+from tests.support.check_clusters import annotated, app, checked, nodes, risks, running
 
 TAINT = {"taints": [{"key": "maintenance", "effect": "NoSchedule"}]}
 WEB = app("web", "a1", "b1")

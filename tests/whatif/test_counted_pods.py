@@ -7,8 +7,6 @@ import random
 from collections import Counter
 
 import pytest
-from builders import node, profile
-from random_clusters import SHAPES, random_objects
 
 from kschedctl import Cluster, ComparisonQuestion, compare, scheduler_of
 from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions
@@ -22,8 +20,9 @@ from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.changes.changes import AddNode, Cordon, Scale
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from kschedctl.workloads import limits
-
-from .builders import CONFIGURATION, objects, workload
+from tests.support.builders import node, profile
+from tests.support.random_clusters import SHAPES, random_objects
+from tests.support.whatif import CONFIGURATION, objects, workload
 
 REPLICAS = 300
 KINDS = ("Deployment", "ReplicaSet", "ReplicationController", "Job", "StatefulSet")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from .builders import OTHER, Data, controlled, node, nodes_of, pod, remaining_old_pods, roll, workload
+from tests.support.whatif import OTHER, Data, controlled, node, nodes_of, pod, remaining_old_pods, roll, workload
 
 NODES = ("n1", "n2", "n3", "n4")
 

@@ -7,8 +7,7 @@ from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, LabelNodes, Patch, TaintNodes
 from kschedctl.whatif.simulate import SimulationResult
-
-from .builders import Data, controlled, node, placements, pod, remaining_old_pods, run, workload
+from tests.support.whatif import Data, controlled, node, placements, pod, remaining_old_pods, run, workload
 
 GPU = {"gpu": "true"}
 SELECTS: Data = {"nodeSelector": GPU}

@@ -4,7 +4,6 @@ from pathlib import Path
 
 import pytest
 import yaml
-from call_limit import max_calls
 
 from kschedctl.errors import UsageError
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -14,8 +13,8 @@ from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.sources.load import load
 from kschedctl.whatif.changes.changes import AddNode, Scale
 from kschedctl.whatif.disruption.drain import DrainSimulation, drain
-
-from .builders import CONFIGURATION, Data, controlled, node, objects, pod, replica, workload
+from tests.support.call_limit import max_calls
+from tests.support.whatif import CONFIGURATION, Data, controlled, node, objects, pod, replica, workload
 
 ZONE = "topology.kubernetes.io/zone"
 FIXTURE = Path(__file__).parents[2] / "fixtures/zone-drain/cluster.yaml"

@@ -5,8 +5,7 @@ import pytest
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.scenario import DrainableExpectation, Expectations
 from kschedctl.workloads import WorkloadKey
-
-from .builders import Data, controlled, node, pod, run, workload
+from tests.support.whatif import Data, controlled, node, pod, run, workload
 
 NODES = [node("n1", cpu="2", labels={"pool": "old"}), node("n2", cpu="2", labels={"pool": "new"})]
 

@@ -1,10 +1,10 @@
 """Which pending pods get the same result when each is evaluated alone."""
 
 import pytest
-from builders import node, pod, session
 
 from kschedctl.scheduler.cycle.options import Sampling, TieBreak
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
+from tests.support.builders import node, pod, session
 
 RS = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web"}
 EPHEMERAL = {"name": "scratch", "ephemeral": {"volumeClaimTemplate": {"spec": {}}}}

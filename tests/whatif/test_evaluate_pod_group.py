@@ -1,13 +1,13 @@
 """A pod is evaluated in its group's scheduling cycle, together with pending members and members in the input."""
 
 import pytest
-from builders import made, node, pod, session
-from gang_builders import GATES, group, members
 
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.versions import get_version
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
+from tests.support.builders import made, node, pod, session
+from tests.support.gangs import GATES, group, members
 
 V1_37 = get_version("1.37")
 TWO = [node("a"), node("b")]

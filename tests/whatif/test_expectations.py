@@ -4,8 +4,7 @@ import pytest
 
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.scenario import ALL, Expectations, OnNodesExpectation, SpreadExpectation
-
-from .builders import Data, controlled, node, pod, run, workload
+from tests.support.whatif import Data, controlled, node, pod, run, workload
 
 HOST = "kubernetes.io/hostname"
 ZONE = "topology.kubernetes.io/zone"

@@ -7,9 +7,7 @@ from kschedctl.parallel import Workers
 from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.whatif.disruption.failure_tolerance import FailureUnit
 from kschedctl.whatif.simulate import SimulationResult, settled_session
-from tests.whatif.builders import fatal_losses
-
-from .builders import Data, controlled, node, pod, replica, run, workload
+from tests.support.whatif import Data, controlled, fatal_losses, node, pod, replica, run, workload
 
 ZONE = "topology.kubernetes.io/zone"
 

@@ -16,7 +16,7 @@ from kschedctl.simulation.scheduler.immediate import SinglePassLoop
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.workloads import workload_key
-from tests.whatif.builders import without_controllers
+from tests.support.whatif import without_controllers
 
 FOLDER = Path(kschedctl.conformance.__file__).parent / "golden"
 CASES = [

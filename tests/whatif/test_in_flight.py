@@ -4,13 +4,12 @@ import random
 from collections import Counter
 
 import pytest
-from builders import profile
-from random_clusters import random_objects, random_pod
 
 from kschedctl.scheduler.queue.event_log import EventType
 from kschedctl.simulation.modes import EffectsModel, RolloutMode
-
-from .builders import node, owned_replica_set, placements, pod, replica, run, workload
+from tests.support.builders import profile
+from tests.support.random_clusters import random_objects, random_pod
+from tests.support.whatif import node, owned_replica_set, placements, pod, replica, run, workload
 
 SURGE = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
 IN_PLACE = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}

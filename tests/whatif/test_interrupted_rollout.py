@@ -8,8 +8,7 @@ from kschedctl.reports.simulate.build import victim_report
 from kschedctl.reports.simulate.sentences import replacement_outcome_text
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.whatif.changes.changes import Scale
-
-from .builders import (
+from tests.support.whatif import (
     OTHER,
     Data,
     controlled,

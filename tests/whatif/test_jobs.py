@@ -6,8 +6,7 @@ import pytest
 
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, Scale
-
-from .builders import Data, controlled, node, placements, pod, remaining_old_pods, run, workload
+from tests.support.whatif import Data, controlled, node, placements, pod, remaining_old_pods, run, workload
 
 ZONE = "topology.kubernetes.io/zone"
 NODES = [node("n1", "a"), node("n2", "b")]

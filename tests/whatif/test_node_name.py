@@ -6,8 +6,7 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Cordon, DrainNodes, RemoveNode
 from kschedctl.whatif.disruption.drain import drain
-
-from .builders import CONFIGURATION, node, nodes_of, objects, placements, pod, replica, run, workload
+from tests.support.whatif import CONFIGURATION, node, nodes_of, objects, placements, pod, replica, run, workload
 
 
 def kubelet_rejections(found):

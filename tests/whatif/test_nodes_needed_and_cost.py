@@ -12,8 +12,7 @@ from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.nodes_needed_and_cost import check_cost, check_nodes_needed
 from kschedctl.whatif.scenarios.scenario import CostExpectation, NodesNeededExpectation
 from kschedctl.whatif.simulate import SimulationSpec
-
-from .builders import CONFIGURATION, Data, node, objects, workload
+from tests.support.whatif import CONFIGURATION, Data, node, objects, workload
 
 
 def basis(*manifests: Data) -> ScenarioInputs:

@@ -5,8 +5,7 @@ import pytest
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.whatif.changes.changes import Delete, Scale
-
-from .builders import (
+from tests.support.whatif import (
     Data,
     controlled,
     node,

@@ -7,8 +7,7 @@ import pytest
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.whatif.changes.changes import Patch, Scale
 from kschedctl.whatif.simulate import SimulationResult
-
-from .builders import Data, node, owned_replica_set, remaining_old_pods, replica, run, workload
+from tests.support.whatif import Data, node, owned_replica_set, remaining_old_pods, replica, run, workload
 
 NODES = [node("n1", cpu="20")]
 LABELS = {"app": "web", "pod-template-hash": "abc"}

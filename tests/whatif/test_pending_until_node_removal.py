@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import pytest
-from builders import HOST, made, node, pod
 
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.drain import DrainQuestion, drain
 from kschedctl.operations.scheduler import scheduler_of
 from kschedctl.reports.drain.problems import drain_causes, drain_fixes
 from kschedctl.reports.drain.sentences import verdict
+from tests.support.builders import HOST, made, node, pod
 
 _OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "dns"}
 

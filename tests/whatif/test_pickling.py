@@ -10,8 +10,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from builders import enter, made
-from random_clusters import random_objects, random_pod
 
 from kschedctl.conformance.golden_files import BUNDLED_GOLDEN_DIR
 from kschedctl.conformance.replay import GOLDEN_OPTIONS
@@ -27,6 +25,8 @@ from kschedctl.scheduler.framework.configuration import load_configuration
 from kschedctl.scheduler.framework.versions import DEFAULT, feature_gates
 from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
+from tests.support.builders import enter, made
+from tests.support.random_clusters import random_objects, random_pod
 
 FIXTURES = Path(__file__).parents[2] / "fixtures"
 

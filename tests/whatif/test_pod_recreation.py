@@ -5,8 +5,7 @@ import pytest
 from kschedctl.objects.node import Taint
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.whatif.changes.changes import AddNode, Delete, DrainNodes, FailDomain, RemoveNode, TaintNodes
-
-from .builders import controlled, node, nodes_of, placements, pod, replica, run, workload
+from tests.support.whatif import controlled, node, nodes_of, placements, pod, replica, run, workload
 
 ZONE = "topology.kubernetes.io/zone"
 NODES = [node("n1", "a"), node("n2", "b")]

@@ -4,14 +4,14 @@ from collections import Counter
 
 import numpy as np
 import pytest
-from builders import decide, node, pod, session
 from hypothesis import HealthCheck, assume, given
 from hypothesis import strategies as st
-from profiles import examples
 
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.whatif.evaluation.preemption_cascade import simulate_cascade
 from kschedctl.workloads.controllers import MIRROR_ANNOTATION
+from tests.support.builders import decide, node, pod, session
+from tests.support.hypothesis_profiles import examples
 
 VIP = pod("vip", cpu="4", priority=1000)
 

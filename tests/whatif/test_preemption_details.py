@@ -1,9 +1,9 @@
 """Details of a preemption decision: the PDBs of each victim, and why nodes are not candidates."""
 
 import pytest
-from builders import HOST, decide, node, pod, session
 
 from kschedctl.whatif.evaluation.preemption import NonCandidateReason, analyze_preemption
+from tests.support.builders import HOST, decide, node, pod, session
 
 APP = {"app": "a"}
 

@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Any, Final
 
 import pytest
-from builders import session
 
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
@@ -22,6 +21,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.load import load
 from kschedctl.whatif.disruption.drain import drain
 from kschedctl.whatif.simulate import SimulationSpec, simulate
+from tests.support.builders import session
 
 SHARED = Path(__file__).parents[3] / "shared"
 FOLDERS: Final = {"controllers": "1.36", "controllers-1.37": "1.37"}

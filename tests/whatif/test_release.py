@@ -3,8 +3,7 @@
 import pytest
 
 from kschedctl.whatif.changes.changes import Scale
-
-from .builders import Data, controlled, node, nodes_of, pod, run, workload
+from tests.support.whatif import Data, controlled, node, nodes_of, pod, run, workload
 
 NODES = [node("n1", cpu="100")]
 

@@ -6,7 +6,6 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
-from builders import node, pod, session
 
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.options import Sampling, TieBreak
@@ -14,6 +13,7 @@ from kschedctl.simulation.api_state import ShutdownMode
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.sources.load import load
 from kschedctl.whatif.simulate import SimulationSpec, simulate
+from tests.support.builders import node, pod, session
 
 REAL = Path(__file__).parents[3] / "shared" / "controllers"
 

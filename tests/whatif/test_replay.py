@@ -9,8 +9,7 @@ from kschedctl.scheduler.queue.queued_pod import Subqueue
 from kschedctl.simulation.modes import EffectsModel
 from kschedctl.simulation.scheduler.arrivals import Arrival, ReplayTime
 from kschedctl.simulation.scheduler.replay import QueueResult, ReplaySettings
-
-from .builders import made, node, placements, pod, run
+from tests.support.whatif import made, node, placements, pod, run
 
 
 def pod_arrival(at: float, data: dict, **more: Any) -> Arrival:

@@ -3,7 +3,6 @@
 from typing import Any
 
 import pytest
-from dra_builders import allocated, claim, device_class, devices, exactly, make, resource_slice
 
 from kschedctl.objects.dra import ResourceClaimTemplate
 from kschedctl.objects.meta import TopLevel
@@ -12,8 +11,8 @@ from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import DrainNodes
 from kschedctl.whatif.disruption.drain import drain
 from kschedctl.whatif.simulate import SimulationSpec, simulate
-
-from .builders import CONFIGURATION, Data, node, objects, placements, pod, replica
+from tests.support.dra import allocated, claim, device_class, devices, exactly, make, resource_slice
+from tests.support.whatif import CONFIGURATION, Data, node, objects, placements, pod, replica
 
 TEMPLATE = make(ResourceClaimTemplate, "gpu", "default", spec={"spec": {"devices": {"requests": [exactly()]}}})
 

@@ -4,8 +4,7 @@ import pytest
 
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.whatif.simulate import SimulationResult
-
-from .builders import (
+from tests.support.whatif import (
     OTHER,
     Data,
     controlled,

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 import yaml
-from builders import node, pod
 
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.simulate import SimulationQuestion, simulate
 from kschedctl.simulation.modes import RolloutMode
+from tests.support.builders import node, pod
 
 
 def _deployment(cpu, **strategy):

@@ -11,8 +11,7 @@ from kschedctl.whatif.capacity.fill_cluster import CapacityCounter, FillRequest
 from kschedctl.whatif.changes.replicas import ReplicaSource
 from kschedctl.whatif.disruption.drain import drain
 from kschedctl.whatif.simulate import SimulationSpec, simulate
-
-from .builders import CONFIGURATION, node, objects, replica, workload
+from tests.support.whatif import CONFIGURATION, node, objects, replica, workload
 
 OPTIONS = SchedulingOptions()
 CLUSTER = [

@@ -3,18 +3,7 @@ import pytest
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.tracked_pod import PodOrigin
-
-from .builders import (
-    controlled,
-    node,
-    nodes_of,
-    owned_replica_set,
-    placements,
-    pod,
-    replica,
-    run,
-    workload,
-)
+from tests.support.whatif import controlled, node, nodes_of, owned_replica_set, placements, pod, replica, run, workload
 
 
 def test_existing_pending_pods_are_scheduled_if_they_fit():

@@ -9,8 +9,6 @@ from dataclasses import dataclass, field
 
 import numpy as np
 import pytest
-from builders import made
-from random_clusters import random_objects, random_pod
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.meta import TopLevel
@@ -18,11 +16,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.node_usage import NodeUsage
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
-from kschedctl.scheduler.cycle.apply_decision import (
-    evict_and_retry,
-    place_pod,
-    update_nomination_after_failure,
-)
+from kschedctl.scheduler.cycle.apply_decision import evict_and_retry, place_pod, update_nomination_after_failure
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.framework.configuration import load_configuration
@@ -31,7 +25,9 @@ from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.scheduler.immediate import ImmediateLoop
 from kschedctl.simulation.session import Session
-from tests.whatif.builders import without_controllers
+from tests.support.builders import made
+from tests.support.random_clusters import random_objects, random_pod
+from tests.support.whatif import without_controllers
 
 CONFIGURATION = load_configuration(None, V1_36, feature_gates(V1_36, {}), IN_TREE)
 

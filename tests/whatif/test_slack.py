@@ -8,50 +8,11 @@ from msgspec.structs import replace
 from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
-from kschedctl.whatif.disruption.drain import drain
 from kschedctl.whatif.orders import ENOUGH_SLACK, Question, attempts, compare_orders, is_worth_repeating, slack_of
 from kschedctl.whatif.simulate import SimulationSpec, simulate
-from tests.consistency import manifests as m
-from tests.simulation.owned import owned, running
-
-from .builders import CONFIGURATION, objects, placements
-
-
-def random_spec(rng, name, image):
-    constraints = rng.choice(
-        [{}, {}, m.zone_spread(name), m.one_per_node(name), {"nodeSelector": {m.ZONE: rng.choice("abc")}}]
-    )
-    return m.pod_spec(rng.choice([100, 250, 500, 900, 1500, 2500]), image=image, **constraints)
-
-
-def random_question(seed):
-    """Return a cluster that is 20% to 80% full, and a release or drain for it."""
-    rng = random.Random(seed)
-    free = {f"n{i}": rng.choice([4000, 8000]) for i in range(rng.randint(4, 14))}
-    cluster = [m.node(name, "abc"[i % 3], cpu) for i, (name, cpu) in enumerate(free.items())]
-    zone_of = {name: "abc"[i % 3] for i, name in enumerate(free)}
-    spare, deployments = sum(free.values()) * rng.uniform(0.2, 0.8), []
-    for index in range(60):
-        name = f"app{index}"
-        spec = random_spec(rng, name, "example.com/app:1")
-        zone, cpu = spec.get("nodeSelector", {}).get(m.ZONE), m.cpu_request(spec)
-        nodes = [node for node in free if free[node] >= cpu and zone in (None, zone_of[node])]
-        nodes = rng.sample(nodes, min(len(nodes), rng.randint(1, 3)))
-        if sum(free.values()) <= spare or not nodes:
-            continue
-        deployment = m.deployment(name, len(nodes), spec)
-        replica_set = owned(m.workload("ReplicaSet", f"{name}-1", spec, replicas=len(nodes)), deployment)
-        replica_set["spec"] |= {key: deployment["spec"][key] for key in ("selector", "template")}
-        cluster += [deployment, replica_set, *(running(replica_set, f"{name}-1-{n}", spec, n) for n in nodes)]
-        free |= {node: free[node] - cpu for node in nodes}
-        deployments.append(name)
-    session = Session(objects(cluster), CONFIGURATION)
-    if rng.random() < 0.4:
-        node = rng.choice(list(free))
-        return Question(lambda s, options, spec: drain(s, options, [node], spec=spec)), session, SimulationSpec()
-    names = rng.sample([*deployments, "new0", "new1"], rng.randint(1, 3))
-    release = [m.deployment(name, rng.randint(1, 4), random_spec(rng, name, "example.com/app:2")) for name in names]
-    return Question(), session, SimulationSpec(objects(release))
+from tests.support import manifests as m
+from tests.support.running_workloads import random_question, random_spec, running
+from tests.support.whatif import CONFIGURATION, objects, placements
 
 
 def compare_with_always_repeating(seeds, count=10):

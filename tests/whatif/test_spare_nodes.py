@@ -3,8 +3,6 @@
 import random
 
 import pytest
-from builders import node, pod, profile, session
-from call_limit import max_calls
 
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
@@ -14,7 +12,9 @@ from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, unscheduled_after_node_loss
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.simulate import SimulationSpec, start_simulator
-from tests.whatif.builders import controlled, replica, workload
+from tests.support.builders import node, pod, profile, session
+from tests.support.call_limit import max_calls
+from tests.support.whatif import controlled, replica, workload
 
 ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
 WEB = {"app": "web"}

@@ -9,8 +9,7 @@ from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, Scale, TaintNodes
 from kschedctl.whatif.simulate import SimulationResult
-
-from .builders import OTHER, Data, controlled, node, placements, pod, roll, run, workload
+from tests.support.whatif import OTHER, Data, controlled, node, placements, pod, roll, run, workload
 
 DB = controlled("StatefulSet", "db")
 ZONE = "topology.kubernetes.io/zone"

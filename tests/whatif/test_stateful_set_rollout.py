@@ -6,8 +6,18 @@ import pytest
 
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.whatif.simulate import SimulationResult
-
-from .builders import OTHER, Data, controlled, node, placements, pod, remaining_old_pods, roll, run, workload
+from tests.support.whatif import (
+    OTHER,
+    Data,
+    controlled,
+    node,
+    placements,
+    pod,
+    remaining_old_pods,
+    roll,
+    run,
+    workload,
+)
 
 NODES = [node("n1", cpu="20")]
 

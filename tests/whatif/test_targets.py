@@ -5,8 +5,7 @@ import pytest
 from kschedctl.errors import UsageError
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.changes.targets import find_nodes, find_object
-
-from .builders import node, objects, pod
+from tests.support.whatif import node, objects, pod
 
 NODES = [node("w1", labels={"zone": "a"}), node("w2", labels={"zone": "b", "disk": "ssd"}), node("w3")]
 

@@ -8,15 +8,10 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import dra_builders as dra
 import hypothesis.strategies as st
 import pytest
-import storage_builders as storage
-from builders import ZONE, Data, made, node, pod, session
 from hypothesis import given
 from msgspec.structs import replace
-from profiles import examples
-from random_clusters import random_objects, random_pod
 
 from kschedctl.errors import InputError, UsageError
 from kschedctl.objects.core import PriorityClass
@@ -29,7 +24,11 @@ from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.scheduler.immediate import SinglePassLoop
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.transaction.transaction import Transaction
-from tests.whatif.builders import without_controllers
+from tests.support import dra, storage
+from tests.support.builders import ZONE, Data, made, node, pod, session
+from tests.support.hypothesis_profiles import examples
+from tests.support.random_clusters import random_objects, random_pod
+from tests.support.whatif import without_controllers
 
 
 def shop(*more: Data) -> Session:

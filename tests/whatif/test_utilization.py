@@ -3,15 +3,14 @@
 from collections.abc import Mapping
 
 import pytest
-from builders import session
 
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.changes.changes import Change, Cordon, DrainNodes, FailDomain
 from kschedctl.whatif.changes.utilization import ResourceUsage, UnschedulableReason, Utilization
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.scenario import Expectations
-
-from .builders import Data, node, replica, run
+from tests.support.builders import session
+from tests.support.whatif import Data, node, replica, run
 
 NOT_READY = "node.kubernetes.io/not-ready:NoExecute"
 CLUSTER = [

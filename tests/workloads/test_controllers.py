@@ -4,9 +4,9 @@ A Node owner counts the same as the annotation.
 """
 
 import pytest
-from builders import made, pod
 
 from kschedctl.workloads.controllers import MIRROR_ANNOTATION, is_daemon_set_pod, is_recreated, is_static_pod
+from tests.support.builders import made, pod
 
 NODE = {"apiVersion": "v1", "kind": "Node", "name": "n1"}
 DAEMON_SET = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "d"}

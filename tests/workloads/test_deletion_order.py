@@ -3,11 +3,11 @@
 from typing import Any
 
 import pytest
-from builders import Data, made, pod
 
 from kschedctl.objects.pod import Pod
 from kschedctl.workloads.deletion_order import job_deletion_order, replica_deletion_order
 from kschedctl.workloads.readiness import is_ready
+from tests.support.builders import Data, made, pod
 
 NOT_READY = {"conditions": [{"type": "Ready", "status": "False"}]}
 READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}

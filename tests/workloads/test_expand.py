@@ -6,8 +6,7 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.workloads import expand, with_generated_claims
 from kschedctl.workloads.daemon_set import pinned_node
-
-from .builders import all_from_yaml, from_yaml
+from tests.support.workload_snippets import all_from_yaml, from_yaml
 
 DEPLOYMENT = """
 apiVersion: apps/v1

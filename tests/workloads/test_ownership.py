@@ -1,8 +1,7 @@
 import pytest
 
 from kschedctl.workloads import Ownership, PodsByWorkload, WorkloadKey
-
-from .builders import all_from_yaml, from_yaml
+from tests.support.workload_snippets import all_from_yaml, from_yaml
 
 OBJECTS = """
 apiVersion: apps/v1

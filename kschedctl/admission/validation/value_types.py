@@ -1,7 +1,7 @@
 """The JSON types of all fields of the built-in kinds, such as `env`, which the typed objects omit.
 
-The table has the fields of each type in Go's notation. `tests/admission_differential/field_types.py` derives it from
-the API's schema. A field or kind that it lacks may be that of a newer version, and accepts any value.
+The table has the fields of each type in Go's notation. `tests/accuracy/admission_differential/field_types.py`
+derives it from the API's schema. A field or kind that it lacks may be that of a newer version, and accepts any value.
 """
 
 from __future__ import annotations

@@ -11,7 +11,9 @@ import yaml
 from kschedctl.autoscaling.cluster_autoscaler import scale_up
 from kschedctl.simulation.controllers import node_boot
 from kschedctl.sources.snapshot import API_VERSION, KIND
-from tests.autoscaling.cluster_autoscaler.clusters import (
+from tests.support import cli
+from tests.support.builders import HOST, ZONE, node, pod
+from tests.support.cluster_autoscaler import (
     EKS_POOL,
     PREFIX,
     annotated,
@@ -25,10 +27,8 @@ from tests.autoscaling.cluster_autoscaler.clusters import (
     spread,
     status,
 )
-from tests.builders import HOST, ZONE, node, pod
-from tests.consistency import cli
-from tests.simulation.files import scenario
-from tests.whatif.builders import controlled, replica, workload
+from tests.support.own_formats import scenario
+from tests.support.whatif import controlled, replica, workload
 
 MAIN = [member("n1"), status(group(asg("main")))]
 ZONAL = [*(member(f"n{zone}", zone=zone) for zone in "abc"), status(group(asg("main"), 3, 20))]

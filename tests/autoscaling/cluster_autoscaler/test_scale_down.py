@@ -5,19 +5,10 @@ from pathlib import Path
 import pytest
 
 from kschedctl.sources.snapshot import API_VERSION, KIND
-from tests.autoscaling.cluster_autoscaler.clusters import (
-    PREFIX,
-    annotated,
-    asg,
-    deployment,
-    group,
-    member,
-    spread,
-    status,
-)
-from tests.builders import HOST, node, pod
-from tests.consistency import cli
-from tests.whatif.builders import controlled, replica, workload
+from tests.support import cli
+from tests.support.builders import HOST, node, pod
+from tests.support.cluster_autoscaler import PREFIX, annotated, asg, deployment, group, member, spread, status
+from tests.support.whatif import controlled, replica, workload
 
 GROUP = [member("n1"), member("n2"), status(group(asg("main"), 2))]
 WEB = replica("web", "n1", cpu="1", labels={"app": "web"})

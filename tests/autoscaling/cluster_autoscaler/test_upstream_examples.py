@@ -27,16 +27,9 @@ from kschedctl.scheduler.framework.versions.cluster_autoscaler import Autoscaler
 from kschedctl.simulation.controllers.cluster_autoscaler import discover_autoscaler, trial_cluster
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
-from tests.autoscaling.cluster_autoscaler.clusters import (
-    annotated,
-    deployment,
-    group,
-    priorities,
-    spread,
-    status,
-)
-from tests.builders import HOST, ZONE, enter, made, node, pod
-from tests.whatif.builders import controlled, replica
+from tests.support.builders import HOST, ZONE, enter, made, node, pod
+from tests.support.cluster_autoscaler import annotated, deployment, group, priorities, spread, status
+from tests.support.whatif import controlled, replica
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 GPU = "nvidia.com/gpu"

@@ -5,7 +5,7 @@ import pytest
 from kschedctl.autoscaling.instance_types.model import INSTANCE_TYPE
 from kschedctl.objects.karpenter_labels import CAPACITY_TYPE, ZONE_ID
 from kschedctl.objects.well_known import HOSTNAME, ZONE
-from tests.autoscaling.karpenter.clusters import (
+from tests.support.karpenter import (
     AWS,
     EC2_TYPES,
     NODE_CLASS,
@@ -18,9 +18,9 @@ from tests.autoscaling.karpenter.clusters import (
     requirement,
     web,
 )
-from tests.scheduler.cache.mutation.clusters import container, counts, manifest
-from tests.simulation.files import catalogue, caveats
-from tests.whatif.builders import controlled, pod, workload
+from tests.support.mutated_workloads import container, counts, manifest
+from tests.support.own_formats import catalogue, caveats
+from tests.support.whatif import controlled, pod, workload
 
 TAINT = {"key": "dedicated", "value": "batch", "effect": "NoSchedule"}
 BY_ZONE = {"topologyKey": ZONE, "labelSelector": {"matchLabels": {"app": "web"}}}

@@ -7,9 +7,9 @@ import yaml
 
 from kschedctl.objects.karpenter_labels import CAPACITY_TYPE
 from kschedctl.objects.well_known import ZONE
-from tests.autoscaling.karpenter.clusters import AWS, cluster, new_nodes, node_class, pool, requirement, web
-from tests.consistency.cli import NoAnswerError
-from tests.scheduler.cache.mutation.clusters import counts, messages
+from tests.support.cli import NoAnswerError
+from tests.support.karpenter import AWS, cluster, new_nodes, node_class, pool, requirement, web
+from tests.support.mutated_workloads import counts, messages
 
 MALFORMED = {
     "operator": pool(requirement("team", "Equals", "a")),

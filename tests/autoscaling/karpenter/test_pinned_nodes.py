@@ -3,11 +3,11 @@
 import pytest
 
 from kschedctl.objects.well_known import HOSTNAME, ZONE
-from tests.autoscaling.karpenter.clusters import managed, pool, requirement
-from tests.consistency import cli
-from tests.findings import recorded_states as s
-from tests.simulation.files import catalogue
-from tests.whatif.builders import replica
+from tests.support import cli
+from tests.support import recorded_states as s
+from tests.support.karpenter import managed, pool, requirement
+from tests.support.own_formats import catalogue
+from tests.support.whatif import replica
 
 ON_DEMAND = requirement("karpenter.sh/capacity-type", "In", "on-demand")
 NODES = [*managed("a", "a"), *managed("b", "b")]

@@ -16,7 +16,7 @@ from kschedctl.autoscaling.instance_types.instance_type_file import InstanceType
 from kschedctl.autoscaling.instance_types.model import InstanceType, InstanceTypes
 from kschedctl.whatif.disruption.scale_down.check_nodes import check_scale_down
 from kschedctl.whatif.simulate import SimulationSpec
-from tests.consistency import manifests as m
+from tests.support import manifests as m
 
 CODES_BY_EVENT = {
     "keep: budget": "node-pool-budget",

@@ -8,10 +8,10 @@ from msgspec import convert
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.well_known import ZONE
 from kschedctl.sources.cluster_autoscaler import with_autoscaler_command
-from tests.autoscaling.karpenter.clusters import managed, pool, requirement
-from tests.consistency import cli
-from tests.consistency import manifests as m
-from tests.whatif.builders import replica
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support.karpenter import managed, pool, requirement
+from tests.support.whatif import replica
 
 RUNNING = [*managed("a", "a"), *managed("b", "b"), replica("web0", "a", cpu="1"), replica("web1", "b", cpu="1")]
 WHEN_EMPTY, FROZEN = {"consolidationPolicy": "WhenEmpty"}, {"budgets": [{"nodes": "0"}]}

@@ -13,11 +13,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.benchmarks.processes import Run, execute, median_run
+from tests.benchmarks.production.cluster import MIN_NODES
+from tests.benchmarks.production.files import FILES, LOST_ZONE, input_file
+from tests.benchmarks.production.templates import ZONE
 from tests.benchmarks.table import markdown, number
-
-from .cluster import MIN_NODES
-from .files import FILES, LOST_ZONE, input_file
-from .templates import ZONE
 
 ROWS = {
     "explain": "explain pod.json -c cluster.yaml",

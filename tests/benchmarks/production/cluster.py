@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from itertools import count
 from typing import NamedTuple
 
-from . import templates
-from .templates import Data, Template, Traits
+from tests.benchmarks.production import templates
+from tests.benchmarks.production.templates import Data, Template, Traits
 
 ZONES = ("us-east-2a", "us-east-2b", "us-east-2c")
 MIN_NODES = 2 * len(ZONES)

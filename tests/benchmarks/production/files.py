@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from pathlib import Path
 
-from . import templates
-from .cluster import ZONES, Item, ProductionCluster
-from .templates import Data, Style, format_string
+from tests.benchmarks.production import templates
+from tests.benchmarks.production.cluster import ZONES, Item, ProductionCluster
+from tests.benchmarks.production.templates import Data, Style, format_string
 
 LOST_ZONE = ZONES[0]
 

@@ -1,10 +1,10 @@
 """Reasons carry a code, an object, a field path and numbers."""
 
 import pytest
-from builders import HOST, decide, node, pod, session
 
 from kschedctl.reports.simulate.pending_inspection import Inspector
 from kschedctl.scheduler.framework.rejection_cause import Cause
+from tests.support.builders import HOST, decide, node, pod, session
 
 PORT = [{"name": "c", "image": "app", "ports": [{"containerPort": 80, "hostPort": 80}]}]
 TERM = {

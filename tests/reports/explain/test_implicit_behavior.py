@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from builders import HOST, decide, node, pod, profile, session
 
 from kschedctl.reports.explain.implicit_behavior import implicit_behavior_notes
+from tests.support.builders import HOST, decide, node, pod, profile, session
 
 _SPREAD = {"maxSkew": 1, "topologyKey": HOST, "whenUnsatisfiable": "DoNotSchedule"}
 _TOLERATES = [{"key": "node.kubernetes.io/unschedulable", "operator": "Exists"}]

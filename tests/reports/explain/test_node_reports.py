@@ -1,7 +1,6 @@
 """A report shared by nodes with the same rejection equals the report computed for each node alone."""
 
 import pytest
-from builders import decide, node, pod, session
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
@@ -12,6 +11,7 @@ from kschedctl.scheduler.framework.configuration import load_configuration
 from kschedctl.scheduler.framework.versions import feature_gates
 from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
+from tests.support.builders import decide, node, pod, session
 
 FILES = golden_files([])
 

@@ -1,7 +1,6 @@
 """The overview of many explanations."""
 
 import pytest
-from builders import decide, node, pod, session
 
 from kschedctl.reports.explain.pending_overview import (
     PendingOverview,
@@ -14,6 +13,7 @@ from kschedctl.reports.explain.pending_overview import (
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.writer_loading import writer_loaders
+from tests.support.builders import decide, node, pod, session
 
 
 def overview(*briefs):

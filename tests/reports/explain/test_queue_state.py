@@ -1,9 +1,9 @@
 """Inferring a pending pod's queue state from its conditions."""
 
 import pytest
-from builders import node, pod, session
 
 from kschedctl.reports.explain.queue_state import queue_state
+from tests.support.builders import node, pod, session
 
 
 def scheduled_condition(reason: str) -> dict:

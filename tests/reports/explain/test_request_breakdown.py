@@ -3,11 +3,11 @@
 from typing import Any
 
 import pytest
-from builders import made, node, pod
 
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain import explain_pod
 from kschedctl.operations.scheduler import scheduler_of
+from tests.support.builders import made, node, pod
 
 NODES = [node("n1"), node("n2")]
 KATA = {

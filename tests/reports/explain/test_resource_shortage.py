@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import pytest
-from builders import decide, node, pod, session
 
 from kschedctl.reports.explain.closest_node import nearest_nodes
 from kschedctl.reports.explain.node_reports import node_reports
 from kschedctl.reports.explain.resource_consumers import resource_consumers
 from kschedctl.reports.explain.resource_shortage import resource_shortages, shortage_texts
+from tests.support.builders import decide, node, pod, session
 
 
 def _shortage(objects, candidate):

@@ -1,9 +1,9 @@
 """Each plugin's explanation of why the selected node beat the next best."""
 
 import pytest
-from builders import decide, node, pod, profile, session
 
 from kschedctl.reports.explain.build import compare_with_runner_up
+from tests.support.builders import decide, node, pod, profile, session
 
 SSD = {
     "weight": 40,

@@ -3,12 +3,12 @@
 import json
 
 import pytest
-from builders import node, pod
 
 from kschedctl import Cluster, SimulationQuestion, simulate
 from kschedctl.reports.document import blocks_for_medium
 from kschedctl.reports.free_capacity.fragmentation_tables import fragmentation_blocks
 from kschedctl.reports.output_media import FULL_MEDIA, OutputMedium
+from tests.support.builders import node, pod
 
 GPU = "nvidia.com/gpu"
 TYPE = "node.kubernetes.io/instance-type"

@@ -1,7 +1,6 @@
 """How allocation grows as pods arrive."""
 
 import pytest
-from builders import node, pod, session
 
 from kschedctl.reports.simulate.allocation import (
     AllocationSample,
@@ -12,6 +11,7 @@ from kschedctl.reports.simulate.allocation import (
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.workloads import WorkloadKey
+from tests.support.builders import node, pod, session
 
 
 def arrived(count, placed):

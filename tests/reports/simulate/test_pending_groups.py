@@ -3,10 +3,10 @@
 import json
 
 import pytest
-from builders import node, pod
 
 from kschedctl import SimulationQuestion, simulate
 from kschedctl.operations.cluster import Cluster
+from tests.support.builders import node, pod
 
 
 def write_list(path, *data):

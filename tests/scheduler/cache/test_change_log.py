@@ -1,12 +1,11 @@
 """Readers resume the change log where they stopped, and the log drops entries too old to be worth replaying."""
 
-from builders import admission_context
-
 from kschedctl.admission.chain import AdmissionChain
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.build import build_cluster
 from kschedctl.scheduler.cache.change_log import LogCursor, PodMove, new_pod_move_log
+from tests.support.builders import admission_context
 
 NODES = 20
 BOUND = 2 * 4 * NODES

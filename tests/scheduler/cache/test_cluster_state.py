@@ -1,7 +1,8 @@
 """ClusterState: which pods count, list order on nodes, nominations."""
 
 import pytest
-from builders import enter, made, node, pod, session
+
+from tests.support.builders import enter, made, node, pod, session
 
 PHASES = ["Pending", "Running", "Unknown", ""]
 

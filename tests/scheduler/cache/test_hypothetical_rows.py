@@ -2,10 +2,10 @@
 
 import hypothesis.strategies as st
 import numpy as np
-from builders import node, pod, session
 from hypothesis import given
 
 from kschedctl.scheduler.cache.node_rows import HypotheticalRows, Rows
+from tests.support.builders import node, pod, session
 
 GPU = "example.com/gpu"
 HTTP, DNS = ("0.0.0.0", "TCP", 80), ("127.0.0.1", "UDP", 53)

@@ -1,9 +1,9 @@
 """The order in which the scheduler visits nodes."""
 
 import pytest
-from builders import ZONE, node, session
 
 from kschedctl.scheduler.cache.node_order import NodeTree, snapshot_order
+from tests.support.builders import ZONE, node, session
 
 BETA_ZONE = "failure-domain.beta.kubernetes.io/zone"
 REGION = "topology.kubernetes.io/region"

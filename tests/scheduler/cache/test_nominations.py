@@ -1,6 +1,6 @@
 """Nominations, as a mapping and by row, across changes and undo."""
 
-from builders import node, pod, session
+from tests.support.builders import node, pod, session
 
 
 def two_nominated_pods():

@@ -1,11 +1,11 @@
 """Updating pods and objects: their list position, cache invalidation, and complete undo."""
 
 import pytest
-from builders import enter, feasible, made, node, pod, session
 
 from kschedctl.objects.storage import StorageClass
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.start_times import NO_START_TIME, start_times
+from tests.support.builders import enter, feasible, made, node, pod, session
 
 
 def cluster_of(*objects):

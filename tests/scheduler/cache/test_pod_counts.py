@@ -5,12 +5,12 @@ from collections.abc import Callable
 
 import numpy as np
 import pytest
-from builders import enter, node, pod, session
 
 from kschedctl.scheduler.cache import pod_counts
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.session import Session
+from tests.support.builders import enter, node, pod, session
 
 APPS = ("a", "b", "c", "d")
 

@@ -1,9 +1,9 @@
 """Pods with the same requests share one demand, even if they differ otherwise."""
 
 import pytest
-from builders import node, pod, session
 
 from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from tests.support.builders import node, pod, session
 
 
 def resizing(data, cpu):

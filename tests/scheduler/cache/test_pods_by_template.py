@@ -4,11 +4,11 @@ import random
 
 import numpy as np
 import pytest
-from builders import made, pod, session
 
 from kschedctl.scheduler.cache import pods_by_template
 from kschedctl.scheduler.cache.pod_classes import PodClasses
 from kschedctl.scheduler.cache.pod_table import PodRecord, PodTable
+from tests.support.builders import made, pod, session
 
 NODES = 3
 KINDS = [

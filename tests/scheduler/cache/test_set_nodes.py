@@ -5,7 +5,6 @@ from typing import Any
 
 import numpy as np
 import pytest
-from builders import admission_context
 from msgspec.structs import replace
 
 from kschedctl.admission.chain import AdmissionChain
@@ -16,6 +15,7 @@ from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.scheduler.cache.build import build_cluster
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.state import ClusterState
+from tests.support.builders import admission_context
 
 
 def _node(name: str, zone: str = "a") -> Node:

@@ -6,12 +6,12 @@ from copy import deepcopy
 import hypothesis.strategies as st
 import msgspec
 import pytest
-from builders import made, node, pod, session
 from hypothesis import given
-from profiles import examples
 
 from kschedctl.scheduler.cache.pod_group_members import GroupMembers, pod_group_key
 from kschedctl.scheduler.cache.start_times import StartTimes
+from tests.support.builders import made, node, pod, session
+from tests.support.hypothesis_profiles import examples
 
 GPU = "example.com/gpu"
 PORTS = [{"containerPort": 80, "hostPort": 80}]

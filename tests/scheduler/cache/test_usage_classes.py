@@ -4,7 +4,6 @@ import random
 
 import numpy as np
 import pytest
-from builders import enter, made, node, pod, session
 from msgspec.structs import replace
 
 from kschedctl.scheduler.cache import usage_classes
@@ -12,6 +11,7 @@ from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cache.usage_classes import UsageClasses
 from kschedctl.simulation.session import Session
+from tests.support.builders import enter, made, node, pod, session
 
 
 def content(cluster: ClusterState, rows: Rows, at: int) -> tuple[object, ...]:

@@ -1,17 +1,13 @@
 """Applying a decision to the cluster: place, or evict and retry."""
 
 import pytest
-from builders import decide, enter, node, pod, profile, session
 
-from kschedctl.scheduler.cycle.apply_decision import (
-    evict_and_retry,
-    place_pod,
-    update_nomination_after_failure,
-)
+from kschedctl.scheduler.cycle.apply_decision import evict_and_retry, place_pod, update_nomination_after_failure
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35
 from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
+from tests.support.builders import decide, enter, node, pod, profile, session
 
 
 def test_placed_pod_uses_node_capacity_immediately():

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import pytest
-from builders import Data, decide, enter, node, pod, profile, session
 
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.cycle.options import Sampling, SchedulingOptions, TieBreak
@@ -16,6 +15,7 @@ from kschedctl.scheduler.framework.versions import feature_gates
 from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.scheduler.plugins.node_ports import NodePorts
 from kschedctl.scheduler.plugins.registry import IN_TREE
+from tests.support.builders import Data, decide, enter, node, pod, profile, session
 
 FOUR = [node(f"n{i}") for i in range(1, 5)]
 

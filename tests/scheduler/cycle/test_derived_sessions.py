@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from typing import Any
 
 import pytest
-from builders import decide, made, node, pod, rejections
-from random_clusters import random_objects, random_pod
 
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
@@ -20,6 +18,8 @@ from kschedctl.scheduler.framework.versions import feature_gates
 from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
+from tests.support.builders import decide, made, node, pod, rejections
+from tests.support.random_clusters import random_objects, random_pod
 
 IN_FULL = SchedulingOptions(reuse=False, every_failure=True, score_single=True)
 CONFIGURATION = load_configuration(None, V1_36, feature_gates(V1_36, {}), IN_TREE)

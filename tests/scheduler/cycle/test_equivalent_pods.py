@@ -11,7 +11,6 @@ from collections import Counter
 from typing import Any
 
 import pytest
-from builders import HOST, ZONE, Data, decide, enter, made, node, pod, profile, session
 from msgspec.structs import replace
 
 from kschedctl.scheduler.cache import usage_classes
@@ -24,6 +23,7 @@ from kschedctl.scheduler.framework.versions import feature_gates
 from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
+from tests.support.builders import HOST, ZONE, Data, decide, enter, made, node, pod, profile, session
 
 STRATEGIES = ("LeastAllocated", "LeastAllocated", "MostAllocated")
 SIZES = (("2", "110"), ("4", "110"), ("4", "5"), ("64", "110"))

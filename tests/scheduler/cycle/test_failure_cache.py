@@ -1,10 +1,10 @@
 """Pods that filters cannot tell apart share cached failures, and other pods never do."""
 
 import pytest
-from builders import ZONE, decide, node, pod, session
 
 from kschedctl.scheduler.cycle import schedule_one
 from kschedctl.scheduler.cycle.decision import Outcome
+from tests.support.builders import ZONE, decide, node, pod, session
 
 FULL = [
     *(node(f"n{i}", f"z{i % 2}", cpu="2", taints=["a=b:NoSchedule"] * (i == 3)) for i in range(4)),

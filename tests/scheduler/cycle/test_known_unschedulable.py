@@ -2,9 +2,8 @@
 
 import random
 
-from builders import enter, made, node, pod, session
-
 from kschedctl.scheduler.cycle.evaluation import evaluate_filters
+from tests.support.builders import enter, made, node, pod, session
 
 SPREAD = {
     "maxSkew": 1,

@@ -7,8 +7,6 @@ from typing import Any
 
 import msgspec
 import pytest
-from builders import Data, enter, made, profile
-from random_clusters import random_objects, random_pod
 
 from kschedctl.scheduler.cycle.apply_decision import evict_and_retry, place_pod
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
@@ -18,6 +16,8 @@ from kschedctl.scheduler.framework.versions import feature_gates
 from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
+from tests.support.builders import Data, enter, made, profile
+from tests.support.random_clusters import random_objects, random_pod
 
 Summary = dict[str, Any]
 

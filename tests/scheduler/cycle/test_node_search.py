@@ -2,11 +2,11 @@
 
 import numpy as np
 import pytest
-from builders import decide, enter, node, pod, profile, rejections, session
 
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.cycle.node_search import find_nodes_that_pass_filters, num_feasible_nodes_to_find
 from kschedctl.scheduler.cycle.options import Sampling
+from tests.support.builders import decide, enter, node, pod, profile, rejections, session
 
 
 @pytest.mark.parametrize(

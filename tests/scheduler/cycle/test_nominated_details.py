@@ -1,6 +1,6 @@
 """If nominated pods cause a node's rejection, the details include their requests and say so."""
 
-from builders import decide, node, pod, rejections, session
+from tests.support.builders import decide, node, pod, rejections, session
 
 
 def details(*waiting):

@@ -4,12 +4,12 @@ import random
 from collections import Counter
 
 import pytest
-from builders import HOST, ZONE, made, node, pod, profile
 from msgspec.structs import replace
 
 from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
 from kschedctl.scheduler.cycle.ordinary_pods import OrdinaryPods
-from tests.scheduler.cycle.test_reuse_equivalence import LIST_DEFAULTS, Twins, lose, other_nodes
+from tests.support.builders import HOST, ZONE, made, node, pod, profile
+from tests.support.twin_clusters import LIST_DEFAULTS, Twins, lose, other_nodes
 
 APPS = ("web", "api", "db")
 KEYS = (HOST, ZONE, "disk", "rack")

@@ -6,16 +6,11 @@ import random
 from collections.abc import Callable, Sequence
 from typing import Any
 
-import dra_builders as dra
 import hypothesis.strategies as st
 import numpy as np
 import pytest
-import storage_builders as storage
-from builders import HOST, ZONE, Data, enter, made, node, pod, session, taint
 from hypothesis import given
 from msgspec.structs import replace
-from profiles import examples
-from random_clusters import random_objects, random_pod
 
 from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.meta import TopLevel
@@ -25,6 +20,10 @@ from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.apply_decision import place_pod
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.simulation.session import Session
+from tests.support import dra, storage
+from tests.support.builders import HOST, ZONE, Data, enter, made, node, pod, session, taint
+from tests.support.hypothesis_profiles import examples
+from tests.support.random_clusters import random_objects, random_pod
 
 GPU = "example.com/gpu"
 NODES = 6

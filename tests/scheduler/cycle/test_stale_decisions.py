@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import pytest
-from builders import enter, node, pod, session
 
 from kschedctl.errors import StaleDecisionError
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.cycle.schedule_one import with_every_failure
+from tests.support.builders import enter, node, pod, session
 
 READS: dict[str, Callable[[Decision], object]] = {
     "status": lambda decision: decision.row_status(0),

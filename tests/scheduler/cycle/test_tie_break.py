@@ -6,13 +6,13 @@ import itertools
 import hypothesis.strategies as st
 import numpy as np
 import pytest
-from builders import decide, node, pod, session
 from hypothesis import given
 
 from kschedctl.scheduler.cycle.options import TieBreak
 from kschedctl.scheduler.cycle.tie_break import heap_winner
 from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
 from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from tests.support.builders import decide, node, pod, session
 
 
 @pytest.mark.parametrize(

@@ -1,9 +1,8 @@
 """Timing of scheduling decisions."""
 
-from builders import decide, node, pod, session
-from extender_builders import URL, Answers, extender, with_extenders
-
 from kschedctl.scheduler.framework.timings import Timings
+from tests.support.builders import decide, node, pod, session
+from tests.support.extenders import URL, Answers, extender, with_extenders
 
 NODES = [
     node("n1", cpu="2"),

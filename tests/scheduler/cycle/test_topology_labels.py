@@ -3,11 +3,11 @@
 from typing import Any
 
 import pytest
-from builders import decide, enter, feasible, made, node, pod, session
 
 from kschedctl.scheduler.cycle.apply_decision import place_pod
 from kschedctl.scheduler.framework.versions import Version, get_version
 from kschedctl.simulation.session import Session
+from tests.support.builders import decide, enter, feasible, made, node, pod, session
 
 ZONE = "topology.kubernetes.io/zone"
 REGION = "topology.kubernetes.io/region"

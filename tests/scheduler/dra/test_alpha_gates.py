@@ -5,7 +5,13 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from dra_builders import (
+from msgspec.structs import replace
+
+from kschedctl.objects.dra import ResourceSlice
+from kschedctl.objects.node import Node
+from kschedctl.scheduler.dra.features import Features
+from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
+from tests.support.dra import (
     IN_1_36,
     allocate,
     allocated,
@@ -20,12 +26,6 @@ from dra_builders import (
     resource_slice,
     run_filters,
 )
-from msgspec.structs import replace
-
-from kschedctl.objects.dra import ResourceSlice
-from kschedctl.objects.node import Node
-from kschedctl.scheduler.dra.features import Features
-from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
 
 OFF = features_of(V1_37)
 DERIVED = features_of(V1_37, DRADerivedAttributes=True)

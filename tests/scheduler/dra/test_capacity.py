@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from dra_builders import IN_1_36, device, resource_slice
 
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.scheduler.dra.capacity import consumed_capacity, format_nano, shortage_reason
 from kschedctl.scheduler.dra.devices import ParsedDevice, SliceCompiler
+from tests.support.dra import IN_1_36, device, resource_slice
 
 STEPS = {"default": "1Gi", "validRange": {"min": "1Gi", "step": "512Mi"}}
 UP_TO_4 = {"default": "2", "validRange": {"min": "1", "max": "4"}}

@@ -1,8 +1,9 @@
 """Cached device data for all nodes, after some nodes are updated."""
 
-import dra_builders as dra
 import pytest
 from msgspec.structs import replace
+
+from tests.support import dra
 
 LABELLED = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "gpu", "operator": "In", "values": ["yes"]}]}]}
 

@@ -4,7 +4,12 @@ from __future__ import annotations
 
 import hypothesis.strategies as st
 import pytest
-from dra_builders import (
+from hypothesis import given
+
+from kschedctl.errors import InputError
+from kschedctl.objects.dra import ResourceClaim, ResourceSlice
+from kschedctl.scheduler.dra.claim_tracker import ClaimTracker
+from tests.support.dra import (
     IN_1_34,
     IN_1_36,
     allocate,
@@ -20,11 +25,6 @@ from dra_builders import (
     pod,
     resource_slice,
 )
-from hypothesis import given
-
-from kschedctl.errors import InputError
-from kschedctl.objects.dra import ResourceClaim, ResourceSlice
-from kschedctl.scheduler.dra.claim_tracker import ClaimTracker
 
 NODES = ("n1", "n2", "n3")
 MODELS = st.sampled_from(["a", "b"])

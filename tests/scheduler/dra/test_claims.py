@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from dra_builders import IN_1_34, IN_1_36, claim, exactly, ledger, pod
 
 from kschedctl.objects.dra import ResourceClaim
 from kschedctl.scheduler.dra.claims import DeviceClaimProblem, resolve_pod_claims, unresolvable
+from tests.support.dra import IN_1_34, IN_1_36, claim, exactly, ledger, pod
 
 TEMPLATE = {"name": "e", "resourceClaimTemplateName": "t"}
 CREATED = {"resourceClaimStatuses": [{"name": "e", "resourceClaimName": "C"}]}

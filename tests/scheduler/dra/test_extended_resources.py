@@ -5,18 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from dra_builders import (
-    IN_1_36,
-    device_class,
-    devices,
-    features_of,
-    ledger,
-    make,
-    node,
-    pod,
-    reason,
-    resource_slice,
-)
 
 from kschedctl.objects.dra import ResourceClaim
 from kschedctl.scheduler.dra.claim_tracker import ClaimTracker
@@ -32,6 +20,18 @@ from kschedctl.scheduler.dra.extended_resources import (
 from kschedctl.scheduler.dra.pod_claims import NodeFit, PodClaims, filter_node, pre_filter
 from kschedctl.scheduler.dra.reserve_and_bind import bind_claims, post_filter
 from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from tests.support.dra import (
+    IN_1_36,
+    device_class,
+    devices,
+    features_of,
+    ledger,
+    make,
+    node,
+    pod,
+    reason,
+    resource_slice,
+)
 
 GPU = "example.com/gpu"
 CLASS = device_class("gpu", extendedResourceName=GPU)

@@ -5,7 +5,15 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from dra_builders import (
+
+from kschedctl.scheduler.cache.start_times import parse_start_time
+from kschedctl.scheduler.dra.claims import DeviceClaimProblem, unresolvable
+from kschedctl.scheduler.dra.devices import DeviceId
+from kschedctl.scheduler.dra.explain import describe_holders, explain_rejection
+from kschedctl.scheduler.dra.features import Features
+from kschedctl.scheduler.dra.pod_claims import NodeRejection, PodClaims, filter_node, pre_filter, score
+from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from tests.support.dra import (
     IN_1_36,
     allocated,
     claim,
@@ -21,14 +29,6 @@ from dra_builders import (
     resource_slice,
     run_filters,
 )
-
-from kschedctl.scheduler.cache.start_times import parse_start_time
-from kschedctl.scheduler.dra.claims import DeviceClaimProblem, unresolvable
-from kschedctl.scheduler.dra.devices import DeviceId
-from kschedctl.scheduler.dra.explain import describe_holders, explain_rejection
-from kschedctl.scheduler.dra.features import Features
-from kschedctl.scheduler.dra.pod_claims import NodeRejection, PodClaims, filter_node, pre_filter, score
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
 
 BINDING = {
     "request": "r",

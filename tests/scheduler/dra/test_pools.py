@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from dra_builders import IN_1_36, device, devices, features_of, make, node, resource_slice
 
 from kschedctl.objects.dra import DeviceTaintRule, ResourceSlice
 from kschedctl.scheduler.dra.devices import SliceCompiler
@@ -13,6 +12,7 @@ from kschedctl.scheduler.dra.errors import AllocationError
 from kschedctl.scheduler.dra.features import Features
 from kschedctl.scheduler.dra.pools import PoolView, SliceIndex
 from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
+from tests.support.dra import IN_1_36, device, devices, features_of, make, node, resource_slice
 
 SETS = [{"name": "set", "counters": {"mem": {"value": "1"}}}]
 

@@ -5,7 +5,15 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from dra_builders import (
+
+from kschedctl.errors import UnsupportedError
+from kschedctl.objects.dra import ResourceClaim, ResourceSlice
+from kschedctl.scheduler.dra.features import Features
+from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35
+from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
+from tests.support.dra import (
     IN_1_34,
     IN_1_36,
     allocate,
@@ -22,14 +30,6 @@ from dra_builders import (
     node,
     resource_slice,
 )
-
-from kschedctl.errors import UnsupportedError
-from kschedctl.objects.dra import ResourceClaim, ResourceSlice
-from kschedctl.scheduler.dra.features import Features
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
-from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
 
 IN_1_35, IN_1_37 = features_of(V1_35), features_of(V1_37)
 PARTS = {"DRAPartitionableDevices": True, "DRADeviceTaints": True}

@@ -6,7 +6,12 @@ import random
 from typing import Any
 
 import pytest
-from dra_builders import (
+
+from kschedctl.objects.dra import ResourceClaim, ResourceSlice
+from kschedctl.scheduler.dra import allocator, search
+from kschedctl.scheduler.dra.cel import DeviceSelectors
+from kschedctl.scheduler.dra.features import Features
+from tests.support.dra import (
     IN_1_34,
     IN_1_36,
     IN_1_36_2,
@@ -24,11 +29,6 @@ from dra_builders import (
     node,
     resource_slice,
 )
-
-from kschedctl.objects.dra import ResourceClaim, ResourceSlice
-from kschedctl.scheduler.dra import allocator, search
-from kschedctl.scheduler.dra.cel import DeviceSelectors
-from kschedctl.scheduler.dra.features import Features
 
 CASES = 500
 IS = [f'device.attributes["drv"].m == {value}' for value in (0, 1)]

@@ -3,7 +3,13 @@
 from __future__ import annotations
 
 import pytest
-from dra_builders import (
+
+from kschedctl.objects.dra import ResourceClaim, ResourceSlice
+from kschedctl.scheduler.dra.allocator import DeviceSolution
+from kschedctl.scheduler.dra.claims import DeviceClaimProblem
+from kschedctl.scheduler.dra.pod_claims import NodeFit, NodeRejection, PodClaims, filter_node, pre_filter, score
+from kschedctl.scheduler.dra.reserve_and_bind import bind_claims, post_filter
+from tests.support.dra import (
     IN_1_36,
     allocate,
     allocated,
@@ -21,19 +27,6 @@ from dra_builders import (
     resource_slice,
     run_filters,
 )
-
-from kschedctl.objects.dra import ResourceClaim, ResourceSlice
-from kschedctl.scheduler.dra.allocator import DeviceSolution
-from kschedctl.scheduler.dra.claims import DeviceClaimProblem
-from kschedctl.scheduler.dra.pod_claims import (
-    NodeFit,
-    NodeRejection,
-    PodClaims,
-    filter_node,
-    pre_filter,
-    score,
-)
-from kschedctl.scheduler.dra.reserve_and_bind import bind_claims, post_filter
 
 BIG_ENOUGH = 'device.capacity["drv"].mem.compareTo(quantity("60Gi")) >= 0'
 NUMA = {"matchAttribute": "drv/numa"}

@@ -1,14 +1,11 @@
 """Fixtures for local extender servers and their transport."""
 
 import ssl
-from pathlib import Path
 
 import pytest
-from extender_server import Server
 
 from kschedctl.scheduler.extenders.http import HttpTransport
-
-TLS = Path(__file__).parent / "tls"
+from tests.support.extender_server import TLS, Server
 
 
 @pytest.fixture

@@ -1,8 +1,6 @@
 """The effect of extenders on a decision."""
 
 import pytest
-from builders import column, decide, enter, feasible, node, pod, rejections, session
-from extender_builders import URL, Answers, extender, names, with_extenders
 
 from kschedctl.scheduler.cycle.apply_decision import evict_and_retry, place_pod
 from kschedctl.scheduler.cycle.decision import Outcome
@@ -10,6 +8,8 @@ from kschedctl.scheduler.cycle.options import Sampling, TieBreak
 from kschedctl.scheduler.extenders.transport import ExtenderCallError, HttpReply
 from kschedctl.scheduler.framework.status import Code
 from kschedctl.simulation.bulk.fill_cluster import PodSupply, fill_cluster
+from tests.support.builders import column, decide, enter, feasible, node, pod, rejections, session
+from tests.support.extenders import URL, Answers, extender, names, with_extenders
 
 NODES = [node("n1"), node("n2"), node("n3")]
 FAILS = HttpReply(500, b"")

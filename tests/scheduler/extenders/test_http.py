@@ -6,15 +6,13 @@ import socket
 from pathlib import Path
 
 import pytest
-from builders import column, decide, feasible, node, pod, session
-from extender_builders import extender, names, with_extenders
-from extender_server import NO_RESPONSE
 
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.extenders.http import _seconds_left as real_time_left
 from kschedctl.scheduler.extenders.http import extender_hosts
-
-from .conftest import TLS
+from tests.support.builders import column, decide, feasible, node, pod, session
+from tests.support.extender_server import NO_RESPONSE, TLS
+from tests.support.extenders import extender, names, with_extenders
 
 NODES = [node("n1"), node("n2")]
 

@@ -3,12 +3,12 @@
 import json
 
 import pytest
-from builders import decide, node, pod, session
-from extender_builders import Answers, extender, names, with_extenders
 
 from kschedctl.errors import InputError
 from kschedctl.scheduler.extenders.recording import RecordingTransport, ReplayTransport
 from kschedctl.scheduler.extenders.transport import ExtenderCallError, HttpReply
+from tests.support.builders import decide, node, pod, session
+from tests.support.extenders import Answers, extender, names, with_extenders
 
 NODES = [node("n1"), node("n2")]
 

@@ -1,9 +1,9 @@
 """The text of the FailedScheduling event, byte for byte."""
 
 import pytest
-from builders import decide, node, pod, profile, session
 
 from kschedctl.scheduler.framework.fit_error import fit_error_message
+from tests.support.builders import decide, node, pod, profile, session
 
 CPU, TAINT = "Insufficient cpu", "node(s) had untolerated taint(s)"
 

@@ -2,7 +2,6 @@
 
 import numpy as np
 import pytest
-from builders import column, decide, node, pod, rejections, session
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -18,6 +17,7 @@ from kschedctl.plugin_api import (
     Reads,
     Verdicts,
 )
+from tests.support.builders import column, decide, node, pod, rejections, session
 
 POINTS = frozenset({ExtensionPoint.FILTER, ExtensionPoint.SCORE})
 ALL_POINTS = POINTS | {ExtensionPoint.PRE_FILTER, ExtensionPoint.PRE_SCORE}

@@ -1,7 +1,6 @@
 """The runner: PreFilter merging, first and all failures, nominated pods, and partly enabled plugins."""
 
 import pytest
-from builders import ZONE, U, decide, feasible, format_status, node, pod, profile, rejections, session
 
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.framework.plugin import Plugin, PluginContext, PreFilterResult
@@ -10,6 +9,7 @@ from kschedctl.scheduler.framework.runtime import Framework
 from kschedctl.scheduler.framework.status import Code, Status
 from kschedctl.scheduler.framework.versions import feature_gates
 from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from tests.support.builders import ZONE, U, decide, feasible, format_status, node, pod, profile, rejections, session
 
 
 def plugin(name, result):

@@ -2,16 +2,13 @@
 
 import numpy as np
 import pytest
-from builders import column, decide, node, pod, profile, session
 from hypothesis import given
 from hypothesis import strategies as st
 
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.framework.int64_arithmetic import truncated_divide
-from kschedctl.scheduler.framework.normalize_score import (
-    default_normalize_score,
-    default_normalize_score_reversed,
-)
+from kschedctl.scheduler.framework.normalize_score import default_normalize_score, default_normalize_score_reversed
+from tests.support.builders import column, decide, node, pod, profile, session
 
 
 @pytest.mark.parametrize(

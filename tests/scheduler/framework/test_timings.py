@@ -1,11 +1,11 @@
 """Measuring the time spent in plugins."""
 
 import pytest
-from builders import node, pod, session
 
 from kschedctl.scheduler.framework.plugin import Plugin
 from kschedctl.scheduler.framework.timings import BUCKET_BOUNDS, DurationHistogram, Timings, timed_registry
 from kschedctl.scheduler.plugins.registry import IN_TREE
+from tests.support.builders import node, pod, session
 
 
 class Clock:

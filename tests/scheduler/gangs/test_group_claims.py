@@ -3,11 +3,11 @@
 from functools import partial
 
 import pytest
-from builders import Data, node, pod
-from gang_builders import group, members
-from gang_builders import play as play_in
 
 from kschedctl.scheduler.framework.versions import get_version
+from tests.support.builders import Data, node, pod
+from tests.support.gangs import group, members
+from tests.support.gangs import play as play_in
 
 V1_36, V1_37 = get_version("1.36"), get_version("1.37")
 SHARED = {"name": "shared", "resourceClaimName": "shared"}

@@ -3,11 +3,11 @@
 from functools import partial
 
 import pytest
-from builders import ZONE, node, pod
-from gang_builders import composite, group, members
-from gang_builders import play as play_in
 
 from kschedctl.scheduler.framework.versions import get_version
+from tests.support.builders import ZONE, node, pod
+from tests.support.gangs import composite, group, members
+from tests.support.gangs import play as play_in
 
 V1_37 = get_version("1.37")
 TWO = [node("a"), node("b")]

@@ -4,11 +4,11 @@ from collections.abc import Sequence
 from typing import Any
 
 import pytest
-from builders import HOST, ZONE, Data, decide, node, pod, session
 
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.status import Background, BackgroundPhase
 from kschedctl.scheduler.framework.versions import parse_version
+from tests.support.builders import HOST, ZONE, Data, decide, node, pod, session
 
 
 def term(app: str, key: str = ZONE, **more: Any) -> Data:

@@ -1,6 +1,5 @@
 """The resources that nodes provide without DRA, after some nodes are updated."""
 
-import dra_builders as dra
 import pytest
 
 from kschedctl.scheduler.plugins.allocatable_groups import (
@@ -8,6 +7,7 @@ from kschedctl.scheduler.plugins.allocatable_groups import (
     AllocatableGroups,
     allocatable_amounts,
 )
+from tests.support import dra
 
 GPU = "example.com/gpu"
 

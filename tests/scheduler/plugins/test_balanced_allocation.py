@@ -1,12 +1,12 @@
 """NodeResourcesBalancedAllocation."""
 
 import pytest
-from builders import column, decide, node, pod, profile, session
 
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.framework.versions import SUPPORTED
 from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
 from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from tests.support.builders import column, decide, node, pod, profile, session
 
 NAME = "NodeResourcesBalancedAllocation"
 GPU = "example.com/gpu"

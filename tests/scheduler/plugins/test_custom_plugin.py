@@ -4,7 +4,6 @@ import json
 
 import numpy as np
 import pytest
-from builders import node, pod, profile
 
 from kschedctl.advice.search_limits import FULL_LIMITS
 from kschedctl.errors import ConfigurationError
@@ -23,6 +22,7 @@ from kschedctl.scheduler.plugins.node_ports import NodePorts
 from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.writers.formats import DisplayOptions, Format
 from kschedctl.writers.writer_loading import writer_loaders
+from tests.support.builders import node, pod, profile
 
 
 class QuietHoursArgs(PluginArgs, frozen=True):

@@ -1,10 +1,10 @@
 """Scheduling of running pods with a deferred in-place resize."""
 
 import pytest
-from builders import decide, feasible, node, pod, rejections, session
 
 from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
+from tests.support.builders import decide, feasible, node, pod, rejections, session
 
 GATES = {"InPlacePodVerticalScalingSchedulerPreemption": True}
 UU = "UnschedulableAndUnresolvable"

@@ -7,12 +7,12 @@ two, n4 shares two network devices with n2, of which one is taken in part.
 from typing import Any
 
 import pytest
-from builders import column, decide, node, pod, profile, session
-from dra_builders import allocated, device, device_class, resource_slice
 
 from kschedctl.scheduler.cycle.apply_decision import place_pod
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from tests.support.builders import column, decide, node, pod, profile, session
+from tests.support.dra import allocated, device, device_class, resource_slice
 
 FIT, BALANCED = "NodeResourcesFit", "NodeResourcesBalancedAllocation"
 GPU = "example.com/gpu"

@@ -6,8 +6,6 @@ from typing import Any
 
 import msgspec
 import pytest
-from builders import profile
-from dra_builders import allocated, claim, device, device_class, exactly, node, resource_slice
 
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
@@ -21,6 +19,8 @@ from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
 from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
+from tests.support.builders import profile
+from tests.support.dra import allocated, claim, device, device_class, exactly, node, resource_slice
 
 ALLOCATABLE = {"cpu": "4", "memory": "8Gi", "pods": "10"}
 FITS = "fits"

@@ -9,18 +9,6 @@ from typing import Any
 import msgspec
 import numpy as np
 import pytest
-from builders import profile
-from dra_builders import (
-    allocated,
-    claim,
-    device,
-    device_class,
-    devices,
-    exactly,
-    first_available,
-    node,
-    resource_slice,
-)
 from msgspec.structs import replace
 
 from kschedctl.objects.meta import TopLevel
@@ -28,11 +16,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cycle.apply_decision import (
-    apply_post_filter_changes,
-    decision_after_rejection,
-    place_pod,
-)
+from kschedctl.scheduler.cycle.apply_decision import apply_post_filter_changes, decision_after_rejection, place_pod
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.dra.cluster_devices import ClusterDevices
@@ -45,6 +29,18 @@ from kschedctl.scheduler.plugins.dynamic_resources import DynamicResources
 from kschedctl.scheduler.plugins.registry import IN_TREE
 from kschedctl.simulation.session import Session
 from kschedctl.sources.snapshot import Header
+from tests.support.builders import profile
+from tests.support.dra import (
+    allocated,
+    claim,
+    device,
+    device_class,
+    devices,
+    exactly,
+    first_available,
+    node,
+    resource_slice,
+)
 
 ALLOCATABLE = {"cpu": "8", "memory": "8Gi", "pods": "10"}
 

@@ -1,10 +1,10 @@
 """ImageLocality."""
 
 import pytest
-from builders import column, decide, made, node, pod, session
 
 from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
 from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from tests.support.builders import column, decide, made, node, pod, session
 
 MIB = 1024 * 1024
 

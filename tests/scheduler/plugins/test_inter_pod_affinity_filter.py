@@ -1,10 +1,10 @@
 """InterPodAffinity with required terms."""
 
 import pytest
-from builders import HOST, UU, ZONE, U, decide, feasible, node, pod, rejections, session, victims
 
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.framework.versions import parse_version
+from tests.support.builders import HOST, UU, ZONE, U, decide, feasible, node, pod, rejections, session, victims
 
 NAME = "InterPodAffinity"
 AFFINITY = f"{UU} {NAME}: node(s) didn't match pod affinity rules"

@@ -1,11 +1,11 @@
 """InterPodAffinity with preferred terms."""
 
 import pytest
-from builders import HOST, ZONE, column, decide, node, pod, profile, session
 from hypothesis import given
 from hypothesis import strategies as st
 
 from kschedctl.scheduler.framework.versions import parse_version
+from tests.support.builders import HOST, ZONE, column, decide, node, pod, profile, session
 
 NAME = "InterPodAffinity"
 REQUIRED, PREFERRED = (

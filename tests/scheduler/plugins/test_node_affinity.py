@@ -1,9 +1,9 @@
 """NodeAffinity and NodeName."""
 
 import pytest
-from builders import UU, column, decide, feasible, node, pod, profile, rejections, session
 
 from kschedctl.scheduler.cycle.decision import Outcome
+from tests.support.builders import UU, column, decide, feasible, node, pod, profile, rejections, session
 
 MISMATCH = f"{UU} NodeAffinity: node(s) didn't match Pod's node affinity/selector"
 ENFORCED = f"{UU} NodeAffinity: node(s) didn't match scheduler-enforced node affinity"

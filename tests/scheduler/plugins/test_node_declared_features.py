@@ -1,13 +1,13 @@
 """NodeDeclaredFeatures and SchedulingGates."""
 
 import pytest
-from builders import UU, decide, feasible, node, pod, rejections, session
 
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
 from kschedctl.scheduler.framework.versions.v1_35 import VERSION as V1_35
 from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
+from tests.support.builders import UU, decide, feasible, node, pod, rejections, session
 
 RESTART, USERNS = "RestartAllContainersOnContainerExits", "UserNamespacesHostNetworkSupport"
 BIND = "VolumeBindMountOptions"

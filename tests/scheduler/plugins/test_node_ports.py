@@ -1,7 +1,8 @@
 """NodePorts."""
 
 import pytest
-from builders import U, decide, enter, node, pod, rejections, session
+
+from tests.support.builders import U, decide, enter, node, pod, rejections, session
 
 BUSY = f"{U} NodePorts: node(s) didn't have free ports for the requested pod ports"
 

@@ -2,10 +2,10 @@
 
 import numpy as np
 import pytest
-from builders import UU, U, column, decide, feasible, node, pod, profile, rejections, session
 
 from kschedctl.scheduler.framework.versions import SUPPORTED
 from kschedctl.scheduler.plugins.resource_scoring import broken_linear_function
+from tests.support.builders import UU, U, column, decide, feasible, node, pod, profile, rejections, session
 
 FIT = "NodeResourcesFit"
 GPU = "example.com/gpu"

@@ -2,7 +2,12 @@
 
 import msgspec
 import pytest
-from storage_builders import (
+
+from kschedctl.objects.storage import CsiNode, VolumeAttachment
+from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.scheduler.plugins.node_volume_limits import REASON
+from tests.support.storage import (
     ZONE,
     attachment,
     claim,
@@ -23,11 +28,6 @@ from storage_builders import (
     victims,
     volume,
 )
-
-from kschedctl.objects.storage import CsiNode, VolumeAttachment
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.plugins.node_volume_limits import REASON
 
 EBS = "ebs.csi.aws.com"
 

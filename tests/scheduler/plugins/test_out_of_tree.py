@@ -4,7 +4,6 @@ import sys
 from importlib.metadata import EntryPoint
 
 import pytest
-from builders import profile
 
 from kschedctl.errors import PluginError
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint as P
@@ -17,6 +16,7 @@ from kschedctl.scheduler.plugins.out_of_tree import (
     with_installed_plugins,
 )
 from kschedctl.scheduler.plugins.registry import IN_TREE
+from tests.support.builders import profile
 
 SOURCE = """
 from kschedctl.plugin_api import ExtensionPoint, NodePlugin, PluginSpec

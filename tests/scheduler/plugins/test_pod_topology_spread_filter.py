@@ -1,7 +1,9 @@
 """PodTopologySpread with DoNotSchedule constraints."""
 
 import pytest
-from builders import (
+
+from kschedctl.scheduler.cycle.decision import Outcome
+from tests.support.builders import (
     HOST,
     UU,
     ZONE,
@@ -16,8 +18,6 @@ from builders import (
     session,
     victims,
 )
-
-from kschedctl.scheduler.cycle.decision import Outcome
 
 WEB = {"matchLabels": {"app": "web"}}
 SKEW = f"{U} PodTopologySpread: node(s) didn't match pod topology spread constraints"

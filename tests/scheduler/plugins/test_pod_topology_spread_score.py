@@ -1,7 +1,8 @@
 """PodTopologySpread with ScheduleAnyway constraints."""
 
 import pytest
-from builders import HOST, ZONE, column, decide, node, pod, profile, session
+
+from tests.support.builders import HOST, ZONE, column, decide, node, pod, profile, session
 
 NAME = "PodTopologySpread"
 WEB, FE = {"app": "web"}, {"tier": "fe"}

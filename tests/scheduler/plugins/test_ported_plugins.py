@@ -4,11 +4,11 @@ import json
 from pathlib import Path
 
 import pytest
-from run_builders import ScriptedRun
 
 from kschedctl.errors import ConfigurationError
 from kschedctl.scheduler.plugins.out_of_tree import load_plugin
 from kschedctl.testing import check_plugin, node, pod, try_plugin
+from tests.support.timed_runs import ScriptedRun
 
 FOLDER = Path(__file__).parents[3] / "fixtures" / "plugins"
 
@@ -125,7 +125,7 @@ def test_capacity_scheduling_enforces_max_and_borrowing_limits(used, namespace, 
 
 
 def test_capacity_scheduling_retries_a_pod_when_quota_is_freed():
-    from builders import profile
+    from tests.support.builders import profile
 
     enabled = {"multiPoint": {"enabled": [{"name": "CapacityScheduling"}]}}
     config = profile(

@@ -1,13 +1,13 @@
 """Queueing hints: the events that requeue pods rejected by each plugin."""
 
 import pytest
-from builders import HOST, ZONE, enter, made, node, pod, session
 
 from kschedctl.admission.defaults import default_node
 from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Resource
 from kschedctl.scheduler.framework.versions import get_version
 from kschedctl.scheduler.queue.queued_pod import QueuedPod
 from kschedctl.scheduler.queue.queueing_hints import PluginQueueingHints
+from tests.support.builders import HOST, ZONE, enter, made, node, pod, session
 
 
 def affinity(kind, *terms, key=HOST):

@@ -5,17 +5,12 @@ import random
 
 import numpy as np
 import pytest
-from builders import enter, made, node, pod, profile, session
 
 from kschedctl.scheduler.cache.node_rows import Rows
 from kschedctl.scheduler.cycle.row_results import passing_rows
 from kschedctl.scheduler.framework.versions import get_version
-from kschedctl.scheduler.plugins.resource_fast_path import (
-    ARRAY_OPS,
-    SCALAR_OPS,
-    ResourceFormula,
-    ResourceTable,
-)
+from kschedctl.scheduler.plugins.resource_fast_path import ARRAY_OPS, SCALAR_OPS, ResourceFormula, ResourceTable
+from tests.support.builders import enter, made, node, pod, profile, session
 
 NODES = 20
 GPU = "example.com/gpu"

@@ -3,10 +3,10 @@
 from typing import Any
 
 import pytest
-from builders import HOST, ZONE, Data, decide, node, pod, profile, session
 
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.status import Background, BackgroundPhase
+from tests.support.builders import HOST, ZONE, Data, decide, node, pod, profile, session
 
 WEB = {"app": "web"}
 

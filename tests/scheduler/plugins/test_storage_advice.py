@@ -1,8 +1,9 @@
 """Advice for a PVC that blocks a pod on every node, whichever plugin rejects it first."""
 
 import pytest
-from builders import decide, node, pod, session
-from storage_builders import claim, storage_class
+
+from tests.support.builders import decide, node, pod, session
+from tests.support.storage import claim, storage_class
 
 CLAIM = [{"name": "v", "persistentVolumeClaim": {"claimName": "c"}}]
 

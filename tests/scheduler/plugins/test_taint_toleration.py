@@ -1,9 +1,9 @@
 """TaintToleration and NodeUnschedulable."""
 
 import pytest
-from builders import UU, column, decide, node, pod, rejections, session
 
 from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from tests.support.builders import UU, column, decide, node, pod, rejections, session
 
 TAINTED = f"{UU} TaintToleration: node(s) had untolerated taint(s)"
 KEY = {"key": "k", "effect": "NoSchedule"}

@@ -2,8 +2,19 @@
 
 import msgspec
 import pytest
-from builders import profile
-from storage_builders import (
+
+from kschedctl.reports.explain.node_reports import node_reports
+from kschedctl.scheduler.framework.status import Code, Status
+from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
+from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.scheduler.plugins.volume_binding import (
+    REASON_BIND_CONFLICT,
+    REASON_NODE_CONFLICT,
+    REASON_NOT_ENOUGH_SPACE,
+    REASON_PV_NOT_EXIST,
+)
+from tests.support.builders import profile
+from tests.support.storage import (
     ZONE,
     bare_node,
     capacity,
@@ -23,17 +34,6 @@ from storage_builders import (
     storage_class,
     victims,
     volume,
-)
-
-from kschedctl.reports.explain.node_reports import node_reports
-from kschedctl.scheduler.framework.status import Code, Status
-from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
-from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
-from kschedctl.scheduler.plugins.volume_binding import (
-    REASON_BIND_CONFLICT,
-    REASON_NODE_CONFLICT,
-    REASON_NOT_ENOUGH_SPACE,
-    REASON_PV_NOT_EXIST,
 )
 
 NODES = (node("n1", "a"), node("n2", "b"))

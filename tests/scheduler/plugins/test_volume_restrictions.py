@@ -2,7 +2,11 @@
 
 import pytest
 from msgspec.structs import replace
-from storage_builders import (
+
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.cycle.schedule_one import Scheduler
+from kschedctl.scheduler.plugins.volume_restrictions import REASON_DISK_CONFLICT, REASON_READ_WRITE_ONCE_POD_CONFLICT
+from tests.support.storage import (
     claim,
     cluster,
     codes,
@@ -17,13 +21,6 @@ from storage_builders import (
     scheduler,
     victims,
     volume,
-)
-
-from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.cycle.schedule_one import Scheduler
-from kschedctl.scheduler.plugins.volume_restrictions import (
-    REASON_DISK_CONFLICT,
-    REASON_READ_WRITE_ONCE_POD_CONFLICT,
 )
 
 EBS = inline(awsElasticBlockStore={"volumeID": "vol-1"})

@@ -1,7 +1,10 @@
 """VolumeZone through the whole profile."""
 
 import pytest
-from storage_builders import (
+
+from kschedctl.scheduler.plugins.volume_binding import REASON_NODE_CONFLICT
+from kschedctl.scheduler.plugins.volume_zone import REASON
+from tests.support.storage import (
     ZONE,
     claim,
     cluster,
@@ -14,9 +17,6 @@ from storage_builders import (
     scheduler,
     volume,
 )
-
-from kschedctl.scheduler.plugins.volume_binding import REASON_NODE_CONFLICT
-from kschedctl.scheduler.plugins.volume_zone import REASON
 
 
 def state(**more):

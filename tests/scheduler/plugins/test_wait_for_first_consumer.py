@@ -1,7 +1,14 @@
 """Edge cases of VolumeBinding with WaitForFirstConsumer PVCs."""
 
 import pytest
-from storage_builders import (
+
+from kschedctl.scheduler.plugins.volume_binding import (
+    REASON_BIND_CONFLICT,
+    REASON_NODE_CONFLICT,
+    REASON_NOT_ENOUGH_SPACE,
+    REASON_PV_NOT_EXIST,
+)
+from tests.support.storage import (
     HOST,
     ZONE,
     bare_node,
@@ -18,13 +25,6 @@ from storage_builders import (
     scheduler,
     storage_class,
     volume,
-)
-
-from kschedctl.scheduler.plugins.volume_binding import (
-    REASON_BIND_CONFLICT,
-    REASON_NODE_CONFLICT,
-    REASON_NOT_ENOUGH_SPACE,
-    REASON_PV_NOT_EXIST,
 )
 
 NODES = (node("n1", "a"), node("n2", "b"))

@@ -1,9 +1,9 @@
 """Workload gangs in 1.35: pods wait for their Workload and for minCount members."""
 
 import pytest
-from builders import decide, node, pod, session
 
 from kschedctl.scheduler.framework.versions import get_version
+from tests.support.builders import decide, node, pod, session
 
 ON = {"GenericWorkload": True, "GangScheduling": True}
 TOO_FEW = "waiting for minCount pods from a gang to appear in scheduling queue"

@@ -3,7 +3,8 @@
 import sys
 
 import pytest
-from builders import enter, node, pod, session
+
+from tests.support.builders import enter, node, pod, session
 
 
 def full(names):

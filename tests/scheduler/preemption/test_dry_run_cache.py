@@ -4,13 +4,13 @@ import pickle
 import random
 
 import pytest
-from builders import HOST, decide, enter, made, node, pod, profile, session
 from msgspec.structs import replace
-from preemption_oracle import actual_result, expected
 
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.preemption import select_victims
 from kschedctl.scheduler.preemption.dry_run_cache import DryRunCache
+from tests.support.builders import HOST, decide, enter, made, node, pod, profile, session
+from tests.support.preemption_oracle import actual_result, expected
 
 NODES = 6
 STEPS = 40

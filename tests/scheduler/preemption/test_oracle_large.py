@@ -3,8 +3,9 @@
 import random
 
 import pytest
-from builders import ZONE, decide, node, pod, session
-from preemption_oracle import actual_result, expected
+
+from tests.support.builders import ZONE, decide, node, pod, session
+from tests.support.preemption_oracle import actual_result, expected
 
 NODES = 5_000
 PRIORITIES = (0, 10, 50, 100)

@@ -1,12 +1,12 @@
 """Compares vectorized preemption with a node-by-node oracle on small random clusters."""
 
-from builders import HOST, ZONE, decide, node, pod, session
 from hypothesis import HealthCheck, assume, given
 from hypothesis import strategies as st
-from preemption_oracle import actual_result, expected
-from profiles import examples
 
 from kschedctl.scheduler.cycle.decision import Outcome
+from tests.support.builders import HOST, ZONE, decide, node, pod, session
+from tests.support.hypothesis_profiles import examples
+from tests.support.preemption_oracle import actual_result, expected
 
 APPS = ("a", "b", "c")
 STARTS = (None, "2026-01-01T00:00:00Z", "2026-01-01T02:00:00+02:00", "2026-01-02T00:00:00.5Z")

@@ -3,10 +3,10 @@
 import random
 
 import pytest
-from builders import enter, node, pod, session
 
 from kschedctl.objects.selectors import parse_label_selector
 from kschedctl.scheduler.preemption.pdb_index import PdbIndex
+from tests.support.builders import enter, node, pod, session
 
 NAMESPACES = ("x", "y")
 LABELS = ({}, {"app": "a"}, {"app": "a", "tier": "1"}, {"app": "b"}, {"tier": "2"})

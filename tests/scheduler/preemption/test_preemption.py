@@ -1,7 +1,8 @@
 """DefaultPreemption: eligibility, victims and node choice."""
 
 import pytest
-from builders import ZONE, decide, node, pod, profile, session
+
+from tests.support.builders import ZONE, decide, node, pod, profile, session
 
 NOT_HELPFUL = "Preemption is not helpful for scheduling"
 NO_VICTIMS = "No preemption victims found for incoming pod"

@@ -2,16 +2,16 @@
 
 import numpy as np
 import pytest
-from builders import node, pod, session
 from hypothesis import given
 from hypothesis import strategies as st
-from profiles import examples
 
 from kschedctl.objects.go_sort import go_sort
 from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
 from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
 from kschedctl.scheduler.preemption.victim_order import ranked_victims, sort_by_importance
+from tests.support.builders import node, pod, session
+from tests.support.hypothesis_profiles import examples
 
 STARTS = (None, "2026-01-01T00:00:00Z", "2026-01-01T02:00:00+02:00", "2026-01-01T00:00:00.000000001Z")
 

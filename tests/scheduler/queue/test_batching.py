@@ -1,10 +1,10 @@
 """OpportunisticBatching: a pod reuses the scores of the equivalent pod before it."""
 
 import pytest
-from builders import node, pod, profile
-from run_builders import ScriptedRun
 
 from kschedctl.scheduler.framework.versions import get_version
+from tests.support.builders import node, pod, profile
+from tests.support.timed_runs import ScriptedRun
 
 PACKED = profile(
     "NodeResourcesFit",

@@ -1,9 +1,7 @@
 """The scheduler loop over time: terminating victims, requeueing, failed bindings and removed nodes."""
 
 import pytest
-from builders import ZONE, node, pod, session
 from msgspec.structs import replace
-from run_builders import ScriptedRun
 
 from kschedctl.errors import EndlessError
 from kschedctl.objects.pod import PodStatus
@@ -11,6 +9,8 @@ from kschedctl.scheduler.framework.versions import get_version
 from kschedctl.scheduler.queue.api_server import with_metadata
 from kschedctl.scheduler.queue.event_log import EventType
 from kschedctl.scheduler.queue.event_loop import RunOptions, SchedulerRun
+from tests.support.builders import ZONE, node, pod, session
+from tests.support.timed_runs import ScriptedRun
 
 
 def full_nodes(*names, grace=30, cpu="2"):

@@ -1,7 +1,7 @@
 """Stale image states after nodes are added, updated or removed."""
 
-from builders import node, pod
-from run_builders import ScriptedRun
+from tests.support.builders import node, pod
+from tests.support.timed_runs import ScriptedRun
 
 MIB = 1 << 20
 

@@ -1,11 +1,11 @@
 """Pod groups in the scheduler loop: gating, retries and preemption."""
 
 import pytest
-from builders import node, pod
-from gang_builders import GATES, composite, group, members
-from run_builders import ScriptedRun
 
 from kschedctl.scheduler.framework.versions import get_version
+from tests.support.builders import node, pod
+from tests.support.gangs import GATES, composite, group, members
+from tests.support.timed_runs import ScriptedRun
 
 V1_36, V1_37 = get_version("1.36"), get_version("1.37")
 BOTH = pytest.mark.parametrize("version", [V1_36, V1_37], ids=str)

@@ -7,13 +7,13 @@ from pathlib import Path
 from typing import Any, Final
 
 import pytest
-from builders import session
 
 from kschedctl.scheduler.cycle.options import Sampling, TieBreak
 from kschedctl.scheduler.framework.versions import get_version
 from kschedctl.scheduler.queue.event_log import EventType
 from kschedctl.scheduler.queue.event_loop import SchedulerRun
 from kschedctl.sources.load import load
+from tests.support.builders import session
 
 LIVE = Path(__file__).parents[4] / "shared" / "live"
 FILES: Final = {"rounds": "1.36", "rounds-1.35": "1.35", "rounds-1.37": "1.37"}

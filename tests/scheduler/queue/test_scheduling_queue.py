@@ -1,13 +1,13 @@
 """The scheduling queue in isolation: pools, ordering and requeueing."""
 
 import pytest
-from builders import enter, node, pod, session
 
 from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Resource
 from kschedctl.scheduler.queue.backoff import Backoff
 from kschedctl.scheduler.queue.clock import Clock
 from kschedctl.scheduler.queue.queued_pod import Subqueue
 from kschedctl.scheduler.queue.scheduling_queue import SchedulingQueue
+from tests.support.builders import enter, node, pod, session
 
 FIT = frozenset({"Fit"})
 NONE = frozenset()

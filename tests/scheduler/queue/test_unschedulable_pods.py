@@ -1,7 +1,6 @@
 """The unschedulable pool evaluates an event once for equivalent pods, with the same result as once per pod."""
 
 import pytest
-from builders import enter, node, pod, session
 
 from kschedctl.scheduler.framework.cluster_event import Action, ClusterEvent, Resource
 from kschedctl.scheduler.queue.backoff import Backoff
@@ -9,6 +8,7 @@ from kschedctl.scheduler.queue.clock import Clock
 from kschedctl.scheduler.queue.queued_pod import Subqueue
 from kschedctl.scheduler.queue.scheduling_queue import SchedulingQueue
 from kschedctl.scheduler.queue.unschedulable_pods import HintCache
+from tests.support.builders import enter, node, pod, session
 
 GONE = Action.DELETE
 

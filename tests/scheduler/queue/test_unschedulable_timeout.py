@@ -1,7 +1,7 @@
 """A simulation skips the retry after five minutes only if it would fail again."""
 
-from builders import ZONE, node, pod
-from run_builders import ScriptedRun
+from tests.support.builders import ZONE, node, pod
+from tests.support.timed_runs import ScriptedRun
 
 WEB = {"app": "web"}
 

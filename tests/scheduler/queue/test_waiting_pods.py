@@ -1,17 +1,17 @@
 """Pods that wait in Permit with a node reserved."""
 
 import pytest
-from builders import node, pod
-from dra_builders import claim as gpu
-from dra_builders import device_class, devices, exactly, resource_slice
-from run_builders import ScriptedRun
-from storage_builders import claim, local_class, volume
 
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint as P
 from kschedctl.scheduler.framework.plugin import PERMITTED, PermitResult, Plugin
 from kschedctl.scheduler.framework.plugin_spec import PluginSpec
 from kschedctl.scheduler.framework.status import Code, Status
 from kschedctl.scheduler.queue.event_log import EventType
+from tests.support.builders import node, pod
+from tests.support.dra import claim as gpu
+from tests.support.dra import device_class, devices, exactly, resource_slice
+from tests.support.storage import claim, local_class, volume
+from tests.support.timed_runs import ScriptedRun
 
 
 class Pairs(Plugin):

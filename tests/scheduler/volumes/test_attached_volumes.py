@@ -4,12 +4,12 @@ import numpy as np
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from profiles import examples
-from storage_builders import attachment, claim, cluster, node, pod, pod_named, volume
 
 from kschedctl.scheduler.volumes.attached_volumes import AttachedVolumes
 from kschedctl.scheduler.volumes.attachment_overlay import AttachmentOverlay
 from kschedctl.scheduler.volumes.catalog import StorageCatalog
+from tests.support.hypothesis_profiles import examples
+from tests.support.storage import attachment, claim, cluster, node, pod, pod_named, volume
 
 HOSTS = ("n1", "n2")
 VOLUMES = ("a", "b", "c")

@@ -1,13 +1,8 @@
 import pytest
-from storage_builders import catalog, claim, inline, pod, storage_class, volume
 
-from kschedctl.scheduler.volumes.attachments import (
-    AttachmentError,
-    MissingClaimError,
-    attachable_volumes,
-    may_attach,
-)
+from kschedctl.scheduler.volumes.attachments import AttachmentError, MissingClaimError, attachable_volumes, may_attach
 from kschedctl.scheduler.volumes.csi_migration import IN_TREE_PLUGINS
+from tests.support.storage import catalog, claim, inline, pod, storage_class, volume
 
 EBS = "ebs.csi.aws.com"
 

@@ -1,6 +1,5 @@
 import msgspec
 import pytest
-from storage_builders import REGION, ZONE, affinity, volume
 
 from kschedctl.objects.meta import NodeSelector
 from kschedctl.scheduler.volumes.csi_migration import (
@@ -12,6 +11,7 @@ from kschedctl.scheduler.volumes.csi_migration import (
     in_tree_plugin,
     translated_affinity,
 )
+from tests.support.storage import REGION, ZONE, affinity, volume
 
 EBS = {"awsElasticBlockStore": {"volumeID": "vol-1"}}
 PD = {"gcePersistentDisk": {"pdName": "pd-1"}}

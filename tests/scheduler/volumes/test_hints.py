@@ -1,7 +1,7 @@
 import pytest
-from storage_builders import catalog, claim, pod, storage_class, volume
 
 from kschedctl.scheduler.volumes.hints import storage_hint
+from tests.support.storage import catalog, claim, pod, storage_class, volume
 
 SCRATCH = {"name": "scratch", "ephemeral": {}}
 

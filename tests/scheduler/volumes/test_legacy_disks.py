@@ -1,7 +1,7 @@
 import pytest
-from storage_builders import inline, pod
 
 from kschedctl.scheduler.volumes.legacy_disks import legacy_disks
+from tests.support.storage import inline, pod
 
 
 def disk(**source):

@@ -1,5 +1,11 @@
 import pytest
-from storage_builders import (
+
+from kschedctl.objects.selectors import Requirement
+from kschedctl.scheduler.volumes.claims import ClaimKey
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.scheduler.volumes.messages import conflict_group_key, describe_conflict, describe_topology
+from kschedctl.scheduler.volumes.pod_volumes import PodVolumes, classify_claims
+from tests.support.storage import (
     HOST,
     ZONE,
     capacity,
@@ -12,12 +18,6 @@ from storage_builders import (
     storage_class,
     volume,
 )
-
-from kschedctl.objects.selectors import Requirement
-from kschedctl.scheduler.volumes.claims import ClaimKey
-from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
-from kschedctl.scheduler.volumes.messages import conflict_group_key, describe_conflict, describe_topology
-from kschedctl.scheduler.volumes.pod_volumes import PodVolumes, classify_claims
 
 
 @pytest.mark.parametrize(

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from builders import decide, node, pod, session
 
 from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
+from tests.support.builders import decide, node, pod, session
 
 _CLAIM = {
     "apiVersion": "v1",

@@ -1,12 +1,7 @@
 import pytest
-from storage_builders import catalog, claim, inline, pod, storage_class
 
-from kschedctl.scheduler.volumes.pod_volumes import (
-    PodVolumes,
-    UnusableClaim,
-    VolumeClaimProblem,
-    classify_claims,
-)
+from kschedctl.scheduler.volumes.pod_volumes import PodVolumes, UnusableClaim, VolumeClaimProblem, classify_claims
+from tests.support.storage import catalog, claim, inline, pod, storage_class
 
 OBJECTS = (storage_class("wait"), storage_class("now", wait=False))
 EPHEMERAL = {"name": "scratch", "ephemeral": {}}

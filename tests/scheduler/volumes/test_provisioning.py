@@ -1,8 +1,8 @@
 import pytest
-from storage_builders import ZONE, capacity, catalog, claim, cluster, csi_driver, node, storage_class
 
 from kschedctl.scheduler.volumes.provisioning import NO_CAPACITY, Provisioning
 from kschedctl.scheduler.volumes.topology import NodeTopology
+from tests.support.storage import ZONE, capacity, catalog, claim, cluster, csi_driver, node, storage_class
 
 
 def offer(wanted, *objects, cls=None):

@@ -2,11 +2,11 @@
 
 from hypothesis import given
 from hypothesis import strategies as st
-from storage_builders import claim, volume
 
 from kschedctl.scheduler.volumes.assumed_bindings import AssumedBindings, BindingPlan, ClaimReference
 from kschedctl.scheduler.volumes.claims import claim_key, claim_uid
 from kschedctl.scheduler.volumes.static_matching import Reservations
+from tests.support.storage import claim, volume
 
 CLAIMS = [claim(name) for name in "abc"]
 VOLUMES = [

@@ -4,7 +4,6 @@ import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from storage_builders import claim, cluster, node, volume
 
 from kschedctl.objects.meta import LabelSelector
 from kschedctl.objects.quantity import parse_quantity
@@ -13,6 +12,7 @@ from kschedctl.scheduler.volumes.assumed_bindings import AssumedBindings, Bindin
 from kschedctl.scheduler.volumes.claims import ClaimKey
 from kschedctl.scheduler.volumes.static_matching import NO_VOLUME, VolumePool
 from kschedctl.scheduler.volumes.topology import NodeTopology
+from tests.support.storage import claim, cluster, node, volume
 
 HOSTS = ("n1", "n2", "n3")
 REFERENCE = {"namespace": "default", "name": "c", "uid": "default/c"}

@@ -3,7 +3,6 @@ import numpy as np
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from storage_builders import bare_node, cluster, storage_class
 
 from kschedctl.objects.meta import LabelSelector, NodeSelector
 from kschedctl.objects.selectors import Requirement
@@ -14,6 +13,7 @@ from kschedctl.scheduler.volumes.topology import (
     allowed_topology_terms,
     selector_terms,
 )
+from tests.support.storage import bare_node, cluster, storage_class
 
 LABELS = {"a1": {"a": "1"}, "a2b": {"a": "2", "b": "x"}, "bare": {}}
 

@@ -1,9 +1,9 @@
 import pytest
-from storage_builders import capacity, claim, cluster, csi_driver, node, pod, storage_class, volume
 
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.pod_volumes import PodVolumes, classify_claims
 from kschedctl.scheduler.volumes.utilization import utilizations
+from tests.support.storage import capacity, claim, cluster, csi_driver, node, pod, storage_class, volume
 
 
 def used(pod_claims, *objects):

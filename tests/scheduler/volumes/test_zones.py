@@ -1,8 +1,8 @@
 import pytest
-from storage_builders import REGION, ZONE, bare_node, catalog, claim, cluster, pod, storage_class, volume
 
 from kschedctl.scheduler.volumes.csi_migration import BETA_REGION, BETA_ZONE
 from kschedctl.scheduler.volumes.zones import UnknownZones, ZoneProblem, violating_nodes, zone_constraints
+from tests.support.storage import REGION, ZONE, bare_node, catalog, claim, cluster, pod, storage_class, volume
 
 
 def constraints(labels):

@@ -3,52 +3,16 @@
 import random
 
 import pytest
-from builders import node as a_node
-from builders import profile, session
 
-from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.whatif.disruption.failure_tolerance import FailureUnit
-from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
-from kschedctl.whatif.node_planning.node_type_catalog import NodeType
-from kschedctl.whatif.node_planning.requirements import PlanRequirements
 from kschedctl.whatif.orders import Question
-from kschedctl.whatif.simulate import SimulationSpec, settled_session, simulate
-from tests.whatif.builders import fatal_losses
-from whatif.builders import node, objects, workload
+from kschedctl.whatif.simulate import settled_session
+from tests.support.builders import node as a_node
+from tests.support.builders import profile
+from tests.support.node_planning import counts, from_scratch, node_type, plan_nodes
+from tests.support.whatif import fatal_losses, node, workload
 
 ZONE = "topology.kubernetes.io/zone"
-OPTIONS = SchedulingOptions()
-
-
-def node_type(name, cpu, price, *, zones=(), limit=None, **more):
-    (template,) = objects([node(name, cpu=str(cpu), **more)])
-    return NodeType(name, template=template, price=price, zones=zones, limit=limit)
-
-
-def plan_nodes(cluster, release, shapes, config=None, **requirements):
-    return find_cheapest_mix(
-        session(cluster, config=config),
-        OPTIONS,
-        PlanRequirements(SimulationSpec(objects(release)), shapes, **requirements),
-    )
-
-
-def counts(fleet, shapes):
-    result = {}
-    for column, count in zip(fleet.columns, fleet.mix, strict=True):
-        if count:
-            result[shapes[column.node_type_index].name, column.zone] = count
-    return result
-
-
-def from_scratch(cluster, release, shapes, mix, columns):
-    """Run an independent simulation with the nodes of a mix."""
-    added = [
-        shapes[column.node_type_index].add_nodes_change(column.zone, count)
-        for column, count in zip(columns, mix, strict=True)
-        if count
-    ]
-    return simulate(session(cluster), OPTIONS, SimulationSpec(objects(release), changes=added))
 
 
 def test_no_nodes_are_added_if_everything_fits():

@@ -5,8 +5,7 @@ import pytest
 
 from kschedctl.whatif.node_planning.column_generation import pattern_lower_bound
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem, cost_lower_bound
-
-from .packings import random_packing
+from tests.support.node_planning import random_packing
 
 
 def problem(**changes):

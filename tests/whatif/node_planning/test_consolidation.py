@@ -6,7 +6,6 @@ from itertools import combinations, product
 
 import numpy as np
 import pytest
-from builders import Data, pod, session
 
 from kschedctl.objects.node import Node
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -18,17 +17,13 @@ from kschedctl.whatif.changes.changes import Cordon, RemoveNode
 from kschedctl.whatif.disruption.drain import drain
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FailureUnit
 from kschedctl.whatif.node_planning import removal_search
-from kschedctl.whatif.node_planning.consolidation import (
-    ConsolidationRequirements,
-    ConsolidationResult,
-    consolidate,
-)
+from kschedctl.whatif.node_planning.consolidation import ConsolidationRequirements, ConsolidationResult, consolidate
 from kschedctl.whatif.node_planning.node_fit import cannot_fit
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReasonCode
 from kschedctl.whatif.simulate import SimulationSpec, settled_session, simulate
-from tests.whatif.builders import fatal_losses
-from whatif.builders import node, objects, replica, workload
+from tests.support.builders import Data, pod, session
+from tests.support.whatif import fatal_losses, node, objects, replica, workload
 
 OPTIONS = SchedulingOptions()
 PRICES = {4: 0.2, 8: 0.37, 16: 0.8}

@@ -5,7 +5,7 @@ import pytest
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.node_planning.consolidation import NodeTypeMatcher
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
-from whatif.builders import node, objects
+from tests.support.whatif import node, objects
 
 TYPE = "node.kubernetes.io/instance-type"
 

@@ -2,17 +2,15 @@
 
 import numpy as np
 import pytest
-from builders import node, profile, session
 
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.whatif.node_planning.packing_problem import SampleCluster
 from kschedctl.whatif.node_planning.pending_forecast import PendingPodForecast
 from kschedctl.whatif.simulate import SimulationSpec, simulate
 from tests.benchmarks import plans
-from whatif.builders import objects, replica, workload
-
-from .test_cheapest_mix import OPTIONS, from_scratch, node_type, plan_nodes
-from .test_plan_rules import HIGH, one_per
+from tests.support.builders import node, profile, session
+from tests.support.node_planning import HIGH, OPTIONS, from_scratch, node_type, one_per, plan_nodes
+from tests.support.whatif import objects, replica, workload
 
 SPREAD = {
     "maxSkew": 1,

@@ -3,32 +3,20 @@
 import random
 
 import pytest
-from builders import node, pod
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
-from whatif.builders import owned_replica_set, replica, workload
-
-from .test_cheapest_mix import counts, from_scratch, node_type, plan_nodes
+from tests.support.builders import node, pod
+from tests.support.node_planning import HIGH, counts, from_scratch, node_type, one_per, plan_nodes
+from tests.support.whatif import owned_replica_set, replica, workload
 
 EBS_ZONE = "topology.ebs.csi.aws.com/zone"
 TOLERANT = {"tolerations": [{"operator": "Exists"}]}
-HIGH = {
-    "apiVersion": "scheduling.k8s.io/v1",
-    "kind": "PriorityClass",
-    "metadata": {"name": "high"},
-    "value": 9,
-}
 
 
 def tainted(name, cpu):
     return node(name, "a", cpu=cpu) | {"spec": {"taints": [{"key": "db", "effect": "NoSchedule"}]}}
-
-
-def one_per(key, app):
-    term = {"topologyKey": key, "labelSelector": {"matchLabels": {"app": app}}}
-    return {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
 
 
 @pytest.mark.slow(keep=1)

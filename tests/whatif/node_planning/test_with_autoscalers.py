@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from tests.consistency import cli
-from tests.consistency import manifests as m
-from tests.consistency.autoscalers import AUTOSCALERS
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support.autoscaled_nodes import AUTOSCALERS
 
 
 @pytest.fixture(params=AUTOSCALERS)

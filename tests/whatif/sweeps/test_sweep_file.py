@@ -2,10 +2,10 @@
 
 import pytest
 import yaml
-from builders import made, node
 
 from kschedctl.errors import InputErrors, KschedError
 from kschedctl.whatif.sweeps.sweep_file import AxisKind, combinations, in_application_order, load_sweep
+from tests.support.builders import made, node
 
 ZONE = "topology.kubernetes.io/zone"
 NODES = [made(one) for one in (node("n2", "b"), node("n1", "a"), node("n3", "a"))]

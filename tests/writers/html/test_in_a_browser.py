@@ -5,13 +5,13 @@ from pathlib import Path
 from shutil import which
 
 import pytest
-from accessibility import accessibility_violations
-from browser import PROGRAM, Browser
-from builders import node, pod
-from example_commands import ROOT, VERBS, arguments
-from hostile_builders import write_hostile_inputs
 
 from commands import main
+from tests.support.builders import node, pod
+from tests.support.hostile_inputs import write_hostile_inputs
+from tests.support.html.accessibility import accessibility_violations
+from tests.support.html.browser import PROGRAM, Browser
+from tests.support.html.example_commands import ROOT, VERBS, arguments
 
 pytestmark = [
     pytest.mark.skipif(PROGRAM is None or which("npm") is None, reason="needs chromium and npm"),

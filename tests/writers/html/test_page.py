@@ -6,7 +6,6 @@ import re
 from html.parser import HTMLParser
 
 import pytest
-from example_commands import ROOT, VERBS, arguments
 
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.reports.charts import (
@@ -49,6 +48,7 @@ from kschedctl.reports.tone import Tone
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.html.figures.axes import ticks
 from kschedctl.writers.html.page import html_pieces
+from tests.support.html.example_commands import ROOT, VERBS, arguments
 
 VOID = {"meta", "input"}
 EVIL = """</title><script>alert(1)</script><img src=x onerror=alert(1)>"' onmouseover='alert(1)' &amp; \u202e"""

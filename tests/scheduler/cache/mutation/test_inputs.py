@@ -5,11 +5,11 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.consistency.cli import NoAnswerError
-from tests.simulation.files import caveats
-
-from .clusters import (
+from tests.support.cli import NoAnswerError
+from tests.support.mutated_workloads import (
+    BIN_PACKING,
     WEB,
+    aks_scheduler,
     container,
     counts,
     hpa,
@@ -17,11 +17,12 @@ from .clusters import (
     messages,
     namespace,
     nodes,
+    openshift_scheduler,
     running,
     scaled_object,
     vpa,
 )
-from .test_platforms import BIN_PACKING, aks_scheduler, openshift_scheduler
+from tests.support.own_formats import caveats
 
 MALFORMED = {
     "minReplicas": hpa("two", 5),

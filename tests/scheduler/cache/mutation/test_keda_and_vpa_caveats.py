@@ -2,9 +2,8 @@
 
 import pytest
 
-from tests.whatif.builders import OTHER
-
-from .clusters import deployment, nodes, running, scaled_object, vpa
+from tests.support.mutated_workloads import deployment, nodes, running, scaled_object, vpa
+from tests.support.whatif import OTHER
 
 
 def counting(report, code):

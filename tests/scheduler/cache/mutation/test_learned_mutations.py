@@ -4,10 +4,20 @@ import json
 
 import pytest
 
-from tests.simulation.files import caveats, scenario
-from tests.whatif.builders import controlled, node, pod, workload
-
-from .clusters import container, counts, deployment, hpa, manifest, messages, namespace, nodes, running, vpa
+from tests.support.mutated_workloads import (
+    container,
+    counts,
+    deployment,
+    hpa,
+    manifest,
+    messages,
+    namespace,
+    nodes,
+    running,
+    vpa,
+)
+from tests.support.own_formats import caveats, scenario
+from tests.support.whatif import controlled, node, pod, workload
 
 RELEASE = "simulate -c c.json -f m.json --rollout recreate"
 MESH = namespace(labels={"istio-injection": "enabled"})

@@ -1,31 +1,30 @@
 """The admission plugins and schedulers of managed platforms."""
 
-import json
-
 import pytest
 
 from kschedctl.scheduler.cache.mutation.platform_admission import detect_platform
 from kschedctl.sources.snapshot import API_VERSION, KIND
-from tests.consistency.cli import NoAnswerError
-from tests.simulation.files import caveats, scenario
-from tests.whatif.builders import OTHER, node, pod
-
-from .clusters import (
+from tests.support.cli import NoAnswerError
+from tests.support.mutated_workloads import (
     AKS,
+    BIN_PACKING,
     EKS,
+    FARGATE,
     GKE,
     OPENSHIFT,
+    aks_scheduler,
     counts,
     deployment,
-    manifest,
     messages,
     namespace,
     nodes,
+    openshift_scheduler,
     running,
 )
+from tests.support.own_formats import caveats, scenario
+from tests.support.whatif import OTHER, node, pod
 
 SIMULATE = "simulate -c c.json -f m.json"
-BIN_PACKING, FARGATE = "gke.io/optimize-utilization-scheduler", "fargate-scheduler"
 GPU = {"nvidia.com/gpu": "1"}
 MOST_ALLOCATED = {
     "pluginConfig": [{"name": "NodeResourcesFit", "args": {"scoringStrategy": {"type": "MostAllocated"}}}]
@@ -35,21 +34,6 @@ MOST_ALLOCATED = {
 def explain(ask, cluster, candidate, flags=""):
     code, report = ask(f"explain m.json -c c.json {flags}", c=cluster, m=[candidate])
     return code, report.get("items", [report])[0]
-
-
-def aks_scheduler(profile, **fields):
-    data = {
-        "apiVersion": "kubescheduler.config.k8s.io/v1",
-        "kind": "KubeSchedulerConfiguration",
-        "profiles": [profile],
-    }
-    return manifest(
-        "aks.azure.com/v1alpha1", "SchedulerConfiguration", "upstream", rawConfig=json.dumps(data | fields)
-    )
-
-
-def openshift_scheduler(**spec):
-    return manifest("config.openshift.io/v1", "Scheduler", "cluster", **spec)
 
 
 @pytest.mark.parametrize(

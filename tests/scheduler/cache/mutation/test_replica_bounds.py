@@ -2,10 +2,9 @@
 
 import pytest
 
-from tests.simulation.files import caveats, scenario
-from tests.whatif.builders import OTHER, pod, workload
-
-from .clusters import counts, deployment, hpa, manifest, nodes, running, scaled_object
+from tests.support.mutated_workloads import counts, deployment, hpa, manifest, nodes, running, scaled_object
+from tests.support.own_formats import caveats, scenario
+from tests.support.whatif import OTHER, pod, workload
 
 SIMULATE = "simulate -c c.json -f m.json"
 KEDA_OWNED = {"ownerReferences": [{"kind": "ScaledObject", "name": "web", "controller": True}]}

@@ -2,11 +2,10 @@
 
 import pytest
 
-from tests.consistency import cli
-from tests.simulation.files import caveats
-from tests.whatif.builders import pod
-
-from .clusters import hpa, manifest, nodes, running
+from tests.support import cli
+from tests.support.mutated_workloads import hpa, manifest, nodes, running
+from tests.support.own_formats import caveats
+from tests.support.whatif import pod
 
 pytestmark = pytest.mark.parametrize("command", ["explain", "preempt"])
 DAPR = running(annotations={"dapr.io/enabled": "true"})

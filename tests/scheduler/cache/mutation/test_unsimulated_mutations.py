@@ -2,10 +2,9 @@
 
 import pytest
 
-from tests.simulation.files import caveats
-from tests.whatif.builders import controlled, node, pod, workload
-
-from .clusters import AKS, GKE, container, deployment, messages, nodes, running
+from tests.support.mutated_workloads import AKS, GKE, container, deployment, messages, nodes, running
+from tests.support.own_formats import caveats
+from tests.support.whatif import controlled, node, pod, workload
 
 RELEASE = "simulate -c c.json -f m.json --rollout recreate"
 REQUIRED, HOST = "requiredDuringSchedulingIgnoredDuringExecution", "kubernetes.io/hostname"

@@ -1,6 +1,5 @@
 """A profile with arbitrary plugin sets is either rejected or resolved to a consistent result."""
 
-from configuration_builders import Data, configuration, load, plugins
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
@@ -8,6 +7,7 @@ from kschedctl.errors import ConfigurationError
 from kschedctl.scheduler.framework.configuration import SchedulerConfiguration, effective_configuration
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.scheduler.plugins.registry import IN_TREE
+from tests.support.configurations import Data, configuration, load, plugins
 
 NAMES = sorted(IN_TREE.points)
 

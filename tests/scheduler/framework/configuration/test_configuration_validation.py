@@ -1,7 +1,8 @@
 from typing import Any
 
 import pytest
-from configuration_builders import Data, configuration, error_message, load, plugin_set, plugins, with_args
+
+from tests.support.configurations import Data, configuration, error_message, load, plugin_set, plugins, with_args
 
 Q = "must be the same for all profiles"
 

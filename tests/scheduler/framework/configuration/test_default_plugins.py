@@ -1,9 +1,9 @@
 import pytest
-from configuration_builders import load
 
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
 from kschedctl.scheduler.plugins.registry import IN_TREE
+from tests.support.configurations import load
 
 P = ExtensionPoint
 WORKLOADS = {"GenericWorkload": True, "GangScheduling": True, "TopologyAwareWorkloadScheduling": True}

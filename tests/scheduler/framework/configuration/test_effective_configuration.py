@@ -1,9 +1,9 @@
 import json
 
 import pytest
-from configuration_builders import Data, configuration, load, plugin_set, plugins, with_args
 
 from kschedctl.scheduler.framework.configuration import effective_configuration
+from tests.support.configurations import Data, configuration, load, plugin_set, plugins, with_args
 
 CONFIGURATIONS = [
     pytest.param(configuration(), id="defaults"),

@@ -1,15 +1,11 @@
 """Converting KubeSchedulerConfiguration v1beta1 through v1beta3 to v1."""
 
 import pytest
-from configuration_builders import plugin_set
-from translation_builders import beta, filters, loaded, profile_of, scores, translated
 
 from kschedctl.errors import ConfigurationError
-from kschedctl.scheduler.framework.configuration import (
-    NodeAffinityArgs,
-    NodeResourcesFitArgs,
-    PodTopologySpreadArgs,
-)
+from kschedctl.scheduler.framework.configuration import NodeAffinityArgs, NodeResourcesFitArgs, PodTopologySpreadArgs
+from tests.support.configurations import plugin_set
+from tests.support.legacy_configurations import beta, filters, loaded, profile_of, scores, translated
 
 BETAS = ("v1beta1", "v1beta2", "v1beta3")
 OLD = {"InterPodAffinity": 1, "NodeAffinity": 1, "TaintToleration": 1}

@@ -1,7 +1,6 @@
 """Converting the legacy Policy API to a current configuration."""
 
 import pytest
-from translation_builders import filters, loaded, named, policy, profile_of, scores, translated, weighing
 
 from kschedctl.errors import ConfigurationError
 from kschedctl.scheduler.framework.configuration import (
@@ -10,6 +9,16 @@ from kschedctl.scheduler.framework.configuration import (
     NodeResourcesFitArgs,
     PodTopologySpreadArgs,
     inconsistencies,
+)
+from tests.support.legacy_configurations import (
+    filters,
+    loaded,
+    named,
+    policy,
+    profile_of,
+    scores,
+    translated,
+    weighing,
 )
 
 NEWER = {"DynamicResources", "NodeDeclaredFeatures"}

@@ -1,7 +1,6 @@
 from typing import Any
 
 import pytest
-from configuration_builders import Data, configuration, error_message, load, plugin_set, plugins
 
 from kschedctl.errors import ConfigurationError
 from kschedctl.scheduler.framework.configuration.load import create_profiles
@@ -10,6 +9,7 @@ from kschedctl.scheduler.framework.configuration.types import PluginRef, Plugins
 from kschedctl.scheduler.framework.configuration.validation import MergedProfile
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint, PointsByPlugin
 from kschedctl.scheduler.framework.versions import DEFAULT
+from tests.support.configurations import Data, configuration, error_message, load, plugin_set, plugins
 
 P = ExtensionPoint
 START = "initializing profiles: creating profile for scheduler name default-scheduler: "

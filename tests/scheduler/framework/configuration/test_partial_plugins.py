@@ -1,8 +1,8 @@
 import pytest
-from configuration_builders import Data, configuration, load, plugin_set, plugins
 
 from kschedctl.scheduler.framework.configuration import inconsistencies
 from kschedctl.scheduler.plugins.registry import IN_TREE
+from tests.support.configurations import Data, configuration, load, plugin_set, plugins
 
 
 @pytest.mark.parametrize(

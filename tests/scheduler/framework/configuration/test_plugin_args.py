@@ -1,7 +1,6 @@
 from typing import Any
 
 import pytest
-from configuration_builders import Data, configuration, error_message, load, plugin_set, plugins, with_args
 
 from kschedctl.scheduler.framework.configuration import (
     DefaultPreemptionArgs,
@@ -21,6 +20,7 @@ from kschedctl.scheduler.framework.configuration import (
 from kschedctl.scheduler.framework.configuration.duration import Duration
 from kschedctl.scheduler.framework.configuration.plugin_args import RequestedToCapacityRatioParam
 from kschedctl.scheduler.plugins.registry import IN_TREE
+from tests.support.configurations import Data, configuration, error_message, load, plugin_set, plugins, with_args
 
 PATH = "profiles[0].pluginConfig[0].args."
 START = "initializing profiles: creating profile for scheduler name default-scheduler: "

@@ -4,7 +4,6 @@ from typing import Any
 
 import msgspec
 import pytest
-from configuration_builders import Data, configuration, error_message, load, plugin_set, plugins, with_args
 from jsonschema import Draft202012Validator
 
 from kschedctl.scheduler.framework.configuration import effective_configuration
@@ -19,6 +18,7 @@ from kschedctl.scheduler.framework.configuration.types import (
 )
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
 from kschedctl.scheduler.plugins.registry import IN_TREE
+from tests.support.configurations import Data, configuration, error_message, load, plugin_set, plugins, with_args
 
 SCHEMA: Data = json.loads(
     files("kschedctl.scheduler.framework").joinpath("scheduler-configuration.schema.json").read_text("utf-8")

@@ -1,5 +1,6 @@
 import pytest
-from configuration_builders import Data, configuration, error_message, load, plugin_set, plugins
+
+from tests.support.configurations import Data, configuration, error_message, load, plugin_set, plugins
 
 START = "initializing profiles: creating profile for scheduler name default-scheduler: "
 OVERFLOW = "total score of Score plugins could overflow"

@@ -1,9 +1,9 @@
 from typing import Any
 
 import pytest
-from configuration_builders import Data, configuration, error_message, load, with_args
 
 from kschedctl.errors import ConfigurationError
+from tests.support.configurations import Data, configuration, error_message, load, with_args
 
 GROUP = "kubescheduler.config.k8s.io"
 

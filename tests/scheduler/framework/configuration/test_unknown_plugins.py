@@ -1,13 +1,13 @@
 """Configurations that name unknown plugins."""
 
 import pytest
-from configuration_builders import configuration, error_message, load, plugin_set, plugins
 
 from kschedctl.errors import ConfigurationError
 from kschedctl.scheduler.framework.configuration import load_configuration
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint as P
 from kschedctl.scheduler.framework.versions import feature_gates, get_version
 from kschedctl.scheduler.plugins.registry import IN_TREE
+from tests.support.configurations import configuration, error_message, load, plugin_set, plugins
 
 VERSION = get_version("1.36")
 

@@ -8,25 +8,19 @@ import sys
 from pathlib import Path
 
 import pytest
-from builders import decide, node, pod, session
 from msgspec.structs import replace
 
 import kschedctl
 from kschedctl.errors import UnsupportedError
 from kschedctl.scheduler.framework.configuration import load_configuration
 from kschedctl.scheduler.framework.extension_points import ExtensionPoint
-from kschedctl.scheduler.framework.versions import (
-    SUPPORTED,
-    DefaultPlugin,
-    Version,
-    feature_gates,
-    parse_version,
-)
+from kschedctl.scheduler.framework.versions import SUPPORTED, DefaultPlugin, Version, feature_gates, parse_version
 from kschedctl.scheduler.framework.versions.gate_spec import OFF_ALPHA, ON_BETA
 from kschedctl.scheduler.framework.versions.v1_34 import VERSION as V1_34
 from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
 from kschedctl.scheduler.framework.versions.v1_37 import VERSION as V1_37
 from kschedctl.scheduler.plugins.registry import IN_TREE
+from tests.support.builders import decide, node, pod, session
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,32 @@
+"""Ask kschedctl about a record."""
+
+import json
+import tempfile
+from pathlib import Path
+
+from tests.accuracy.faults import program
+from tests.support.manifests import as_list
+
+
+def write_inputs(record: dict, directory: Path, *, strict: bool = True) -> dict[str, list[str]]:
+    """Write the inputs of a record, and return the arguments of each question by its name."""
+    snapshots, change = record["snapshots"], record["change"]
+    for name, data in {"before": snapshots["healthy"], **snapshots, "release": as_list(change["release"])}.items():
+        (directory / f"{name}.json").write_text(json.dumps(data))
+    check = ["drain", *change["drain"]] if change["drain"] else ["gate", "-f", f"{directory}/release.json"]
+    flags = ["--strict-caveats"] if strict else []
+    return {
+        "healthy": ["explain", "-c", f"{directory}/healthy.json", *flags],
+        "check": [*check, "-c", f"{directory}/before.json", *flags],
+        "explain": ["explain", "-c", f"{directory}/after.json"],
+    }
+
+
+def ask(record: dict) -> dict[str, dict]:
+    """Return the exit code and the report of each question. The report is empty after an error."""
+    answers = {}
+    with tempfile.TemporaryDirectory() as directory:
+        for name, arguments in write_inputs(record, Path(directory)).items():
+            code, output = program.run(*arguments, "-o", "json")
+            answers[name] = {"code": code, "json": json.loads(output) if output.startswith("{") else {}}
+    return answers

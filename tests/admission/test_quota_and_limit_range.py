@@ -1,0 +1,199 @@
+"""Pods that the API server rejects because of an exhausted ResourceQuota or a namespace limit."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from tests.support.builders import node, pod
+
+_LABELS = {"app": "web"}
+
+
+def _quota(**hard):
+    names = {name.replace("_", "."): value for name, value in hard.items()}
+    return {
+        "apiVersion": "v1",
+        "kind": "ResourceQuota",
+        "metadata": {"name": "q", "namespace": "default"},
+        "spec": {"hard": names},
+    }
+
+
+def _limit_range(**item):
+    return {
+        "apiVersion": "v1",
+        "kind": "LimitRange",
+        "metadata": {"name": "limits", "namespace": "default"},
+        "spec": {"limits": [{"type": "Container", **item}]},
+    }
+
+
+def _web(replicas, image, cpu="1", **strategy):
+    container = {"name": "c", "image": image, "resources": {"requests": {"cpu": cpu}, "limits": {"cpu": cpu}}}
+    spec = {
+        "replicas": replicas,
+        "selector": {"matchLabels": _LABELS},
+        "template": {"metadata": {"labels": _LABELS}, "spec": {"containers": [container]}},
+    }
+    if strategy:
+        spec["strategy"] = {"type": "RollingUpdate", "rollingUpdate": strategy}
+    metadata = {"name": "web", "namespace": "default"}
+    return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec}
+
+
+def _running(count):
+    """Yield a Deployment, its ReplicaSet and its running pods."""
+    owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": "d", "controller": True}
+    of_set = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-1"}
+    labels = _LABELS | {"pod-template-hash": "1"}
+    template = _web(count, "i:1")["spec"]["template"] | {"metadata": {"labels": labels}}
+    yield _web(count, "i:1") | {"metadata": {"name": "web", "namespace": "default", "uid": "d"}}
+    yield {
+        "apiVersion": "apps/v1",
+        "kind": "ReplicaSet",
+        "metadata": {"name": "web-1", "namespace": "default", "uid": "u", "ownerReferences": [owner]},
+        "spec": {"replicas": count, "selector": {"matchLabels": labels}, "template": template},
+    }
+    for i in range(count):
+        made = pod(f"web-1-{i}", "n1", labels=labels, cpu="1", owner=of_set)
+        made["spec"]["containers"] = template["spec"]["containers"]
+        yield made
+
+
+@pytest.fixture
+def asked(run, tmp_path):
+    """Return a function that runs a command on manifests and a cluster."""
+
+    def ask(verb, manifests, cluster, *options):
+        paths = []
+        for name, objects in (("release.json", manifests), ("cluster.json", cluster)):
+            paths.append(tmp_path / name)
+            paths[-1].write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": list(objects)}))
+        files = ["-f", str(paths[0])] if manifests else []
+        result = run(verb, *files, "-c", str(paths[1]), *options)
+        return result.code, " ".join(result.out.split())
+
+    return ask
+
+
+_BOTH = pytest.mark.parametrize("effects", ["in-flight", "immediate"])
+
+
+@_BOTH
+@pytest.mark.parametrize(
+    ("quota", "why"),
+    [
+        pytest.param(_quota(requests_cpu="2"), "(requests.cpu: 2000m of 2000m used, 1000m requested)", id="requests"),
+        pytest.param(_quota(pods="2"), "(pods: 2 of 2 used, 1 requested)", id="pods"),
+    ],
+)
+def test_replicas_over_resource_quota_are_not_created(asked, effects, quota, why):
+    code, output = asked("simulate", [_web(3, "i:1")], [node("n1", cpu="9"), quota], "--effects", effects)
+    assert code == 1
+    assert "2 of 3 pods scheduled, 1 not created" in output
+    assert f"waiting for ResourceQuota default/q {why}" in output
+
+
+@_BOTH
+def test_pod_without_limit_required_by_quota_is_not_created(asked, effects):
+    cluster = [node("n1"), _quota(limits_memory="9Gi")]
+    code, output = asked("simulate", [_web(1, "i:1")], cluster, "--effects", effects)
+    assert code == 1
+    assert "waiting for limits.memory in container c, which ResourceQuota default/q requires" in output
+
+
+@_BOTH
+@pytest.mark.parametrize(
+    ("strategy", "code", "text"),
+    [
+        pytest.param(
+            {"maxSurge": 1, "maxUnavailable": 0},
+            1,
+            "waiting for ResourceQuota default/q (requests.cpu: 2000m of 2000m used, 1000m requested)",
+            id="a surge that never comes",
+        ),
+        pytest.param(
+            {"maxSurge": 1, "maxUnavailable": 1},
+            0,
+            "a quota may stall Deployment/web",
+            id="a surge that comes later",
+        ),
+        pytest.param({"maxSurge": 0, "maxUnavailable": 1}, 0, "steps: 2 updated", id="no surge"),
+    ],
+)
+def test_full_quota_blocks_or_delays_rolling_update_surge(asked, effects, strategy, code, text):
+    cluster = [node("n1", cpu="9"), _quota(requests_cpu="2"), *_running(2)]
+    release = [_web(2, "i:2", **strategy)]
+    result = asked("simulate", release, cluster, "--rollout", "rolling", "--effects", effects)
+    assert result[0] == code
+    assert text in result[1]
+
+
+def test_recreate_rollout_frees_quota_for_new_pods(asked):
+    cluster = [node("n1", cpu="9"), _quota(requests_cpu="2"), *_running(2)]
+    code, output = asked("simulate", [_web(2, "i:2")], cluster, "--rollout", "recreate")
+    assert (code, "All 2 pods scheduled" in output) == (0, True)
+
+
+@_BOTH
+def test_preemption_works_in_namespace_with_resource_quota(asked, effects):
+    urgent = {
+        "apiVersion": "scheduling.k8s.io/v1",
+        "kind": "PriorityClass",
+        "metadata": {"name": "u"},
+        "value": 9,
+    }
+    boss = pod("boss", cpu="1", priorityClassName="u")
+    cluster = [node("n1", cpu="1"), urgent, _quota(requests_cpu="3"), *_running(1)]
+    code, output = asked("simulate", [boss], cluster, "--effects", effects)
+    assert (code, "1 running pod preempted" in output) == (1, True)
+
+
+@pytest.mark.parametrize("verb", ["simulate", "gate"])
+@pytest.mark.parametrize(
+    ("limits", "why"),
+    [
+        pytest.param({"max": {"cpu": "500m"}}, "maximum cpu usage per Container is 500m, but limit is 1", id="max"),
+        pytest.param({"min": {"cpu": "2"}}, "minimum cpu usage per Container is 2, but request is 1", id="min"),
+    ],
+)
+def test_limit_range_violation_is_reported(run, asked, tmp_path, verb, limits, why):
+    release, cluster = [_web(2, "i:1")], [node("n1"), _limit_range(**limits)]
+    code, output = asked("simulate", release, cluster)
+    if verb == "gate":
+        code, output = _gated(run, tmp_path)
+    assert code != 0
+    assert why in output
+
+
+def test_gate_fails_when_resource_quota_is_exhausted(run, asked, tmp_path):
+    asked("simulate", [_web(3, "i:1")], [node("n1", cpu="9"), _quota(requests_cpu="2")])
+    code, reported = _gated(run, tmp_path)
+    assert code == 1
+    assert "cannot be created: waiting for ResourceQuota default/q" in reported
+
+
+def _gated(run, tmp_path):
+    """Run `gate` on the files that `asked` wrote."""
+    scenario = {
+        "apiVersion": "kschedctl.dev/v1alpha1",
+        "kind": "Scenario",
+        "metadata": {"name": "s"},
+        "cluster": ["cluster.json"],
+        "manifests": ["release.json"],
+        "expectations": {"schedulable": "manifests"},
+    }
+    path = tmp_path / "scenario.json"
+    path.write_text(json.dumps(scenario))
+    result = run("gate", str(path))
+    return result.code, " ".join(result.out.split()) + " ".join(result.err.split())
+
+
+@pytest.mark.parametrize("verb", ["explain", "preempt"])
+def test_pod_that_fits_but_exceeds_quota_exits_1(asked, verb):
+    code, output = asked(verb, [pod("new", cpu="1")], [node("n1"), pod("runs", "n1", cpu="1"), _quota(pods="1")])
+    assert code == 1
+    assert output.startswith("✗ ResourceQuota/q would reject the pod")
+    assert "ResourceQuota default/q (pods: 1 of 1 used" in output

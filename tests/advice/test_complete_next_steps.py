@@ -1,0 +1,140 @@
+"""A next step names everything that has to change, and offers nothing that cannot work."""
+
+import pytest
+
+from kschedctl.whatif.node_planning.own_node_types import own_node_types
+from tests.support import manifests as m
+from tests.support.builders import made
+from tests.support.causes import bound_claim, owned, result, run
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+both_commands = pytest.mark.parametrize("command", ["explain", "simulate"])
+NO_NETWORK = "container runtime network not ready: NetworkPluginNotReady"
+
+
+def not_ready(name, message=NO_NETWORK, pool="general"):
+    node = m.node(name)
+    node["metadata"]["labels"]["pool"] = pool
+    node["spec"] = {"taints": [{"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}]}
+    condition = {"type": "Ready", "status": "False", "reason": "KubeletNotReady", "message": message}
+    node["status"]["conditions"] = [condition]
+    return node
+
+
+@pytest.mark.parametrize(
+    ("nodes", "copied"),
+    [
+        ([not_ready("n1"), not_ready("n2")], []),
+        ([not_ready("n1")], []),
+        ([not_ready("n1", "PLEG was active 3m ago"), not_ready("n2", "PLEG was active 14m ago")], []),
+        ([not_ready("n1", pool="new"), not_ready("n2", pool="new"), m.node("n3")], ["n3"]),
+        ([not_ready("n1", pool="new"), m.node("n2")], ["n1", "n2"]),
+        ([not_ready("n1"), not_ready("n2"), m.node("n3")], ["n1"]),
+        ([not_ready("n1"), not_ready("n2", "PLEG is not healthy")], ["n1"]),
+        ([not_ready(name, "node is shutting down") for name in ("n1", "n2")], ["n1"]),
+    ],
+)
+def test_nodes_with_a_shared_fault_are_no_node_type(nodes, copied):
+    assert [each.like for each in own_node_types(list(map(made, nodes)), []).shapes] == copied
+
+
+@both_commands
+def test_shared_fault_is_quoted_and_no_node_is_added(command):
+    cluster, pod = [not_ready("n1"), not_ready("n2")], m.pod("web", m.pod_spec(100))
+    assert NO_NETWORK in result(command, cluster, pod)["cause"]["text"]
+    assert "new-node" not in run(command, cluster, pod, flags=("-o", "json")).stdout
+
+
+def test_one_not_ready_node_still_allows_a_new_one():
+    report = result("explain", [not_ready("n1"), m.node("n2", cpu=500)], m.pod("web", m.pod_spec(1000)))
+    assert "new-node" in {change["kind"] for fix in report["suggestions"] for change in fix["changes"]}
+
+
+def pending_replica(spec, **fields):
+    pod = owned("db-0", spec, "StatefulSet", "db", **{"controller-revision-hash": "db-1"})
+    pod["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    return [m.stateful_set("db", 1, spec, **fields) | {"status": {"updateRevision": "db-1"}}, pod]
+
+
+ELSEWHERE = m.pod_spec(100, nodeSelector={m.ZONE: "nowhere"})
+ON_DELETE = {"updateStrategy": {"type": "OnDelete"}}
+PARALLEL = {"podManagementPolicy": "Parallel"}
+
+
+@both_commands
+@pytest.mark.parametrize(
+    ("objects", "is_deleted"),
+    [
+        (pending_replica(ELSEWHERE), True),
+        (pending_replica(ELSEWHERE, **PARALLEL, **ON_DELETE), True),
+        (pending_replica(ELSEWHERE, **PARALLEL), False),
+        ([*pending_replica(m.pod_spec(3000)), m.pod("other", m.pod_spec(3000, nodeName="a1"))], False),
+        ([owned("web-1", ELSEWHERE, "ReplicaSet", "web")], False),
+    ],
+)
+def test_template_change_comes_with_the_deletion_that_it_needs(command, objects, is_deleted):
+    step = result(command, [m.node("a1"), *objects])["cause"]["nextStep"]
+    assert ("delete the pending pod" in step) == is_deleted
+
+
+@both_commands
+def test_step_lists_the_zones_with_usable_nodes(command):
+    nodes = [m.node("a1", "north"), m.node("b1", "south"), m.node("c1", "west", tainted=True)]
+    step = result(command, nodes, m.stateful_set("db", 1, ELSEWHERE))["cause"]["nextStep"]
+    assert [word for word in ("north", "south", "west", "delete") if word in step] == ["north", "south"]
+
+
+def replica_with_volumes(**zones):
+    """A pending StatefulSet pod with one bound PVC for each keyword, in that zone."""
+    objects = [m.storage_class()]
+    for name, zone in zones.items():
+        claim = bound_claim(zone)[0]
+        claim["metadata"] |= {"name": name, "uid": name}
+        claim["spec"]["volumeName"] = f"pvc-{name}"
+        objects += [claim, m.zonal_volume(claim, zone)]
+    volumes = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in zones]
+    return [*objects, *pending_replica(m.pod_spec(100, volumes=volumes))]
+
+
+@both_commands
+def test_all_claims_in_a_lost_zone_are_named(command):
+    cause = result(command, [m.node("a1"), *replica_with_volumes(wal="c", blobs="c")])["cause"]
+    assert all(name in cause[key] for name in ("wal", "blobs") for key in ("text", "nextStep"))
+
+
+def test_claim_in_a_working_zone_is_not_to_be_deleted():
+    cluster = [m.node("a1"), *replica_with_volumes(wal="c", blobs="a")]
+    assert "blobs" not in result("explain", cluster)["cause"]["nextStep"]
+
+
+def test_step_for_a_zone_that_stays_down_follows_the_new_node():
+    text = " ".join(run("explain", [m.node("a1"), *replica_with_volumes(wal="c")]).stdout.split())
+    assert text.index("Add 1 node") < text.index("restore PVC wal")
+
+
+def openshift(annotations):
+    """A cluster whose default node selector leaves out one node."""
+    worker, namespace = m.node("worker"), m.manifest("v1", "Namespace", m.NAMESPACE)
+    worker["metadata"]["labels"]["role"] = "app"
+    namespace["metadata"]["annotations"] = annotations
+    scheduler = m.manifest("config.openshift.io/v1", "Scheduler", "cluster", spec={"defaultNodeSelector": "role=app"})
+    return [worker, m.node("infra"), namespace, scheduler]
+
+
+@both_commands
+def test_default_node_selector_is_turned_off_at_the_namespace(command):
+    agent = m.workload("DaemonSet", "agent", m.pod_spec(10))
+    cause = result(command, openshift({}), agent)["cause"]
+    assert (cause["object"]["kind"], cause["field"]) == ("Namespace", "metadata.annotations")
+    assert 'openshift.io/node-selector=""' in cause["nextStep"]
+    assert "label-node" not in run(command, openshift({}), agent, flags=("-o", "json")).stdout
+    assert run(command, openshift({"openshift.io/node-selector": ""}), agent).passed
+
+
+@pytest.mark.parametrize(
+    ("annotations", "fields"),
+    [({"openshift.io/node-selector": "role=app"}, {}), ({}, {"nodeSelector": {"role": "app"}})],
+)
+def test_selector_that_someone_chose_is_not_blamed_on_the_default(annotations, fields):
+    cluster = [each for each in openshift(annotations) if each["metadata"]["name"] != "worker"]
+    assert result("explain", cluster, m.deployment("web", 1, m.pod_spec(10, **fields)))["cause"]["object"] is None

@@ -1,0 +1,53 @@
+"""A suggested fix for a cordoned, tainted node removes all blocking taints, regardless of their order."""
+
+import json
+from itertools import permutations
+from pathlib import Path
+
+import pytest
+
+from tests.support.builders import node, pod
+
+TAINTS = ("node.kubernetes.io/unschedulable:NoSchedule", "a=b:NoSchedule", "c:NoExecute")
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.parametrize("taints", list(permutations(TAINTS)), ids=" ".join)
+def test_fix_removes_all_blocking_taints_in_any_order(run, tmp_path, monkeypatch, taints):
+    monkeypatch.chdir(tmp_path)
+    Path("cluster.json").write_text(json.dumps(node("n1", cordoned=True, taints=taints)))
+    Path("pod.json").write_text(json.dumps(pod("p")))
+    result = run("explain", "pod.json", "-c", "cluster.json", "--suggest")
+    assert (result.code, result.err) == (1, "")
+    words = " ".join(result.out.split())
+    assert "Uncordon n1 and remove taint" in words
+    assert "remove taint c:NoExecute from n1" in words
+    assert "remove taint a=b:NoSchedule from n1" in words
+
+
+def test_plan_reports_pod_with_unknown_scheduler_name(run, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    shapes = [{"name": "a", "like": "n1", "pricePerHour": 1}]
+    catalogue = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Catalogue", "shapes": shapes}
+    Path("cluster.json").write_text(json.dumps(node("n1")))
+    Path("pod.json").write_text(json.dumps(pod("p", schedulerName="other")))
+    Path("catalogue.json").write_text(json.dumps(catalogue))
+    result = run("plan", "pod.json", "--catalogue", "catalogue.json", "-c", "cluster.json")
+    assert (result.code, result.err) == (1, "")
+    assert "handled by another scheduler (other)" in " ".join(result.out.split())
+
+
+@pytest.mark.parametrize(
+    ("taint", "opened"),
+    [
+        pytest.param("a=b:PreferNoSchedule", True, id="a taint that keeps no pod away"),
+        pytest.param("a=b:NoSchedule", False, id="a taint by which somebody closes the node"),
+    ],
+)
+def test_uncordon_is_not_suggested_for_node_with_noschedule_taint(run, tmp_path, monkeypatch, taint, opened):
+    monkeypatch.chdir(tmp_path)
+    Path("cluster.json").write_text(json.dumps(node("n1", cordoned=True)))
+    Path("pod.json").write_text(json.dumps(pod("p")))
+    result = run("explain", "pod.json", "-c", "cluster.json", "--taint", f"n1 {taint}")
+    assert (result.code, result.err) == (1, "")
+    assert ("Uncordon n1" in result.out) is opened

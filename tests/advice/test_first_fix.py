@@ -1,0 +1,142 @@
+"""The first fix is minimal, uses the nodes that exist, and adds none to a zone or pool that is going away."""
+
+import msgspec
+import pytest
+
+from kschedctl.admission.pod_security_standards import security_violations
+from kschedctl.causes.lost_groups import lasting_node_types
+from kschedctl.findings.checks.rejections import host_access_step
+from kschedctl.objects.node import Node
+from tests.support import manifests as m
+from tests.support.builders import node
+from tests.support.causes import DATA, bound_claim, owned, result
+
+POOL = "eks.amazonaws.com/nodegroup"
+BURN_IN = "example.com/burn-in:NoSchedule"
+UNREACHABLE = "node.kubernetes.io/unreachable:NoSchedule"
+COMMANDS = pytest.mark.parametrize("command", ["explain", "simulate", "gate"])
+
+
+def filler(host, cpu=3900, **fields):
+    return owned(f"fill-{host}", m.pod_spec(cpu, nodeName=host, **fields), "ReplicaSet", "fill")
+
+
+def fixes(ask, command, cluster, *release):
+    """Return the changes of each fix, best first."""
+    _, report = ask(f"{command} -f r.json -c c.json", c=cluster, r=list(release))
+    report = report.get("scenarios", [report])[0]
+    return [fix["changes"] for fix in report["suggestions" if command == "explain" else "remedies"]]
+
+
+def kinds(changes):
+    return [change["kind"] for change in changes]
+
+
+@pytest.mark.slow(keep=1)
+@COMMANDS
+@pytest.mark.parametrize(
+    ("spare", "tolerations", "kind"),
+    [
+        ([node("x"), node("y")], [], "label-node"),
+        ([node("x"), node("y", taints=[BURN_IN])], [], "label-node"),
+        ([node("x", "a", taints=[BURN_IN]), node("y", "b", taints=[BURN_IN])], [], "taint"),
+        ([node("x", "a"), node("y", "b", taints=[BURN_IN])], [], "taint"),
+        ([node("x", "a"), node("y", "b", taints=[BURN_IN])], ["example.com/burn-in"], "new-node"),
+        ([node("x", "a"), node("y", "b", taints=[BURN_IN], labels={"team": "db"})], [], "new-node"),
+        ([node("x", "a"), node("y", "b", taints=[BURN_IN], more={"example.com/fpga": "1"})], [], "new-node"),
+    ],
+)
+def test_empty_nodes_come_before_new_ones_unless_they_are_reserved(ask, command, spare, tolerations, kind):
+    tolerant = {"tolerations": [{"key": key, "operator": "Exists"} for key in tolerations]}
+    cluster = [node("a1", "a"), node("b1", "b"), filler("a1", **tolerant), filler("b1"), *spare]
+    if command == "explain" and spare[0] == node("x", "a"):
+        cluster.append(filler("x"))  # explain evaluates one replica
+    web = m.deployment(
+        "web", 1 if command == "explain" and kind != "label-node" else 4, m.pod_spec(1500, **m.zone_spread("web"))
+    )
+    assert kinds(fixes(ask, command, cluster, web)[0]) == [kind]
+
+
+def test_nodes_that_are_set_up_need_no_fix(ask):
+    cluster = [node("a1", "a"), node("b1", "b"), filler("a1"), filler("b1"), node("x", "a"), node("y", "b")]
+    web = m.deployment("web", 4, m.pod_spec(1500, **m.zone_spread("web")))
+    assert ask("gate -f r.json -c c.json --strict-caveats", c=cluster, r=[web])[0] == 0
+
+
+@pytest.mark.parametrize("command", ["simulate", "gate"])
+def test_a_smaller_request_comes_alone_and_before_preemption(ask, command):
+    cluster = [node("a"), node("b"), filler("a", 3850)]
+    assert kinds(fixes(ask, command, cluster, m.workload("DaemonSet", "agent", m.pod_spec(200)))[0]) == ["request"]
+
+
+@COMMANDS
+def test_no_node_is_added_to_an_unreachable_zone(ask, command):
+    lost = [node(name, "c", taints=[UNREACHABLE]) for name in ("c1", "c2")]
+    web = m.deployment("web", 1, m.pod_spec(100, nodeSelector={m.ZONE: "c"}))
+    assert all("new-node" not in kinds(fix) for fix in fixes(ask, command, [node("a1", "a"), *lost], web))
+
+
+def in_pool(name, zone, pool, year, **fields):
+    result = node(name, zone, labels={POOL: pool}, **fields)
+    result["metadata"]["creationTimestamp"] = f"{year}-01-01T00:00:00Z"
+    return result
+
+
+@pytest.mark.slow(keep=2)
+@COMMANDS
+@pytest.mark.parametrize(("green_year", "kind"), [(2025, "new-node"), (2023, "uncordon")])
+def test_a_cordoned_pool_is_avoided_only_if_a_newer_one_replaces_it(ask, command, green_year, kind):
+    blue = [in_pool(f"blue-{zone}", zone, "blue", 2024, cordoned=True) for zone in "ac"]
+    cluster = [*blue, in_pool("green-a", "a", "green", green_year), *bound_claim("c")]
+    best = fixes(ask, command, cluster, m.deployment("db", 1, m.pod_spec(100, volumes=DATA)))[0]
+    assert kinds(best) == [kind]
+    assert ("pool green" in best[0]["text"]) == (kind == "new-node")
+
+
+def partly_started_jobs(mode, completions):
+    spec = m.pod_spec(2000, restartPolicy="Never")
+    objects = [node("a")]
+    for name in "xy":
+        fields = {"completionMode": mode, "completions": completions, "parallelism": 2, "template": {"spec": spec}}
+        objects.append(m.manifest("batch/v1", "Job", name, m.NAMESPACE, spec=fields))
+        objects += [owned(f"{name}-0", spec | {"nodeName": "a"}, "Job", name), owned(f"{name}-1", spec, "Job", name)]
+    return objects
+
+
+@pytest.mark.slow(keep=2)
+@pytest.mark.usefixtures("in_tmp_path")
+@pytest.mark.parametrize("command", ["explain", "simulate"])
+@pytest.mark.parametrize(
+    ("mode", "completions", "is_deadlock"), [("Indexed", 2, True), ("Indexed", 9, False), ("NonIndexed", 2, False)]
+)
+def test_only_jobs_that_start_all_indexes_at_once_may_deadlock(command, mode, completions, is_deadlock):
+    assert (result(command, partly_started_jobs(mode, completions))["cause"]["code"] == "Deadlock") == is_deadlock
+
+
+def test_replacement_pods_do_not_make_an_empty_node_look_used(ask):
+    web = m.pod_spec(1500, nodeName="a1", **m.zone_spread("web"))
+    pods = [owned("web-0", web, "ReplicaSet", "web"), filler("a1", 100), filler("b1")]
+    _, report = ask("drain a1 -c c.json", c=[node("a1", "a"), node("b1", "b", cpu="3900m"), node("x"), *pods])
+    assert kinds(report["remedies"][0]["changes"]) == ["label-node"]
+
+
+def test_plan_copies_neither_a_replaced_pool_nor_an_unreachable_zone():
+    blue = [in_pool(f"blue-{zone}", zone, "blue", 2024, cordoned=True) for zone in "ab"]
+    green = [in_pool(name, name[0], "green", 2025, taints=[UNREACHABLE] * (name != "a")) for name in ("a", "c1", "c2")]
+    catalog = lasting_node_types([msgspec.convert(each, Node) for each in (*blue, *green)], [])
+    assert [(each.name, each.zones) for each in catalog.shapes] == [("green", ("a", "b"))]
+
+
+def test_a_job_is_not_told_to_stop_its_own_pod(ask):
+    _, report = ask("explain pod/x-1 -n " + m.NAMESPACE + " -c c.json", c=partly_started_jobs("NonIndexed", 2))
+    assert {each["owner"]: each["isSibling"] for each in report["holders"]} == {"Job/x": True, "Job/y": False}
+
+
+@pytest.mark.parametrize(
+    ("fields", "needs_label"),
+    [({"hostNetwork": True}, True), ({"volumes": [{"name": "v", "hostPath": {"path": "/"}}]}, True), ({}, False)],
+)
+@pytest.mark.parametrize("level", ["baseline", "restricted"])
+def test_only_host_access_asks_for_the_privileged_level(fields, needs_label, level):
+    violations = security_violations({"spec": m.pod_spec(100, **fields)}, level)
+    assert bool(host_access_step(", ".join(violations), "logs")) == needs_label

@@ -1,0 +1,55 @@
+"""The next step for a full ResourceQuota names limits that are enough, and no higher than needed."""
+
+import pytest
+
+from tests.support import cli
+from tests.support.mutated_workloads import container, deployment, manifest, nodes
+from tests.support.own_formats import scenario
+
+HARD = {"requests.cpu": "1", "requests.memory": "1Gi", "pods": "20"}
+NEEDED = {"requests.cpu": "3", "requests.memory": "1536Mi"}
+SPEC = {"containers": [container(resources={"requests": {"cpu": "500m", "memory": "256Mi"}})]}
+COMMANDS = [
+    "simulate -f r.json -c c.json",
+    "gate s.json -f r.json -c c.json",
+    "capacity r.json --target 6 -c c.json",
+    "plan r.json --catalogue k.json -c c.json",
+]
+CATALOG = {
+    "apiVersion": "kschedctl.dev/v1alpha1",
+    "kind": "Catalogue",
+    "shapes": [{"name": "small", "like": "a", "pricePerHour": 1}],
+}
+
+
+def run(ask, command, hard, kind="Deployment"):
+    workload = deployment(replicas=1 if command.startswith("capacity") else 6, pod=SPEC) | {"kind": kind}
+    quota = manifest("v1", "ResourceQuota", "team", hard=hard)
+    files = {"s": scenario({"schedulable": "all"}), "k": CATALOG, "r": [workload], "c": [*nodes(), quota]}
+    code, _ = ask(command, **files)
+    return code, " ".join(cli.run(*command.split()).stdout.split())
+
+
+@pytest.mark.slow(keep=1)
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
+@pytest.mark.parametrize("command", COMMANDS)
+def test_advice_names_each_exceeded_limit(ask, command, kind):
+    code, text = run(ask, command, HARD, kind)
+    assert code == 1
+    assert (
+        "ResourceQuota default/team to at least requests.cpu: 3000m (now 1000m) and requests.memory: 1536Mi (now 1Gi)"
+        in text
+    )
+    assert run(ask, command, HARD | NEEDED, kind)[0] == 0
+    assert run(ask, command, HARD | NEEDED | {"requests.memory": "1535Mi"}, kind)[0] == 1
+
+
+def test_capacity_headline_names_the_quota(ask):
+    _, text = run(ask, COMMANDS[2], HARD)
+    assert text.startswith("✗ 2 more pods of Deployment/web fit within the ResourceQuota; 4 short of the target")
+
+
+def test_missing_limits_are_not_a_reason_to_raise_the_quota(ask):
+    code, text = run(ask, COMMANDS[0], {"limits.ephemeral-storage": "1Gi", "limits.cpu": "100"})
+    assert code == 1
+    assert "at least" not in text

@@ -1,0 +1,40 @@
+"""The fix for a rollout that ends unevenly spread is offered only if a simulation confirms it."""
+
+import pytest
+
+from kschedctl.operations import rollout_notes
+from tests.support.builders import ZONE, node, pod
+
+LABELS = {"app": "web"}
+SPREAD = {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule"}
+OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-old", "controller": True}
+
+
+def deployment(image):
+    spec = {
+        "containers": [{"name": "web", "image": image, "resources": {"requests": {"cpu": "1"}}}],
+        "topologySpreadConstraints": [SPREAD | {"labelSelector": {"matchLabels": LABELS}}],
+    }
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": "web"},
+        "spec": {
+            "replicas": 4,
+            "selector": {"matchLabels": LABELS},
+            "strategy": {"rollingUpdate": {"maxSurge": 4, "maxUnavailable": 0}},
+            "template": {"metadata": {"labels": LABELS}, "spec": spec},
+        },
+    }
+
+
+@pytest.mark.parametrize(("limit", "label"), [(500, "(verified)"), (0, "(verified as a follow-up rollout)")])
+@pytest.mark.parametrize(("cpu", "helps"), [("8", True), ("500m", False)])
+def test_match_label_keys_is_suggested_only_if_it_evens_the_rollout(ask, monkeypatch, limit, label, cpu, helps):
+    monkeypatch.setattr(rollout_notes, "_MAX_PODS_TO_RESIMULATE", limit)
+    old = [pod(f"web-{i}", "a", labels=LABELS | {"pod-template-hash": "old"}, owner=OWNER) for i in range(4)]
+    cluster = [node("a", "a", cpu=cpu), node("b", "b", cpu="8"), deployment("web:1"), *old]
+    code, report = ask("simulate -c cluster.json -f web.json", cluster=cluster, web=deployment("web:2"))
+    (note,) = [note for note in report["notes"] if "ends unevenly" in note]
+    assert code == 0
+    assert ("matchLabelKeys" in note, note.endswith(label)) == (helps, helps)

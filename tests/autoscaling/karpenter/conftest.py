@@ -1,3 +1,0 @@
-from tests.simulation.conftest import ask
-
-__all__ = ["ask"]

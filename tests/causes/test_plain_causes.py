@@ -1,0 +1,79 @@
+"""Default reports name the facts that a reader needs to choose the next step."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.support import cli
+from tests.support.builders import HOST, node, pod
+
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+
+
+def affinity(side, selector):
+    return {side: {REQUIRED: [{"labelSelector": selector, "topologyKey": HOST}]}}
+
+
+def exclusive(name, on=""):
+    expressions = [
+        {"key": "job", "operator": "Exists"},
+        {"key": "job", "operator": "NotIn", "values": [name]},
+    ]
+    return pod(
+        name,
+        on,
+        labels={"job": name},
+        affinity=affinity("podAntiAffinity", {"matchExpressions": expressions}),
+    )
+
+
+def spread(name, on=""):
+    constraint = {"topologyKey": HOST, "maxSkew": 1, "minDomains": 3, "whenUnsatisfiable": "DoNotSchedule"}
+    selector = {"labelSelector": {"matchLabels": {"app": "web"}}}
+    return pod(name, on, labels={"app": "web"}, topologySpreadConstraints=[constraint | selector])
+
+
+NEVER = {
+    "apiVersion": "scheduling.k8s.io/v1",
+    "kind": "PriorityClass",
+    "metadata": {"name": "never"},
+    "value": 0,
+    "preemptionPolicy": "Never",
+}
+
+
+@pytest.mark.slow(keep=4)
+@pytest.mark.usefixtures("in_tmp_path")
+@pytest.mark.parametrize(
+    ("running", "new", "text"),
+    [
+        ([], pod("p", memory="512m"), "Did you mean 512Mi?"),
+        ([pod("busy", "n1", cpu="4")], pod("p", cpu="1"), "only a cordon keeps the pod off 1 empty node (n2)"),
+        (
+            [node("gpu", more={"nvidia.com/gpu": "1"}, taints=["nvidia.com/gpu=present:NoSchedule"])],
+            pod("p", nodeSelector={HOST: "gpu"}),
+            "reserves nodes for pods that request nvidia.com/gpu",
+        ),
+        ([], pod("p", memory="512Mi"), "Check the unit: 512Mi is more than 512M"),
+        ([spread("a", "n1"), spread("b", "n2")], spread("p"), "minDomains requires more nodes than exist"),
+        ([spread("a", "n1")], spread("p"), "too unevenly across nodes"),
+        ([spread("a", "n1"), node("0", taints=["x=y:NoSchedule"])], spread("p"), 'nodes "0", n2 count for skew'),
+        (
+            [NEVER, pod("pause", "n1", cpu="4", priority=-10)],
+            pod("p", cpu="1", priorityClassName="never"),
+            "preemptionPolicy: Never keeps it from evicting the lower-priority pod default/pause",
+        ),
+        ([exclusive("first", "n1")], exclusive("second"), "Exclusive placement: each group of pods"),
+        (
+            [pod("cache", "n1", labels={"app": "cache"}, cpu="2"), pod("filler", "n1", cpu="1")],
+            pod("p", cpu="2", affinity=affinity("podAffinity", {"matchLabels": {"app": "cache"}})),
+            "ask the owner of default/filler to move or stop it",
+        ),
+    ],
+)
+def test_explain_output_names_the_root_cause(running, new, text):
+    items = [node("n1", memory="512M"), node("n2", memory="256M", cordoned=True), *running]
+    Path("cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    Path("pod.json").write_text(json.dumps(new))
+    assert text in " ".join(cli.run("explain", "pod.json", "-c", "cluster.json").stdout.split())

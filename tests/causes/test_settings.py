@@ -1,0 +1,70 @@
+"""A cause names the fields that it rests on, and only fields that their objects have."""
+
+import pytest
+
+from tests.support import manifests as m
+from tests.support.causes import SPEC
+
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+DRA = "resource.k8s.io/v1"
+
+
+def settings(report_for, cluster, release):
+    (blocked,) = report_for("gate -f r.json --no-fixes", cluster, release)["blocked"]
+    return [(each["object"]["kind"], each["path"]) for each in blocked["cause"]["settings"]]
+
+
+def test_node_affinity_names_the_expression_that_fails(report_for):
+    expressions = [{"key": m.ZONE, "operator": "Exists"}, {"key": "tier", "operator": "Exists"}]
+    affinity = {"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [{"matchExpressions": expressions}]}}}
+    first, *_ = settings(report_for, [], [m.deployment("web", 1, m.pod_spec(100, affinity=affinity))])
+    assert first == ("Deployment", f"{SPEC}/affinity/nodeAffinity/{REQUIRED}/nodeSelectorTerms/0/matchExpressions/1")
+
+
+def test_request_names_every_container_that_adds_to_it(report_for):
+    spec = m.pod_spec(3000)
+    spec["containers"].append(spec["containers"][0] | {"name": "proxy"})
+    expected = {("Deployment", f"{SPEC}/containers/{index}/resources/requests/cpu") for index in (0, 1)}
+    assert expected <= set(settings(report_for, [], [m.deployment("web", 1, spec)]))
+
+
+def test_volume_in_use_names_the_access_mode(report_for):
+    fields = {"accessModes": ["ReadWriteOncePod"], "resources": {"requests": {"storage": "1Gi"}}}
+    fields["storageClassName"] = m.storage_class()["metadata"]["name"]
+    claim = m.manifest("v1", "PersistentVolumeClaim", "files", m.NAMESPACE, spec=fields)
+    spec = m.pod_spec(100, volumes=[{"name": "files", "persistentVolumeClaim": {"claimName": "files"}}])
+    found = settings(report_for, [m.storage_class(), claim], [m.deployment("web", 2, spec)])
+    assert ("PersistentVolumeClaim", "/spec/accessModes") in found
+
+
+def test_devices_name_the_selectors_of_their_class(report_for):
+    selectors = [{"cel": {"expression": 'device.driver == "other.example.com"'}}]
+    requests = [{"name": "nic", "exactly": {"deviceClassName": "nic"}}]
+    pool = {"name": "a1", "generation": 1, "resourceSliceCount": 1}
+    devices = {"driver": "nic.example.com", "nodeName": "a1", "pool": pool, "devices": [{"name": "eth1"}]}
+    cluster = [
+        m.manifest(DRA, "DeviceClass", "nic", spec={"selectors": selectors}),
+        m.manifest(DRA, "ResourceSlice", "a1", spec=devices),
+        m.manifest(
+            DRA, "ResourceClaimTemplate", "nic", m.NAMESPACE, spec={"spec": {"devices": {"requests": requests}}}
+        ),
+    ]
+    spec = m.pod_spec(100, resourceClaims=[{"name": "nic", "resourceClaimTemplateName": "nic"}])
+    assert ("DeviceClass", "/spec/selectors") in settings(report_for, cluster, [m.deployment("web", 1, spec)])
+
+
+@pytest.mark.parametrize(
+    ("kind", "fields", "expected"),
+    [
+        ("Deployment", {"replicas": 3}, {"/spec/replicas"}),
+        ("Job", {"parallelism": 3}, {"/spec/parallelism"}),
+        ("DaemonSet", {}, set()),
+    ],
+)
+def test_number_of_pods_is_the_field_that_the_kind_has(report_for, kind, fields, expected):
+    spec = m.pod_spec(100, **({"restartPolicy": "Never"} if kind == "Job" else {}))
+    spec["containers"][0]["ports"] = [{"containerPort": 80, "hostPort": 80}]
+    holder = m.pod("holder", spec | {"nodeName": "a1"}) | {"status": {"phase": "Running"}}
+    workload = m.workload(kind, "web", spec, **fields) | ({"apiVersion": "batch/v1"} if kind == "Job" else {})
+    found = settings(report_for, [holder], [workload])
+    assert {path for owner, path in found if owner == kind and not path.startswith(SPEC)} == expected

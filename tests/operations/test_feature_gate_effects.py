@@ -1,0 +1,124 @@
+"""Reports name the feature gates that affect the result, and the result with the opposite setting."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from tests.support.builders import node, pod
+
+_LEVEL = {"key": "level", "operator": "Gt", "value": "3", "effect": "NoSchedule"}
+_TAINTED = node("n1", taints=["level=5:NoSchedule"])
+
+
+@pytest.fixture
+def told(run, tmp_path):
+    """Return a function that explains a pod and returns the report's `surprises`."""
+
+    def explained(objects, candidate, *options):
+        cluster, manifest = tmp_path / "cluster.json", tmp_path / "pod.json"
+        cluster.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+        manifest.write_text(json.dumps(candidate))
+        result = run("explain", str(manifest), "-c", str(cluster), "-o", "json", *options)
+        return json.loads(result.out)["surprises"]
+
+    return explained
+
+
+def _claim(name):
+    return {
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
+        "metadata": {
+            "name": name,
+            "namespace": "default",
+            "annotations": {"pv.kubernetes.io/bind-completed": "yes"},
+        },
+        "spec": {"volumeName": "v", "accessModes": ["ReadWriteOnce"], "storageClassName": ""},
+        "status": {"phase": "Bound"},
+    }
+
+
+_VOLUME = {
+    "apiVersion": "v1",
+    "kind": "PersistentVolume",
+    "metadata": {"name": "v"},
+    "spec": {
+        "capacity": {"storage": "1Gi"},
+        "accessModes": ["ReadWriteOnce"],
+        "csi": {"driver": "d.example", "volumeHandle": "h"},
+        "claimRef": {"name": "c", "namespace": "default"},
+    },
+    "status": {"phase": "Bound"},
+}
+_DRIVER = {
+    "apiVersion": "storage.k8s.io/v1",
+    "kind": "CSIDriver",
+    "metadata": {"name": "d.example"},
+    "spec": {"preventPodSchedulingIfMissing": True},
+}
+
+
+def _csi_node(name, *drivers):
+    result = [{"name": d, "nodeID": name, "topologyKeys": [], "allocatable": {"count": 3}} for d in drivers]
+    return {
+        "apiVersion": "storage.k8s.io/v1",
+        "kind": "CSINode",
+        "metadata": {"name": name},
+        "spec": {"drivers": result},
+    }
+
+
+_USES = [{"name": "v", "persistentVolumeClaim": {"claimName": "c"}}]
+
+
+def test_reports_feature_gate_that_would_make_pod_valid(told):
+    candidate = pod("new", tolerations=[_LEVEL])
+    assert told([_TAINTED], candidate, "--kubernetes-version", "1.36") == [
+        "feature gate TaintTolerationComparisonOperators changes the result: it is off by default in 1.36; "
+        "with it on, the pod is scheduled on n1 (--feature-gates TaintTolerationComparisonOperators=true)"
+    ]
+
+
+def test_reports_feature_gate_that_changes_selected_node(told):
+    objects = [
+        node("n1"),
+        node("n2"),
+        _csi_node("n1"),
+        _csi_node("n2", "d.example"),
+        _claim("c"),
+        _VOLUME,
+        _DRIVER,
+    ]
+    told_in = {
+        version: told(objects, pod("new", volumes=_USES), "--kubernetes-version", version)
+        for version in ("1.36", "1.37")
+    }
+    assert told_in["1.36"][-1] == (
+        "feature gate VolumeLimitScaling changes the result: it is off by default in 1.36; "
+        "with it on, the pod is scheduled on n2 "
+        "(--feature-gates VolumeLimitScaling=true)"
+    )
+    assert "it is on by default in 1.37; with it off, the pod is scheduled on n1 or n2" in told_in["1.37"][-1]
+
+
+@pytest.mark.parametrize(
+    "candidate",
+    [
+        pytest.param(pod("new"), id="a pod that touches none"),
+        pytest.param(pod("new", volumes=_USES), id="a pod to which it makes no difference"),
+    ],
+)
+def test_feature_gates_without_effect_are_not_reported(told, candidate):
+    objects = [node("n1"), _csi_node("n1", "d.example"), _claim("c"), _VOLUME, _DRIVER]
+    assert told(objects, candidate) == []
+
+
+def test_large_cluster_reports_that_feature_gate_may_change_result(told, monkeypatch):
+    monkeypatch.setattr("kschedctl.operations.feature_gate_effects._MAX_GATES_TIMES_OBJECTS", 0)
+    tolerant = pod("p", tolerations=[_LEVEL])
+
+    (note,) = told([_TAINTED], tolerant, "--kubernetes-version", "1.35")
+    assert note.startswith("feature gate TaintTolerationComparisonOperators may change the result; the cluster")
+    assert told([_TAINTED], pod("p")) == []

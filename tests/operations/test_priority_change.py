@@ -1,0 +1,125 @@
+"""With `--priority`, every command treats pods as if they had always had the other priority."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from tests.support.builders import node, pod
+
+_URGENT = {
+    "apiVersion": "scheduling.k8s.io/v1",
+    "kind": "PriorityClass",
+    "metadata": {"name": "urgent"},
+    "value": 1000,
+    "preemptionPolicy": "Never",
+}
+_HIGH = _URGENT | {"metadata": {"name": "high"}, "value": 2000, "preemptionPolicy": "PreemptLowerPriority"}
+_OWNER = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "batch"}
+_BATCH = {
+    "apiVersion": "apps/v1",
+    "kind": "ReplicaSet",
+    "metadata": {"name": "batch", "namespace": "default", "uid": "u"},
+    "spec": {
+        "replicas": 1,
+        "selector": {"matchLabels": {"app": "b"}},
+        "template": {
+            "metadata": {"labels": {"app": "b"}},
+            "spec": {"containers": [{"name": "c", "image": "i", "resources": {"requests": {"cpu": "1"}}}]},
+        },
+    },
+}
+_CLUSTER = [
+    node("n1", cpu="1"),
+    _URGENT,
+    _HIGH,
+    _BATCH,
+    pod("batch-1", "n1", labels={"app": "b"}, cpu="1", owner=_OWNER),
+    pod("waits", cpu="1"),
+]
+
+
+@pytest.fixture
+def asked(run, tmp_path):
+    def ask(verb, *arguments, manifests=()):
+        cluster, release = tmp_path / "cluster.json", tmp_path / "release.json"
+        cluster.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": _CLUSTER}))
+        release.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": list(manifests)}))
+        files = ["-f", str(release)] if manifests else []
+        return run(verb, *arguments, *files, "-c", str(cluster))
+
+    return ask
+
+
+@pytest.mark.parametrize(
+    ("verb", "arguments", "manifests", "told"),
+    [
+        pytest.param(
+            "preempt",
+            ["pod/waits", "--priority", "pod/waits=high"],
+            [],
+            "fits after preempting 1 pod on n1",
+            id="a pending pod",
+        ),
+        pytest.param(
+            "preempt",
+            ["pod/waits", "--priority", "pod/waits=urgent"],
+            [],
+            "preemption is not allowed",
+            id="by the policy of its class",
+        ),
+        pytest.param(
+            "preempt",
+            ["pod/waits", "--priority", "pod/waits=5"],
+            [],
+            "fits after preempting",
+            id="a plain number",
+        ),
+        pytest.param(
+            "explain",
+            ["--priority", "pod/new=high"],
+            [pod("new", cpu="1")],
+            "Preemption: Possible on n1",
+            id="a candidate of a manifest",
+        ),
+        pytest.param(
+            "preempt",
+            ["--priority", "replicaset/batch=-5"],
+            [pod("new", cpu="1")],
+            "default/batch-1 -5",
+            id="the pods of a workload, where they run",
+        ),
+        pytest.param(
+            "simulate",
+            ["--priority", "pod/new=high"],
+            [pod("new", cpu="1")],
+            "1 running pod preempted",
+            id="in a simulation",
+        ),
+    ],
+)
+def test_priority_flag_overrides_pod_priority_for_preemption(asked, verb, arguments, manifests, told):
+    result = asked(verb, *arguments, manifests=manifests)
+    assert result.err == ""
+    text = " ".join(result.out.split())
+    assert told in text
+    assert f"After priority {arguments[-1]}" in text
+
+
+@pytest.mark.parametrize(
+    ("change", "manifests", "problem"),
+    [
+        pytest.param("pod/waits=higher", [], "PriorityClass higher not found", id="no such class"),
+        pytest.param("pod/wait=high", [], "Pod wait not found in namespace default", id="no such pod"),
+        pytest.param("pod/other=high", [pod("new")], "Pod other not found in namespace default", id="nor there"),
+        pytest.param("node/n1=high", [], "not a pod or workload", id="no pod at all"),
+        pytest.param("pod/waits=", [], "missing PriorityClass", id="no class"),
+        pytest.param("pod/waits=9999999999", [], "is out of range", id="too high"),
+    ],
+)
+@pytest.mark.parametrize("verb", ["explain", "preempt", "simulate"])
+def test_invalid_priority_flag_exits_2(asked, verb, change, manifests, problem):
+    result = asked(verb, "--priority", change, manifests=manifests)
+    assert (result.code, result.out) == (2, "")
+    assert problem in result.err

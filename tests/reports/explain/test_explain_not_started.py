@@ -1,0 +1,62 @@
+"""A Pending pod that is already bound is a kubelet problem, not a scheduling problem."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.support.builders import node, pod
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+
+def waiting(name, reason):
+    return [{"name": name, "state": {"waiting": {"reason": reason, "message": "private detail"}}}]
+
+
+def stuck(name="web", phase="Pending", **status):
+    status = {"phase": phase, "containerStatuses": waiting("main", "ImagePullBackOff"), **status}
+    return pod(name, "n1", labels={"app": "web"}) | {"status": status}
+
+
+def cluster(*pods):
+    items = [node("n1", cordoned=True), *pods]
+    Path("cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    return "cluster.json"
+
+
+@pytest.mark.parametrize("target", [[], ["pod/web"], ["-l", "app=web"]])
+@pytest.mark.parametrize("output", ["table", "markdown", "html"])
+def test_container_waiting_reason_is_reported(run, target, output):
+    result = run("explain", *target, "-c", cluster(stuck()), "-o", output)
+
+    assert result.code == (0 if target else 1)
+    assert "default/web is bound to n1 but has not started" in result.out
+    assert "ImagePullBackOff (container main)" in result.out
+    assert "No pending pods" not in result.out
+
+
+@pytest.mark.parametrize("options", [[], ["--redact", "names"]])
+def test_snapshot_keeps_waiting_reason_but_not_message(run, options):
+    assert run("snapshot", "convert", cluster(stuck()), "-o", "snapshot.json", *options).code == 0
+
+    assert "ImagePullBackOff" in run("explain", "-c", "snapshot.json").out
+    assert "private detail" not in Path("snapshot.json").read_text()
+
+
+def test_failing_init_container_is_named(run):
+    data = stuck(
+        containerStatuses=waiting("main", "PodInitializing"),
+        initContainerStatuses=waiting("migrate", "CrashLoopBackOff"),
+    )
+
+    report = json.loads(run("explain", "pod/web", "-c", cluster(data), "-o", "json").out)
+
+    assert report["notStarted"]["containers"] == [{"name": "migrate", "reason": "CrashLoopBackOff", "init": True}]
+
+
+def test_bound_pending_pods_are_listed_after_unschedulable_pods(run):
+    result = run("explain", "-c", cluster(stuck("a"), stuck("b"), stuck("c", "Running"), pod("d")))
+
+    assert result.code == 1
+    assert result.out.index("default/d is unschedulable") < result.out.index("2 Pending pods are bound")

@@ -1,0 +1,123 @@
+"""Project structure: layers, docstrings, and the commands in the README."""
+
+import ast
+import gc
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from collections import defaultdict
+from configparser import ConfigParser
+from functools import cache
+from graphlib import TopologicalSorter
+from pathlib import Path
+
+from grimp import build_graph
+
+ROOT = Path(__file__).parents[2]
+SOURCES = sorted([*(ROOT / "kschedctl").rglob("*.py"), *(ROOT / "commands").rglob("*.py")])
+ARCHITECTURE = (ROOT / "ARCHITECTURE.md").read_text()
+README = (ROOT / "README.md").read_text()
+COMMANDS = re.findall(r"^ {4}(?:\$ )?((?:python3 -m venv|bash) .*)$", README, re.MULTILINE)
+
+
+@cache
+def syntax_tree(path):
+    tree = ast.parse(path.read_text())
+    gc.freeze()  # or each collection would scan the trees of all files
+    return tree
+
+
+def short(path):
+    return path.relative_to(ROOT).as_posix()
+
+
+def test_there_are_no_import_cycles():
+    """Type-only imports count too."""
+    imports = build_graph("kschedctl", cache_dir=None)
+    modules = imports.modules - {"kschedctl"}  # it imports the operations lazily
+    sorter = TopologicalSorter({m: imports.find_modules_directly_imported_by(m) & modules for m in modules})
+    sorter.prepare()  # raises CycleError, which lists the cycle
+
+
+def enforced_layers(contract):
+    contracts = ConfigParser()
+    contracts.read(ROOT / ".importlinter")
+    lines = contracts[f"importlinter:contract:{contract}"]["layers"].strip().splitlines()
+    return [set(line.split(" | ")) for line in reversed(lines) if not line.startswith("#")]
+
+
+def architecture_section(heading):
+    return ARCHITECTURE.split(f"\n## {heading}\n")[1].split("\n## ")[0]
+
+
+def documented_layers(heading):
+    cells = re.findall(r"^\| (`[^|]+) \|", architecture_section(heading), re.MULTILINE)
+    return [set(re.findall(r"`(\w+)`", cell)) for cell in cells]
+
+
+def test_architecture_lists_the_enforced_layers():
+    assert documented_layers("Layers") == [*enforced_layers("layers"), {"commands"}]
+    assert documented_layers("Scheduler layers") == enforced_layers("scheduler")
+
+
+def test_architecture_layout_shows_every_package():
+    patterns = ("kschedctl/*/__init__.py", "kschedctl/scheduler/*/__init__.py")
+    packages = {path.parent.name for pattern in patterns for path in ROOT.glob(pattern)}
+    assert packages <= set(re.findall(r"(\w+)/", architecture_section("Layout")))
+
+
+def test_every_module_has_a_docstring():
+    assert [short(path) for path in SOURCES if not ast.get_docstring(syntax_tree(path))] == []
+
+
+def test_public_class_names_are_unique():
+    """NodeAffinity is exempt because Kubernetes uses the name for both an API type and a plugin."""
+    places = defaultdict(list)
+    for path in SOURCES:
+        for part in syntax_tree(path).body:
+            if isinstance(part, ast.ClassDef) and not part.name.startswith("_"):
+                places[part.name].append(short(path))
+    assert {name for name, paths in places.items() if len(paths) > 1} == {"NodeAffinity"}, places
+
+
+def uses_of_the_process(tree):
+    """Yield the names that code uses to write to a stream, read the environment or exit."""
+    for part in ast.walk(tree):
+        if isinstance(part, ast.Call) and isinstance(part.func, ast.Name) and part.func.id in ("print", "exit"):
+            yield part.func.id
+        if isinstance(part, ast.Attribute) and isinstance(part.value, ast.Name):
+            name = f"{part.value.id}.{part.attr}"
+            if name in (
+                "sys.stdout",
+                "sys.stderr",
+                "sys.argv",
+                "sys.exit",
+                "os.environ",
+                "os.getenv",
+                "os._exit",
+            ):
+                yield name
+
+
+def test_library_does_not_print_exit_or_read_environment():
+    paths = [path for path in SOURCES if path.is_relative_to(ROOT / "kschedctl")]
+    uses = [(short(path), use) for path in paths for use in uses_of_the_process(syntax_tree(path))]
+    assert uses == [("kschedctl/parallel/forks.py", "os._exit")]  # it ends its own child, not the caller's process
+
+
+def test_readme_shows_explain_command_then_test_command():
+    main_job, tests = COMMANDS
+    assert "kschedctl explain" in main_job
+    assert tests == "bash .ci/run"
+
+
+def test_first_readme_command_runs_successfully():
+    """Run the command that follows the setup steps, using this environment's kschedctl."""
+    command = shlex.split(COMMANDS[0].rsplit("&&", 1)[1])
+    program = shutil.which("kschedctl", path=str(Path(sys.executable).parent))
+    assert program, "the project is not installed in this environment"
+    result = subprocess.run([program, *command[1:]], cwd=ROOT, capture_output=True, text=True, check=False)
+    assert (result.returncode, result.stderr) == (0, "")
+    assert "shop/web-5 can be scheduled on worker-5" in result.stdout

@@ -1,0 +1,1 @@
+"""Builders, mock servers and other code that tests share, by topic."""

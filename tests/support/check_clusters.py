@@ -1,0 +1,74 @@
+"""Small clusters with running workloads, for the tests of `check`."""
+
+import copy
+import json
+
+from msgspec.structs import replace
+
+from kschedctl import CheckQuestion, Cluster, check
+from tests.support import manifests as m
+
+NODES = {"a1": "a", "a2": "a", "b1": "b", "b2": "b"}
+
+
+def nodes(cpu=4000, **changes):
+    """Return four nodes in two zones. `changes` has the `spec` of some."""
+    return [m.node(name, zone, cpu) | {"spec": changes.get(name, {})} for name, zone in NODES.items()]
+
+
+def annotated(obj, **metadata):
+    return obj | {"metadata": obj["metadata"] | metadata}
+
+
+def running(workload, *node_names):
+    """Return a workload with a ready pod on each of the nodes, and a pending one for an empty name."""
+    name, namespace, template = (
+        workload["metadata"]["name"],
+        workload["metadata"]["namespace"],
+        workload["spec"]["template"],
+    )
+    objects, labels = [workload], template["metadata"]["labels"]
+    if workload["kind"] == "Deployment":
+        labels = labels | {"pod-template-hash": "5d4f"}
+        spec = {"replicas": len(node_names), "selector": {"matchLabels": labels}}
+        spec["template"] = template | {"metadata": {"labels": labels}}
+        objects.append(_owned(m.manifest("apps/v1", "ReplicaSet", f"{name}-5d4f", namespace, spec=spec), workload))
+    owner = objects[-1]
+    for index, node in enumerate(node_names):
+        spec = copy.deepcopy(template["spec"]) | ({"nodeName": node} if node else {})
+        if "volumeClaimTemplates" in workload["spec"]:
+            claim = m.manifest("v1", "PersistentVolumeClaim", f"data-{name}-{index}", namespace)
+            claim = annotated(claim, uid=f"{name}-{index}", annotations={"pv.kubernetes.io/bind-completed": "yes"})
+            claim |= {"spec": m.CLAIM_SPEC | {"volumeName": f"pvc-{name}-{index}"}, "status": {"phase": "Bound"}}
+            objects += [claim, m.zonal_volume(claim, NODES[node])]
+            spec["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": claim["metadata"]["name"]}}]
+        pod = m.manifest("v1", "Pod", f"{owner['metadata']['name']}-{index}", namespace, spec=spec)
+        objects.append(
+            _owned(annotated(pod, labels=labels), owner) | {"status": {"phase": "Running" if node else "Pending"}}
+        )
+    return objects
+
+
+def _owned(obj, owner):
+    reference = {"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": owner["metadata"]["name"]}
+    return annotated(obj, ownerReferences=[reference | {"controller": True}])
+
+
+def app(name, *node_names, cpu=500, pod=None, **fields):
+    return running(m.deployment(name, len(node_names), m.pod_spec(cpu, **(pod or {})), **fields), *node_names)
+
+
+def write(path, *objects):
+    """Write a cluster with the kinds whose absence would make a result uncertain."""
+    others = [m.pdb("nothing", maxUnavailable=1), m.manifest("v1", "Namespace", "default"), m.storage_class()]
+    path.write_text(json.dumps(m.as_list([*others, *objects])))
+    return str(path)
+
+
+def checked(tmp_path, *objects, fixes=False, **question):
+    cluster = Cluster.load(write(tmp_path / "cluster.json", *objects))
+    return check(cluster.with_options(replace(cluster.options, fixes=fixes)), CheckQuestion(**question))
+
+
+def risks(report, *, is_open=True):
+    return {(risk.workload.name, risk.event, risk.effect) for risk in report.risks if risk.is_open == is_open}
