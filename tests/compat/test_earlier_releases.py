@@ -14,7 +14,7 @@ from tests.support.compat import check_calls
 RELEASES = Path(__file__).parent / "releases"
 
 
-@pytest.fixture(autouse=True, params=["41910a7", "e71f75c"])
+@pytest.fixture(autouse=True, params=["41910a7", "e71f75c", "fb8a2031"])
 def in_release(request, tmp_path, monkeypatch):
     monkeypatch.chdir(shutil.copytree(RELEASES / request.param, tmp_path / "release"))
 
@@ -30,6 +30,7 @@ def test_flags_are_accepted(run):
 
 
 @pytest.mark.slow(keep=1)
+@pytest.mark.parametrize("in_release", ["41910a7", "e71f75c"], indirect=True)  # later records also hold results
 def test_commands_read_stored_files(run):
     expected = record("commands.json")
     assert {line: run(*line.split()).code for line in expected} == expected
@@ -37,7 +38,7 @@ def test_commands_read_stored_files(run):
 
 @pytest.mark.parametrize("output", ["json", "table", "markdown", "html"])
 def test_saved_reports_open(run, output):
-    paths = sorted(Path("reports").iterdir())
+    paths = sorted(path for path in Path("reports").iterdir() if not path.name.endswith("-objects.json"))
     assert paths
     for path in paths:
         if output in ("json", "table") or not path.name.startswith(("validate", "conformance")):
@@ -45,7 +46,7 @@ def test_saved_reports_open(run, output):
             assert result.code == 0, f"{path}: {result.err}"
 
 
-@pytest.mark.slow(keep=1)
+@pytest.mark.slow("fb8a2031", keep=1)
 def test_documented_program_runs():
     result = subprocess.run([sys.executable, "library.py"], capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stderr
