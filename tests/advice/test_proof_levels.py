@@ -1,0 +1,81 @@
+"""A fix claims no more than was verified, and a correction is the culprit only if it is enough."""
+
+from itertools import product
+from typing import get_args
+
+import pytest
+
+from kschedctl.advice.change_step import ChangeStep, Fix
+from kschedctl.advice.fix_kinds import Proof
+from tests.support import manifests as m
+from tests.support.cases import Case, container, patched, web
+from tests.support.check_clusters import app
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+CORDONED = patched(m.node("a1"), spec={"unschedulable": True})
+DISK_FULL = patched(
+    m.node("a1"), spec={"taints": [{"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"}]}
+)
+
+
+def race(port):
+    """If the other pod comes first, it takes its host port on the only node that `web` can use."""
+    term = {"weight": 100, "preference": {"matchExpressions": [{"key": m.ZONE, "operator": "In", "values": ["a"]}]}}
+    prefers_a = {"affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [term]}}}
+    pinned = web(nodeSelector={m.HOSTNAME: "a1"}, **container(ports=[{"containerPort": 80, "hostPort": 80}]))
+    other = m.deployment("other", 1, prefers_a | container(ports=[{"containerPort": 80, "hostPort": port}]))
+    return Case("simulate --orders 10", [CORDONED, m.node("b1", "b", 500)], [pinned, other])
+
+
+def with_second(cpu):
+    return Case("simulate", [m.node("a1")], [web(2, 3000), m.deployment("second", 1, m.pod_spec(cpu))])
+
+
+# For each level: a case whose first fix has it, and a similar one whose first fix does not.
+CASES = {
+    "passes": (Case("simulate", [CORDONED], [web()]), Case("simulate", [DISK_FULL], [web()])),
+    "assumed": (Case("explain", [DISK_FULL], [web()]), Case("explain", [CORDONED], [web()])),
+    "one-pod": (Case("explain", [CORDONED], [web(0)]), Case("explain", [CORDONED], [web(1)])),
+    "partial": (with_second(9000), with_second(500)),
+    "some-orders": (race(80), race(81)),
+}
+
+
+@pytest.mark.parametrize("proof", CASES)
+def test_first_fix_has_the_level_only_in_its_case(proof):
+    with_level, without_level = (case.run().report["fixes"][0]["proof"] for case in CASES[proof])
+    assert with_level == proof != without_level
+
+
+def test_every_proof_level_has_a_case():
+    assert set(CASES) == set(get_args(Proof))
+
+
+def test_only_a_complete_fix_without_any_reservation_passes():
+    proofs = {
+        (kind, is_complete, has_race): Fix((ChangeStep(kind),), is_complete, depends_on_order=has_race).proof
+        for kind, is_complete, has_race in product(("new-node", "node-repair"), (True, False), (True, False))
+    }
+    assert {key: proof for key, proof in proofs.items() if proof != "partial"} == {
+        ("new-node", True, False): "passes",
+        ("new-node", True, True): "some-orders",
+        ("node-repair", True, False): "assumed",
+        ("node-repair", True, True): "assumed",
+    }
+
+
+@pytest.mark.parametrize("command", ["simulate", "explain"])
+@pytest.mark.parametrize(
+    ("cpu", "priority", "is_culprit"),
+    [(3000, 1000, True), (3001, 1000, False), (3001, 0, False)],
+    ids=["fits", "needs preemption", "still does not fit"],
+)
+def test_correction_is_the_culprit_only_if_the_pod_then_fits_without_preemption(command, cpu, priority, is_culprit):
+    cluster = [m.node("a1"), m.priority_class("own", priority), *app("low", "a1", cpu=1000)]
+    report = (
+        Case(command, cluster, [web(1, cpu, nodeSelector={"pool": "genral"}, priorityClassName="own")]).run().report
+    )
+    corrections = [fix for fix in report["fixes"] if fix["corrects"]]
+    patches = [[each["path"] for change in fix["changes"] for each in change["patch"]] for fix in corrections]
+    assert (["/spec/template/spec/nodeSelector/pool"] in patches) == is_culprit
