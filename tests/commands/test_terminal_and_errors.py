@@ -1,0 +1,132 @@
+"""What the CLI does on a terminal and after an exception, without starting a process."""
+
+import errno
+import io
+import os
+import signal
+import sys
+
+import pytest
+import typer
+
+from commands import mcp_results, status_line
+from commands.errors import run_guarded
+from commands.exporter import parse_address
+from commands.options import ReportOptions
+from commands.output import display_options, observer_for
+from commands.progress import progress_observer
+from kschedctl.errors import InputError, InputErrors, UsageError
+
+ERASE = "\r\x1b[K"
+
+
+class Terminal(io.StringIO):
+    def isatty(self):
+        return True
+
+
+def test_status_line_appears_after_a_silent_second_and_is_erased_by_output(monkeypatch, tmp_path):
+    now = 100
+    timers = []
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.setattr(status_line, "monotonic", lambda: now)
+    handler = signal.getsignal(signal.SIGVTALRM)
+    with (tmp_path / "screen").open("w") as screen, monkeypatch.context() as patch:
+        patch.setattr(signal, "setitimer", lambda _, seconds, *interval: timers.append(bool(seconds)))
+        patch.setattr(sys, "stderr", screen)
+        patch.setattr(sys, "stdout", Terminal())
+        with status_line.status_line():
+            for now, stream in [(100.9, None), (101, screen), (101.1, sys.stdout), (102, None), (103, None)]:  # noqa: B007
+                signal.getsignal(signal.SIGVTALRM)()
+                if stream:
+                    stream.write("")
+        assert "write" not in vars(sys.stdout)
+    assert (tmp_path / "screen").read_bytes().decode().split(ERASE) == ["", "Working (1s)", "", "Working (3s)", ""]
+    assert (timers, signal.getsignal(signal.SIGVTALRM)) == ([True, False], handler)
+
+
+@pytest.mark.parametrize(
+    ("stream", "quiet", "is_shown"), [(Terminal, False, True), (Terminal, True, False), (io.StringIO, False, False)]
+)
+def test_progress_is_shown_only_on_a_terminal_and_not_by_forks(monkeypatch, stream, quiet, is_shown):
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.setattr(sys, "stderr", stream())
+    with progress_observer(ReportOptions(quiet=quiet)) as observer:
+        observer.progress("drains", 1, 5)
+        observer.progress("drains", 2, 7)
+        with monkeypatch.context() as patch:
+            patch.setattr(os, "getpid", lambda: 0)
+            observer.progress("drains", 3, 7)
+    assert ("2/7" in sys.stderr.getvalue()) == is_shown
+
+
+@pytest.mark.parametrize(
+    ("variables", "no_color", "expected"),
+    [
+        ({}, False, (True, 100)),
+        ({"COLUMNS": "59"}, True, (False, 60)),
+        ({"COLUMNS": "1001", "NO_COLOR": "1"}, False, (False, 1000)),
+        ({"TERM": "dumb"}, False, (False, 100)),
+    ],
+)
+def test_color_and_width_on_a_terminal(monkeypatch, variables, no_color, expected):
+    for name, value in ({"TERM": "xterm", "COLUMNS": "100", "NO_COLOR": ""} | variables).items():
+        monkeypatch.setenv(name, value)
+    monkeypatch.setattr(sys, "stdout", Terminal())
+    display = display_options(ReportOptions(no_color=no_color))
+    assert (display.color, display.width) == expected
+
+
+def labels(capsys):
+    return [line.partition(":")[0] for line in capsys.readouterr().err.splitlines() if not line.startswith(" ")]
+
+
+@pytest.mark.parametrize(("verbose", "quiet", "notes"), [(False, False, 0), (True, False, 1), (True, True, 0)])
+def test_warnings_are_printed_once_and_notes_on_request(capsys, verbose, quiet, notes):
+    observer = observer_for(ReportOptions(verbose=verbose, quiet=quiet))
+    observer.warning("a")
+    observer.warning("a")
+    observer.note("b")
+    assert labels(capsys) == ["warning"] + ["note"] * notes
+
+
+@pytest.mark.parametrize(
+    ("error", "exit_code", "lines", "has_traceback"),
+    [
+        (UsageError("a"), 2, ["error"], False),
+        (UsageError("a", hint="b"), 2, ["error", "hint"], False),
+        (InputErrors([InputError(str(n)) for n in range(50)]), 2, ["error"] * 50, False),
+        (InputErrors([InputError(str(n)) for n in range(52)]), 2, ["error"] * 51, False),
+        (MemoryError(), 2, ["error", "hint"], False),
+        (OSError(errno.ENOSPC, "full"), 2, ["error", "hint"], False),
+        (OSError(errno.ENOENT, "No usable temporary directory"), 2, ["error", "hint"], False),
+        (OSError(errno.EIO, "broken"), 2, ["error", "hint"], True),
+        (ModuleNotFoundError(name="networkx.graph"), 2, ["error", "hint"], False),
+        (ModuleNotFoundError(name="other"), 2, ["error", "hint"], True),
+        (ModuleNotFoundError(), 2, ["error", "hint"], True),
+        (typer.Abort(), 130, ["interrupted"], False),
+    ],
+)
+def test_only_a_bug_gets_a_traceback(capsys, error, exit_code, lines, has_traceback):
+    def fail():
+        raise error
+
+    assert (run_guarded(fail, []), labels(capsys)) == (exit_code, lines)
+    run_guarded(fail, ["--debug"])
+    assert capsys.readouterr().err.startswith("Traceback") == has_traceback
+
+
+def test_last_port_is_accepted():
+    assert [parse_address(text) for text in ("65535", "[::1]:0")] == [("127.0.0.1", 65535), ("::1", 0)]
+
+
+@pytest.mark.parametrize("text", ["65536", "000080", "٨٠", "http"])
+def test_invalid_port_is_rejected(text):
+    with pytest.raises(UsageError):
+        parse_address(text)
+
+
+def test_tool_result_is_cut_only_past_its_limits():
+    at_limit = {"text": "x" * 1000, "items": [0] * 8}
+    assert mcp_results.shortened(at_limit | {"empty": []}) == at_limit
+    assert mcp_results.shortened(["x" * 1001] * 9) == ["x" * 1000 + " [truncated]"] * 8 + ["[1 more omitted]"]
