@@ -17,7 +17,7 @@ INTERPRETERS = 200
 @pytest.mark.slow
 def test_concurrent_first_decodes_do_not_crash_the_interpreter():
     """One interpreter in ten used to crash with SIGSEGV."""
-    command = [sys.executable, str(Path(__file__).with_name("first_decodes.py")), str(INTERPRETERS)]
+    command = [sys.executable, "-m", "tests.support.live.first_decodes", str(INTERPRETERS)]
     environment = {**os.environ, "PYTHONPATH": str(ROOT)}
     result = subprocess.run(command, env=environment, capture_output=True, text=True, check=True)
     assert Counter(result.stdout.split()) == {"0": INTERPRETERS}, result.stderr
