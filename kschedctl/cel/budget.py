@@ -1,4 +1,4 @@
-"""Cost limits for one CEL evaluation, and propagation of interrupts through the CEL library."""
+"""Cost limits for one CEL evaluation and for a policy, and propagation of interrupts through the CEL library."""
 
 from __future__ import annotations
 
@@ -26,6 +26,7 @@ _MAX_SIZE_BITS: Final = 26
 _DEFAULT_GROWTH_BITS: Final = 13
 """The assumed growth factor, as a power of two, if it is not a literal: 10,000 iterations or characters."""
 _LOOP_PATTERN = re.compile(r"\.\s*(?:map|filter|all|exists|existsOne|exists_one)\s*\(|\blists\s*\.\s*range\b")
+_VALUE_BYTES: Final = 16
 _BIND_PATTERN = re.compile(r"\bcel\s*\.\s*bind\b")
 
 
@@ -53,6 +54,12 @@ class CostBudget:
     def is_exceeded(self) -> bool:
         """Whether the evaluation has cost more than kube-scheduler allows."""
         return self._remaining_cost < 0
+
+    @property
+    def used_steps(self) -> int:
+        """The work of the evaluation so far, including the partial results that the library has copied."""
+        cost = int(COST_LIMIT - max(self._remaining_cost, 0))
+        return cost + _MAX_STEPS - self._remaining_steps + self._list_iterations**2 // 2
 
     def charge(self, cost: float) -> None:
         """Deduct the cost of an upcoming operation.
@@ -117,11 +124,42 @@ BUDGET: Final = CostBudget()
 """The current evaluation's budget. It is global because the library's callbacks receive no context."""
 
 
-def may_grow_beyond_memory(expression: str) -> bool:
-    """Return whether an expression's strings or lists could exceed 64 MB. The library has no such limit."""
+class PolicyBudget:
+    """The steps that remain for all expressions of a policy on one request. A byte that they build is a step."""
+
+    def __init__(self) -> None:
+        self._remaining_steps = _MAX_STEPS
+
+    def charge(self, steps: int) -> None:
+        """Deduct steps.
+
+        Raises:
+            MemoryError: The budget is exceeded.
+        """
+        self._remaining_steps -= steps
+        if self._remaining_steps < 0:
+            raise MemoryError
+
+
+def value_size(value: object) -> int:
+    """Estimate the bytes that a CEL value takes."""
+    if isinstance(value, dict):
+        return _VALUE_BYTES + sum(map(value_size, (*value, *value.values())))
+    if isinstance(value, list | tuple):
+        return _VALUE_BYTES + sum(map(value_size, value))
+    return _VALUE_BYTES + (len(value) if isinstance(value, str | bytes | bytearray) else 0)
+
+
+def may_grow_beyond_memory(expression: str, built_size: int = 0) -> bool:
+    """Return whether an expression's strings or lists could exceed 64 MB. The library has no such limit.
+
+    `built_size` is the size of the values that it reads and that earlier expressions have built.
+    """
     code_tokens = [token for token in tokenize(expression) if token[0] not in ("space", "comment")]
     has_loops, has_binds = (_LOOP_PATTERN.search(expression) is not None, _BIND_PATTERN.search(expression) is not None)
-    size_bits = math.log2(len(expression) + 1)
+    size_bits = math.log2(len(expression) + built_size + 1)
+    if built_size and (has_loops or "transform" in expression):  # each iteration may copy them
+        size_bits += _DEFAULT_GROWTH_BITS
     for i, (token_kind, token_text) in enumerate(code_tokens):
         if token_kind == "name" and token_text == "replace":
             size_bits += _replace_growth_bits(code_tokens[i + 1 : i + 5])

@@ -9,12 +9,13 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Mapping
 from contextlib import suppress
-from functools import cache, lru_cache
+from functools import cache, cached_property, lru_cache
 from typing import Any, Final
 
+import msgspec
 from msgspec import Struct
 
-from kschedctl.cel.budget import BUDGET, may_grow_beyond_memory
+from kschedctl.cel.budget import BUDGET, PolicyBudget, may_grow_beyond_memory, value_size
 from kschedctl.cel.loops import with_counted_loops
 from kschedctl.cel.operators import tokenize
 from kschedctl.errors import UnsupportedError
@@ -27,6 +28,8 @@ _CERTAIN_ERRORS: Final = (
 )
 """The library's errors that cel-go raises too, with its wording. Any other may be a gap in the library."""
 _MAX_LENGTH: Final = 100_000
+_STEPS_PER_CHARACTER: Final = 20
+"""The cost of rewriting and compiling, which is paid again wherever a failed variable is inlined."""
 _unknown_reads: list[str] = []
 """What the current evaluation lacked. It is global because the library's callbacks receive no context."""
 
@@ -38,7 +41,7 @@ class ExpressionFailure(Struct, frozen=True):
     is_unknown: bool = True
 
 
-class PolicyScope(Struct, frozen=True):
+class PolicyScope(Struct, frozen=True, dict=True):
     """What a policy's expressions can read.
 
     Attributes:
@@ -47,6 +50,7 @@ class PolicyScope(Struct, frozen=True):
         hidden_fields: Names of fields that are unknown wherever they occur.
         variables: The policy's variables, as expressions by name.
         results: The results so far, by expression.
+        budget: Limits all expressions together.
     """
 
     values: Mapping[str, Any]
@@ -54,6 +58,12 @@ class PolicyScope(Struct, frozen=True):
     hidden_fields: Collection[str]
     variables: Mapping[str, str]
     results: dict[str, Any] = {}
+    budget: PolicyBudget = msgspec.field(default_factory=PolicyBudget)
+
+    @cached_property
+    def _max_selected_size(self) -> int:
+        """A larger variable was built by copying, and not merely selected from the request or written out."""
+        return 2 * value_size(dict(self.values)) + 8 * max(map(len, self.variables.values()))
 
     def evaluate(self, expression: str) -> Any:
         """Return the value of an expression, or an `ExpressionFailure`."""
@@ -65,21 +75,34 @@ class PolicyScope(Struct, frozen=True):
                 self.results[expression] = self._run(expression)
             except ImportError:
                 self.results[expression] = ExpressionFailure("cel-expr-python is not installed")
-            except (RuntimeError, MemoryError, OverflowError, ValueError, UnsupportedError) as error:
+            except MemoryError:
+                self.results[expression] = ExpressionFailure("it is too costly to evaluate")
+            except (RuntimeError, OverflowError, ValueError, UnsupportedError) as error:
                 name = re.search(r"undeclared reference to '(\w+)' .*\n.*\b\1\(", str(error))
                 feature = f"{name[1]}()" if name else "its CEL"
                 self.results[expression] = ExpressionFailure(f"{feature} is not supported")
         return self.results[expression]
 
     def _run(self, expression: str) -> Any:
-        variables: dict[str, Any] = {}
-        program = _compile(self._rewrite(expression, variables))
+        reads: list[tuple[str, Any]] = []
+        rewritten = self._rewrite(expression, reads)
+        variables = dict(reads)
+        sizes = {name: value_size(value) for name, value in variables.items()}
+        built_size = sum(sizes[name] for name, _ in reads if sizes[name] > self._max_selected_size)
+        self.budget.charge(sum(sizes[name] for name, _ in reads))
+        if built_size and may_grow_beyond_memory(rewritten, built_size):
+            raise MemoryError
+        program = _compile(rewritten)
         BUDGET.reset()
         _unknown_reads.clear()
         result = program.eval(data={**self.values, "variables": variables})
+        if isinstance(BUDGET.interruption, MemoryError | None):  # Ctrl-C must not turn into an unknown
+            self.budget.charge(BUDGET.used_steps)
         BUDGET.raise_if_interrupted()
         if result.type().name() != "ERROR":
-            return result.plain_value()
+            value = result.plain_value()
+            self.budget.charge(value_size(value))
+            return value
         if _unknown_reads:
             return ExpressionFailure(f"it reads {_unknown_reads[0]}")
         for pattern, wording in _CERTAIN_ERRORS:
@@ -88,8 +111,9 @@ class PolicyScope(Struct, frozen=True):
                 return ExpressionFailure(text, is_unknown=False)
         return ExpressionFailure(f"an expression fails here ({result.value().partition(': ')[2][:80]})")
 
-    def _rewrite(self, expression: str, variables: dict[str, Any]) -> str:
-        """Make unknown reads fail, and collect the `variables` that the expression needs."""
+    def _rewrite(self, expression: str, reads: list[tuple[str, Any]]) -> str:
+        """Make unknown reads fail, and add the name and value of a variable to `reads` for each use of it."""
+        self.budget.charge(_STEPS_PER_CHARACTER * len(expression))
         words = [text for kind, text in tokenize(expression) if kind != "comment"]
         indexes = [i for i, word in enumerate(words) if not word.isspace()]
         code = [*(words[i] for i in indexes), "", "", ""]
@@ -102,10 +126,10 @@ class PolicyScope(Struct, frozen=True):
                 words[i] = f"k8s_unknown({word})"
             elif word == "variables" and previous != "." and (name := code[position + 2]) in self.variables:
                 if not isinstance(value := self.evaluate(self.variables[name]), ExpressionFailure):
-                    variables[name] = value
+                    reads.append((name, value))
                 else:  # an error or an optional value cannot be passed in
                     words[indexes[position + 1]] = words[indexes[position + 2]] = ""
-                    words[i] = f"({self._rewrite(self.variables[name], variables)})"
+                    words[i] = f"({self._rewrite(self.variables[name], reads)})"
             elif word in self.known_paths and previous != ".":
                 rest, path, end = "".join(code[position + 1 : position + 30]), word, 0
                 while step := _STEP.match(rest, end):
