@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, Final
@@ -13,6 +12,7 @@ from msgspec.structs import replace
 from kschedctl.admission.webhook_rules import covers, has_version, may_select, selects
 from kschedctl.cel.policy_scope import ExpressionFailure, PolicyScope
 from kschedctl.objects.admission_policies import (
+    SCHEDULING_FIELDS,
     BindingSpec,
     MatchResources,
     MutatingPolicySpec,
@@ -28,11 +28,6 @@ _NO_PARAMETERS: Final = (
     "failed to configure binding: no params found for policy binding with `Deny` parameterNotFoundAction"
 )
 _METADATA: Final = ("apiVersion", "kind", "metadata.name", "metadata.namespace", "metadata.labels")
-_SCHEDULING_FIELDS: Final = re.compile(
-    r"\b(affinity|hostNetwork|hostPort|node(Name|Selector)|overhead|parallelism|params|persistentVolumeClaim|priority"
-    r"|(priority|runtime|storage)ClassName|replicas|resources|resourceClaims|schedulerName|schedulingGates|suspend"
-    r"|tolerations|topologySpreadConstraints)\b"
-)
 
 
 class PolicyRequest(Struct, frozen=True):
@@ -158,9 +153,7 @@ def may_mutate(spec: MutatingPolicySpec, binding: BindingSpec, request: PolicyRe
 
 def may_change_scheduling(spec: MutatingPolicySpec) -> bool:
     """Return whether a policy's mutations name a field that affects scheduling, or are redacted."""
-    patches = (patch for each in spec.mutations for patch in (each.apply_configuration, each.json_patch) if patch)
-    texts = [each.expression for each in patches] + [each.expression for each in spec.variables]
-    return any(not text or _SCHEDULING_FIELDS.search(text) for text in texts)
+    return any(not text or SCHEDULING_FIELDS.search(text) for text in spec.patch_expressions)
 
 
 def _failed_validations(policy: ValidatingAdmissionPolicy, scope: PolicyScope) -> Iterator[PolicyRefusal]:

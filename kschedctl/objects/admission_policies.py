@@ -4,8 +4,18 @@ Expressions and messages can hold names. Redaction must empty every one of them 
 server accepts no empty expression, so one evaluates to an unknown, while a rewritten one could give a wrong verdict.
 """
 
+import re
+from typing import Final
+
 from kschedctl.objects.extensions import WebhookRule
 from kschedctl.objects.meta import KubeObject, LabelSelector, TopLevel
+
+SCHEDULING_FIELDS: Final = re.compile(
+    r"\b(affinity|hostNetwork|hostPort|node(Name|Selector)|overhead|parallelism|params|persistentVolumeClaim|priority"
+    r"|(priority|runtime|storage)ClassName|replicas|resources|resourceClaims|schedulerName|schedulingGates|suspend"
+    r"|tolerations|topologySpreadConstraints)\b"
+)
+"""The names by which a mutation can affect scheduling."""
 
 
 class NamedRule(WebhookRule, frozen=True):
@@ -87,6 +97,12 @@ class MutatingPolicySpec(PolicySpec, frozen=True):
     mutations: tuple[PolicyMutation, ...] = ()
 
     unread_fields = "reinvocationPolicy"
+
+    @property
+    def patch_expressions(self) -> list[str]:
+        """The expressions that its patches are built from, including its variables."""
+        patches = (patch for entry in self.mutations for patch in (entry.apply_configuration, entry.json_patch))
+        return [patch.expression for patch in patches if patch] + [variable.expression for variable in self.variables]
 
 
 class ParamRef(KubeObject, frozen=True):

@@ -14,6 +14,7 @@ from typing import Any, Final, TypeVar, cast
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.objects.admission_policies import MutatingPolicySpec
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import ServiceSpec
 from kschedctl.objects.meta import Condition, ObjectMeta, TimedCondition, TopLevel
@@ -29,6 +30,7 @@ from kschedctl.sources.auxiliary_objects import embedded_configuration
 from kschedctl.sources.evidence import bounded
 from kschedctl.sources.field_types import FieldType, field_types
 from kschedctl.sources.kept_annotations import AnnotationFilter
+from kschedctl.sources.policy_reduction import without_injected_values
 
 _POD_CONDITIONS = frozenset({"DisruptionTarget", "PodResizePending", "PodScheduled", RESIZE_EVALUATED})
 _SCHEDULER_MESSAGE = "PodScheduled"
@@ -236,5 +238,6 @@ _RULES: Final[dict[type[Struct], Callable[[Any, AnnotationFilter], Any]]] = {
     VolumeAttributesClass: lambda obj, _: replace(obj, parameters={}),
     WorkloadSpec: lambda spec, _: replace(spec, pod_group_templates=(), composite_pod_group_templates=()),
     AksSchedulerSpec: _aks_scheduler,
+    MutatingPolicySpec: lambda spec, _: without_injected_values(spec),
 }
 """The rule for each type, which applies wherever the type occurs."""
