@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Annotated, Any, Literal
 
 import msgspec
@@ -18,6 +18,8 @@ from kschedctl.sources.capacity_totals import allocatable_total, requested_total
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.load import LoadedObjects
 from kschedctl.sources.reduction import reduce_object
+from kschedctl.sources.stored_fields import added_after, as_stored_by
+from kschedctl.sources.stored_kinds import ReleaseNumber, writer_release
 
 _TYPE_META_KEYS = ("apiVersion", "kind")
 """Ignored when comparing, because the same object can be served in several API versions."""
@@ -73,12 +75,19 @@ class SnapshotDiff(ReportObject, frozen=True, kw_only=True):
     kinds: Annotated[list[KindDiff], doc("Kinds with differences.")]
     allocatable: Annotated[list[TotalChange], doc("Total allocatable amount of each resource.")]
     requested: Annotated[list[TotalChange], doc("Total requests of bound pods for each resource.")]
+    limited_to_release: Annotated[
+        str | None, doc("An earlier release that wrote one input. What it did not store was not compared.")
+    ] = None
 
 
 def diff_snapshots(old_snapshot: tuple[str, LoadedObjects], new_snapshot: tuple[str, LoadedObjects]) -> SnapshotDiff:
     """Compare the scheduling-related fields of two clusters, each given with its input name."""
-    old_objects, new_objects = old_snapshot[1].objects, new_snapshot[1].objects
-    kind_diffs = list(_kind_diffs(old_objects, new_objects))
+    releases = {_limiting_release(old_snapshot[1]), _limiting_release(new_snapshot[1])}
+    release = min(filter(None, releases)) if len(releases) > 1 else None
+    unstored_types = old_snapshot[1].unstored | new_snapshot[1].unstored
+    old_objects = old_snapshot[1].objects
+    new_objects = new_snapshot[1].objects
+    kind_diffs = list(_kind_diffs(old_objects, new_objects, unstored_types, release))
     return SnapshotDiff(
         before=_diff_side(*old_snapshot),
         after=_diff_side(*new_snapshot),
@@ -86,20 +95,34 @@ def diff_snapshots(old_snapshot: tuple[str, LoadedObjects], new_snapshot: tuple[
         kinds=kind_diffs,
         allocatable=_total_changes(allocatable_total(old_objects), allocatable_total(new_objects)),
         requested=_total_changes(requested_total(old_objects), requested_total(new_objects)),
+        limited_to_release=".".join(map(str, release[:3])) if release else None,
     )
+
+
+def _limiting_release(loaded_objects: LoadedObjects) -> ReleaseNumber | None:
+    """Return the release that wrote an input, if it stored less than this one does."""
+    release = min(filter(None, map(writer_release, loaded_objects.headers)), default=None)
+    return release if release and added_after(release) else None
 
 
 def _diff_side(source: str, loaded_objects: LoadedObjects) -> DiffSide:
     return DiffSide(source=[source], snapshots=[snapshot_origin(header) for header in loaded_objects.snapshots])
 
 
-def _kind_diffs(old_objects: Sequence[TopLevel], new_objects: Sequence[TopLevel]) -> Iterator[KindDiff]:
+def _kind_diffs(
+    old_objects: Sequence[TopLevel],
+    new_objects: Sequence[TopLevel],
+    unstored_types: Collection[type[TopLevel]],
+    release: ReleaseNumber | None,
+) -> Iterator[KindDiff]:
     old_by_kind, new_by_kind = _index_by_kind(old_objects), _index_by_kind(new_objects)
     for kind in (kind for kind in STORED_KINDS if kind not in (EVENTS, LEASES)):  # these change all the time
+        if kind.type in unstored_types:
+            continue
         old_by_name, new_by_name = old_by_kind.get(kind.type, {}), new_by_kind.get(kind.type, {})
         common_names = sorted(old_by_name.keys() & new_by_name.keys())
         object_changes = [
-            _object_change(name, old_by_name[name], new_by_name[name])
+            _object_change(name, old_by_name[name], new_by_name[name], release)
             for name in common_names
             if old_by_name[name] != new_by_name[name]
         ]
@@ -121,13 +144,16 @@ def _index_by_kind(objects: Sequence[TopLevel]) -> dict[type[TopLevel], dict[str
     return objects_by_kind
 
 
-def _object_change(name: str, old_object: TopLevel, new_object: TopLevel) -> ObjectChange:
+def _object_change(
+    name: str, old_object: TopLevel, new_object: TopLevel, release: ReleaseNumber | None
+) -> ObjectChange:
+    if release is not None:
+        old_object = as_stored_by(release, old_object)
+        new_object = as_stored_by(release, new_object)
     field_changes = [
         FieldChange(field=path_text(path), before=old_value, after=new_value)
         for path, old_value, new_value in _differences(_comparable_data(old_object), _comparable_data(new_object), ())
         if {"kschedctlDigest", "kschedctlDigests", "managedByHelm"}.isdisjoint(path)  # scheduling ignores these
-        if path[-1] != "kschedctlSecurity" or (old_value and new_value)  # an earlier release did not store it
-        if path != ("spec", "nfs")  # nor this, which cannot change
     ]
     return ObjectChange(name=name, fields=field_changes)
 

@@ -136,12 +136,15 @@ def _missing_kind_row(gap: Gap) -> tuple[str, str]:
 
 def _diff_document(report: SnapshotDiff) -> ReportDocument:
     sources_text = f"{', '.join(report.before.source)} and {', '.join(report.after.source)}"
+    release = report.limited_to_release
+    scope = [f"Compared only the kinds and fields that kschedctl {release} stored"] if release else []
     if report.same:
-        return ReportDocument(Headline(Tone.YES, f"{sources_text} are the same for scheduling"))
+        return ReportDocument(Headline(Tone.YES, f"{sources_text} are the same for scheduling"), lead_lines=scope)
     differing_count = sum(len(diff.added) + len(diff.removed) + len(diff.changed) for diff in report.kinds)
     total_rows = [*_total_rows("allocatable", report.allocatable), *_total_rows("requested", report.requested)]
     return ReportDocument(
         Headline(Tone.NO, f"{sources_text} differ in {plural(differing_count, 'object')}"),
+        lead_lines=scope,
         blocks=[
             *(Section(diff.resource, [TextLines(list(_diff_lines(diff)))]) for diff in report.kinds),
             FactList.from_pairs(total_rows),
