@@ -45,6 +45,8 @@ def view(
 
     Exit codes: 0 converted, 2 the file is not a valid report.
     """
+    from kschedctl.reports.explain.pending_overview import no_pending_pods_document
+    from kschedctl.reports.report_list import ReportList
     from kschedctl.writers.saved_reports import read_saved_reports
 
     from .one_screen import one_screen, shortener_for
@@ -55,10 +57,15 @@ def view(
 
     def pieces() -> Iterator[str]:
         reports: list[Any] = list(saved_reports.reports)
-        if report.output is Format.TABLE and not report.quiet and (shorten := shortener_for(reports)):
+        report_list = ReportList(reports)
+        if saved_reports.summary is not None:
+            report_list.summary = saved_reports.summary
+        if not reports:
+            yield from write_report(report_list, display, [no_pending_pods_document(report_list.summary.findings)])
+        elif report.output is Format.TABLE and not report.quiet and (shorten := shortener_for(reports)):
             yield from one_screen(write_report, reports, display, shorten)
         else:
-            yield from write_report(reports, display)
+            yield from write_report(report_list, display)
 
     output_chunks = saved_reports.render_all(pieces())
     emit_chunks(output_chunks, report)

@@ -11,9 +11,10 @@ from msgspec import Struct
 from kschedctl.errors import InputError, Place
 from kschedctl.objects.report_object import ReportObject
 from kschedctl.reports.model import API_VERSION
+from kschedctl.reports.report_list import ListSummary
 from kschedctl.sources.content import Input
 from kschedctl.sources.document import read_documents
-from kschedctl.writers.html.embedded_json import extract_reports
+from kschedctl.writers.html.embedded_json import extract_list_summary, extract_reports
 from kschedctl.writers.report_kinds import REPORT_KINDS, ReportKind
 
 _HINT: Final = "Save one with -o json: kschedctl explain pod.yaml -o json > report.json"
@@ -21,11 +22,12 @@ _RERUN_HINT: Final = "It may come from another kschedctl version. Run the origin
 
 
 class SavedReports(Struct, frozen=True):
-    """One or more reports of the same kind, and where they were read."""
+    """Reports of the same kind, where they were read, and what their List says about all of them."""
 
     kind: ReportKind
     reports: list[ReportObject]
     place: Place
+    summary: ListSummary | None = None
 
     def render_all(self, pieces: Iterable[str]) -> list[str]:
         """Render the reports completely.
@@ -49,30 +51,39 @@ def read_saved_reports(path: str, stdin: BinaryIO | None = None) -> SavedReports
     """
     source = Input.from_path(path, stdin)
     source_location = Place(file=source.name)
-    raw_reports = extract_reports(source.read())
-    if raw_reports is None:
-        raw_reports = _read_raw_reports(source, source_location)
-    elif not all(isinstance(each, Mapping) and each.get("apiVersion") == API_VERSION for each in raw_reports):
-        raise InputError(f"the page contains no {API_VERSION} report", place=source_location, hint=_HINT)
-    items = raw_reports if isinstance(raw_reports, list) else []
-    kind_names = {str(each.get("kind")) for each in items if isinstance(each, Mapping)}
+    try:
+        return _decode_list(_read_list(source, source_location), source_location)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise InputError(f"invalid report: {error}", place=source_location, hint=_RERUN_HINT) from error
+
+
+def _read_list(source: Input, source_location: Place) -> Mapping[str, Any]:
+    """Return the unvalidated content of a file, in the form of a List."""
+    content = source.read()
+    if (items := extract_reports(content)) is not None:
+        summary = msgspec.json.decode(extract_list_summary(content) or b"{}", type=dict[str, Any])
+        if not (items or summary) or not all(map(_is_report, items)):
+            raise InputError(f"the page contains no {API_VERSION} report", place=source_location, hint=_HINT)
+        return {**summary, "items": items}
+    documents = read_documents(source)
+    if len(documents) != 1 or not _is_report(documents[0].data):
+        raise InputError(f"not a {API_VERSION} report", place=source_location, hint=_HINT)
+    raw_document: Mapping[str, Any] = documents[0].data
+    return raw_document if raw_document.get("kind") == "List" else {"items": [raw_document]}
+
+
+def _is_report(raw_document: object) -> bool:
+    return isinstance(raw_document, Mapping) and raw_document.get("apiVersion") == API_VERSION
+
+
+def _decode_list(raw_list: Mapping[str, Any], source_location: Place) -> SavedReports:
+    # Releases before 0.7.0 wrote only the items.
+    summary = msgspec.convert(raw_list, ListSummary) if "verdict" in raw_list else None
+    if raw_list.get("items") == []:  # no pod was pending
+        return SavedReports(REPORT_KINDS["Explanation"], [], source_location, summary)
+    items = raw_list["items"] if isinstance(raw_list.get("items"), list) else []
+    kind_names = {str(item.get("kind")) for item in items if isinstance(item, Mapping)}
     kind = REPORT_KINDS.get(kind_names.pop()) if len(kind_names) == 1 else None
     if kind is None:
         raise InputError(f"unknown report kind; expected one of {', '.join(REPORT_KINDS)}", place=source_location)
-    return SavedReports(kind, _decode_reports(raw_reports, kind, source_location), source_location)
-
-
-def _read_raw_reports(source: Input, source_location: Place) -> Any:
-    """Return the unvalidated reports in a JSON or YAML file."""
-    documents = read_documents(source)
-    raw_document = documents[0].data if len(documents) == 1 else None
-    if not isinstance(raw_document, Mapping) or raw_document.get("apiVersion") != API_VERSION:
-        raise InputError(f"not a {API_VERSION} report", place=source_location, hint=_HINT)
-    return raw_document.get("items") if raw_document.get("kind") == "List" else [raw_document]
-
-
-def _decode_reports(raw_reports: Any, kind: ReportKind, source_location: Place) -> list[ReportObject]:
-    try:
-        return [msgspec.convert(raw_report, kind.type()) for raw_report in raw_reports]
-    except msgspec.ValidationError as error:
-        raise InputError(f"invalid report: {error}", place=source_location, hint=_RERUN_HINT) from error
+    return SavedReports(kind, [msgspec.convert(item, kind.type()) for item in items], source_location, summary)

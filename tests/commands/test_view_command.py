@@ -3,10 +3,13 @@
 import json
 import webbrowser
 from functools import cache
+from pathlib import Path
 
 import pytest
 
+from tests.support import manifests as m
 from tests.support.hostile_inputs import write_hostile_inputs
+from tests.support.pull_requests import write
 
 RELEASE = "fixtures/release-shop"
 QUICK = "fixtures/quickstart"
@@ -60,9 +63,9 @@ def test_default_output_format_is_html(run):
             id="items",
         ),
         pytest.param(
-            '{"apiVersion": "kschedctl.dev/v1alpha1", "kind": "List", "items": []}',
-            "unknown report kind",
-            id="empty",
+            '{"apiVersion": "kschedctl.dev/v1alpha1", "kind": "List", "items": [], "verdict": "maybe"}',
+            "invalid report",
+            id="summary",
         ),
         pytest.param(
             '{"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Drain"}',
@@ -70,15 +73,15 @@ def test_default_output_format_is_html(run):
             id="half of one",
         ),
         pytest.param("{", "error: stdin, line 1", id="broken"),
-        pytest.param("<!doctype html><p>news</p>", "unknown report kind; expected one of", id="another page"),
+        pytest.param("<!doctype html><p>news</p>", "the page contains no", id="another page"),
         pytest.param(
             '<!doctype html><script type="application/json" class="report">{</script>',
-            "unknown report kind",
+            "the page contains no",
             id="broken page",
         ),
         pytest.param(
             '<!doctype html><script type="application/json" class="report">{"a": "\udcff"}</script>',
-            "unknown report kind",
+            "the page contains no",
             id="page that is no text",
         ),
         pytest.param(
@@ -181,3 +184,16 @@ def test_open_flag_requires_html_output(run, command):
     result = run(*command, "--open", stdin=report)
     assert (result.code, result.out) == (2, "")
     assert "--open requires -o html" in result.err
+
+
+@pytest.mark.parametrize("saved_as", ["json", "yaml", "html"])
+@pytest.mark.parametrize("pod_count", [0, 2])
+def test_list_opens_whole(run, in_tmp_path, saved_as, pod_count):
+    pods = [m.pod(f"pending-{i}", m.pod_spec(3000 + i)) for i in range(pod_count)]
+    pods += [m.pod("running", m.pod_spec(3000, nodeName="a"))] if pods else []
+    command = ("explain", "-c", write("cluster.yaml", [m.node("a"), *pods]), "-o")
+    original = json.loads(run(*command, "json").out)
+    assert original["fixes"][0]["proof"] == "passes" if pods else original["verdict"] == "unknown"
+    Path("saved").write_text(run(*command, saved_as).out)
+    assert json.loads(run("view", "saved", "-o", "json").out) == original
+    assert run("view", "saved", "-o", "table").out[0] == ("✗" if pods else "!")

@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.reports.document import Headline, ReportDocument
+from kschedctl.reports.document import FactList, Headline, ReportDocument
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.grouping import grouped
-from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.model import Caveat, ClusterSummary
 from kschedctl.reports.output_media import SHORT_ROW_LIMITS
 from kschedctl.reports.preempt.model import OutcomeName
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import with_findings
+from kschedctl.reports.verdicts import caveat_facts, qualified, with_findings
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.cycle.unknown_nodes import fail_if_unknown_node
 
@@ -171,3 +171,10 @@ def _main_reason(decision: Decision) -> str:
         message = decision.absent_nodes_status.message
         node_count_by_reason[message] = node_count_by_reason.get(message, 0) + unexamined_count
     return max(node_count_by_reason, key=lambda reason: node_count_by_reason[reason], default=decision.event)
+
+
+def no_pending_pods_document(caveats: Sequence[Caveat], scope: str = "", hint: str = "") -> ReportDocument:
+    """Lay out a List without items."""
+    title = qualified(Headline(Tone.YES, f"No pending pods in {scope}" if scope else "No pending pods"), caveats)
+    blocks = [FactList.from_pairs(caveat_facts(caveats))] if caveats else []
+    return ReportDocument(title, lead_lines=[hint] if hint else [], blocks=blocks)

@@ -14,6 +14,7 @@ from kschedctl.writers.html.elements import Markup
 
 _DOCTYPE: Final = b"<!doctype html>"
 _REPORT: Final = re.compile(rb'<script type="application/json" class="report">(.*?)</script>', re.DOTALL)
+_SUMMARY: Final = re.compile(rb'<script type="application/json" class="list-summary">(.*?)</script>', re.DOTALL)
 
 
 def report_script(report: ReportObject) -> Markup:
@@ -34,4 +35,10 @@ def extract_reports(page: Buffer) -> list[Any] | None:
     try:
         return [msgspec.json.decode(report_json) for report_json in _REPORT.findall(page)]
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-        return []
+        return [None]  # an empty list would pass for a List without items
+
+
+def extract_list_summary(page: Buffer) -> bytes | None:
+    """Return the JSON of the keys that a page's List has beside its items."""
+    match = _SUMMARY.search(page)
+    return match[1] if match else None

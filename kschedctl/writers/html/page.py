@@ -57,7 +57,7 @@ def html_pieces(
         while reports_to_embed:
             report, report_count = reports_to_embed.popleft(), report_count + 1
             yield f"{report_script(report.brief() if display.quiet else report)}\n"
-    if list_summary is not None and report_count > 1:
+    if list_summary is not None and report_count != 1 and not is_first_document:
         yield f"{json_script('list-summary', msgspec.json.encode(list_summary()))}\n"
     if not is_first_document:
         yield f"</main>\n<script>{_read_assets(*_SCRIPTS)}</script>\n</body>\n</html>\n"
