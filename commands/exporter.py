@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import gc
+import socket
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import UTC, datetime
-from threading import Event
+from threading import Event, Lock
+from typing import ClassVar, Final
+from wsgiref.simple_server import WSGIRequestHandler, WSGIServer
 
 from kschedctl.errors import UsageError
 from kschedctl.reports.check.model import Check
@@ -14,6 +18,34 @@ from kschedctl.writers.prometheus import Gauge, Gauges, client, report_gauges
 
 from .errors import ExitCode, run_guarded
 from .messages import print_stderr
+
+_MAX_CONNECTIONS: Final = 32
+
+
+class MetricsHandler(WSGIRequestHandler):
+    """Keeps idle or slow clients from using up the file descriptors, which the check needs too."""
+
+    timeout: ClassVar[float | None] = 10.0
+    _connections: ClassVar[dict[socket.socket, None]] = {}
+    _lock: ClassVar[Lock] = Lock()
+
+    def handle(self) -> None:
+        """Answer one request. Beyond the limit, the oldest connection gives way, so a scrape always gets through."""
+        with self._lock:
+            self._connections[self.connection] = None
+            for oldest in list(self._connections)[:-_MAX_CONNECTIONS]:
+                del self._connections[oldest]
+                with suppress(OSError):  # its client has already left
+                    oldest.shutdown(socket.SHUT_RDWR)
+        try:
+            with suppress(TimeoutError, ConnectionError):
+                super().handle()
+        finally:
+            with self._lock:
+                self._connections.pop(self.connection, None)
+
+    def log_message(self, *_: object) -> None:
+        """Log no requests."""
 
 
 def parse_address(text: str) -> tuple[str, int]:
@@ -52,21 +84,28 @@ class Exporter:
         ]
 
 
-def serve(address: tuple[str, int], interval: float, run_check: Callable[[], Check]) -> None:
-    """Serve metrics until the process is stopped.
+def start_server(address: tuple[str, int], collector: Gauges) -> WSGIServer:
+    """Serve a collector's metrics in a thread.
 
     Raises:
         UsageError: The address cannot be bound.
     """
-    exporter, registry = Exporter(run_check), client().CollectorRegistry()
-    registry.register(exporter.collector)
+    registry = client().CollectorRegistry()
+    registry.register(collector)
     host, port = address
     try:
-        server, _ = client().start_http_server(port, host, registry)
+        server: WSGIServer = client().start_http_server(port, host, registry)[0]
     except (OSError, UnicodeError) as error:
         raise UsageError(f"cannot listen on {host}:{port}: {error}", hint="Choose another --listen address.") from None
+    server.RequestHandlerClass = MetricsHandler
     print_stderr(f"serving metrics at http://{f'[{host}]' if ':' in host else host}:{server.server_port}/metrics")
-    with server:
+    return server
+
+
+def serve(address: tuple[str, int], interval: float, run_check: Callable[[], Check]) -> None:
+    """Serve metrics until the process is stopped. See `start_server` for the errors."""
+    exporter = Exporter(run_check)
+    with start_server(address, exporter.collector):
         while True:
             exporter.refresh()
             Event().wait(interval)

@@ -2,10 +2,12 @@
 
 import gc
 import json
+import select
 import shutil
 import socket
 import subprocess
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 from threading import Event
 
@@ -14,7 +16,7 @@ import requests
 import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
-from commands.exporter import Exporter, parse_address
+from commands.exporter import Exporter, MetricsHandler, parse_address, start_server
 from kschedctl import Cluster, check
 from kschedctl.errors import ClusterError
 from kschedctl.writers import prometheus
@@ -177,3 +179,18 @@ def _query(address, query):
     except requests.ConnectionError:
         return []
     return response.json()["data"]["result"] if response.ok else []
+
+
+@pytest.mark.parametrize(("timeout", "idle_count"), [(0.01, 1), (None, 3)], ids=["too long", "too many"])
+def test_idle_client_is_disconnected(monkeypatch, capfd, timeout, idle_count):
+    monkeypatch.setattr(MetricsHandler, "timeout", timeout)
+    monkeypatch.setattr("commands.exporter._MAX_CONNECTIONS", 2)
+    with start_server(("127.0.0.1", 0), prometheus.Gauges([])) as server, ExitStack() as stack:
+        stack.callback(server.shutdown)
+        idle = [stack.enter_context(socket.create_connection(server.server_address)) for _ in range(idle_count)]
+        assert select.select(idle, [], [])[0][0].recv(1) == b""
+        monkeypatch.setattr(MetricsHandler, "timeout", None)
+        scraper = stack.enter_context(socket.create_connection(server.server_address))
+        scraper.sendall(b"GET /metrics HTTP/1.0\r\n\r\n")
+        assert b" 200 " in stack.enter_context(scraper.makefile("rb")).read()
+    assert "Traceback" not in capfd.readouterr().err
