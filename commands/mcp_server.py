@@ -36,7 +36,8 @@ def serve(load: Callable[..., Cluster], default_namespace: str | None) -> None:
 
     async def call_tool(_: object, request: types.CallToolRequestParams) -> types.CallToolResult:
         try:
-            call = dict(request.arguments or {})
+            # Models often fill in the optional arguments that they do not need.
+            call = {name: value for name, value in (request.arguments or {}).items() if value not in (None, "")}
             _validate(call, _describe(request.name).input_schema)
             call["namespace"] = call.get("namespace", "").strip() or default_namespace
             result = await anyio.to_thread.run_sync(_answer, request.name, call, load, limiter=one_at_a_time)

@@ -182,3 +182,7 @@ def test_missing_sdk_is_reported_with_a_hint(run, monkeypatch):
     result = run("mcp")
     assert (result.code, result.out) == (2, "")
     assert "pip install" in result.err
+
+
+def test_null_and_empty_arguments_count_as_omitted(assistant):
+    assert assistant.call("explain", names=None, manifests="", namespace=None) == assistant.call("explain")
