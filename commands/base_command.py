@@ -84,15 +84,19 @@ class KubectlStyleCommand(TyperCommand):
         return super().parse_args(ctx, self.normalize_args(ctx, args))
 
     def invoke(self, ctx: Context) -> Any:
-        """Fill in the default for `-n`, which depends on other options, and run the command."""
-        if "namespace" in ctx.params:
-            ctx.params["namespace"] = ctx.params["namespace"] or context_namespace(ctx.params)
-        if ctx.params.get("quiet") or self.name == "mcp" or not sys.stderr.isatty():  # a client owns that terminal
-            return super().invoke(ctx)
-        from .status_line import status_line
+        """Check the output files, derive the default for `-n` from other options, and run the command."""
+        from .output_files import guard_outputs
 
-        with status_line():
-            return super().invoke(ctx)
+        with guard_outputs(self.params, ctx.params):
+            if "namespace" in ctx.params:
+                ctx.params["namespace"] = ctx.params["namespace"] or context_namespace(ctx.params)
+            # The client of an MCP server owns the terminal.
+            if ctx.params.get("quiet") or self.name == "mcp" or not sys.stderr.isatty():
+                return super().invoke(ctx)
+            from .status_line import status_line
+
+            with status_line():
+                return super().invoke(ctx)
 
     def normalize_args(self, ctx: Context, args: Sequence[str]) -> list[str]:
         """Rewrite kubectl-style options for the parser."""

@@ -27,7 +27,7 @@ from .options import (
     TimingOptions,
     output_formats,
 )
-from .save_fix import SaveFix, check_fix_path, save_first_fix
+from .save_fix import SaveFix, prepare_fix_file, save_first_fix
 
 WRITERS = REPORT_KINDS["Capacity"].writers
 
@@ -126,7 +126,7 @@ def capacity(
     from .progress import progress_observer
     from .timings import collect_timings
 
-    check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
+    fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     manifest_paths, references = split_arguments(pods or [])
     manifest_paths = candidates.paths(manifest_paths)
     change_args = changes.ordered_values(option_order(context))
@@ -153,7 +153,7 @@ def capacity(
         )
         capacity_report = run_request(loaded, request, stdin=sys.stdin.buffer, observer=observer)
     print_report(WRITERS, capacity_report, report)
-    save_first_fix(save_fix, capacity_report.fixes)
+    save_first_fix(fix_file, capacity_report.fixes)
     return exit_code(capacity_report, report)
 
 

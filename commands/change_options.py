@@ -119,7 +119,7 @@ class ChangeOptions(Struct, frozen=True):
     def parse_groups(
         self, change_args: Sequence[tuple[str, str]], namespace: str | None
     ) -> Iterator[tuple[Sequence[Change], Sequence[str]]]:
-        """Like `parse`, for the flags and then for each file."""
+        """Like `parse`, for the flags and then for each document of the files."""
         from kschedctl.whatif.changes.change_text import describe_change_argument, parse_change
 
         context = self._context(namespace)
@@ -128,8 +128,8 @@ class ChangeOptions(Struct, frozen=True):
         for path in self.change_files or ():
             from kschedctl.whatif.scenarios.changes_file import load_changes  # slow to import
 
-            loaded = load_changes(path, context)
-            yield loaded.changes, loaded.texts
+            for loaded in load_changes(path, context):
+                yield loaded.changes, loaded.texts
 
     def change_set(
         self, change_args: Sequence[tuple[str, str]], paths: Sequence[str], namespace: str | None

@@ -20,7 +20,7 @@ from .durations import parse_seconds
 from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
 from .options import AllNamespaces, ClusterOptions, ReportOptions, SchedulerOptions, output_formats, parse_namespace
-from .save_fix import SaveFix, check_fix_path, save_first_fix
+from .save_fix import SaveFix, prepare_fix_file, save_first_fix
 
 if TYPE_CHECKING:
     from kschedctl.observer import Observer
@@ -103,7 +103,7 @@ def check(
     from .output import exit_code, observer_for, print_report
     from .progress import progress_observer
 
-    check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
+    fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     question = CheckQuestion(
         namespace=None if all_namespaces else explicit_namespace(namespace),
         selector=selector,
@@ -134,7 +134,7 @@ def check(
         scheduler = replace(scheduler, no_fixes=not save_fix)
     with progress_observer(report) as observer:
         check_report = run(scheduler, observer)
-    save_first_fix(save_fix, check_report.fixes)
+    save_first_fix(fix_file, check_report.fixes)
     print_report(WRITERS, check_report, report)
     return exit_code(check_report, report)
 
@@ -144,6 +144,6 @@ def _read_baseline(path: str) -> Check:
     from kschedctl.writers.saved_reports import read_saved_reports
 
     saved = read_saved_reports(path, sys.stdin.buffer)
-    if not isinstance(report := saved.reports[-1], Check):
+    if not saved.reports or not isinstance(report := saved.reports[-1], Check):
         raise InputError("not a report of check", place=saved.place, hint="Save one with kschedctl check -o json.")
     return report

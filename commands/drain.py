@@ -30,7 +30,7 @@ from .options import (
     mark_recursive,
     output_formats,
 )
-from .save_fix import SaveFix, check_fix_path, save_first_fix
+from .save_fix import SaveFix, prepare_fix_file, save_first_fix
 
 WRITERS = REPORT_KINDS["Drain"].writers
 
@@ -136,7 +136,7 @@ def drain(
         raise UsageError("a node name or selector is required", hint="Use drain NODE or drain -l KEY=VALUE.")
     if not replace and (max_surge, max_unavailable) != (None, None):
         raise UsageError("--max-surge and --max-unavailable require --replace")
-    check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
+    fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     upgrade_settings = UpgradeSettings(max_surge, max_unavailable) if replace else None
     change_args = changes.ordered_values(option_order(context))
     with collect_timings(timing) as timings, progress_observer(report) as observer:
@@ -158,6 +158,6 @@ def drain(
             delete_emptydir_data=delete_emptydir_data,
         )
         drain_report = run_request(loaded_cluster, request, observer=observer)
-    save_first_fix(save_fix, drain_report.fixes)
+    save_first_fix(fix_file, drain_report.fixes)
     print_report(WRITERS, drain_report, report)
     return exit_code(drain_report, report)

@@ -26,7 +26,7 @@ from .options import (
     TimingOptions,
     output_formats,
 )
-from .save_fix import SaveFix, check_fix_path
+from .save_fix import SaveFix, prepare_fix_file
 
 if TYPE_CHECKING:
     from kschedctl.operations.node_details import NodeDetailSelection
@@ -146,7 +146,7 @@ def explain(
     observer = observer_for(report)
     prepared_changes = PreparedChanges.from_options(changes, option_order(context))
     versions = parse_version_pair(scheduler.kubernetes_version)
-    check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes and versions is None)
+    fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes and versions is None)
     if versions is not None:
         from .pod_selection import explain_with_versions
         from .versions import print_version_comparison
@@ -193,7 +193,7 @@ def explain(
             report,
             has_details=has_details,
             shorten=partial(_shorten, selection),
-            save_fix=save_fix,
+            fix_file=fix_file,
         )
 
 

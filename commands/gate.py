@@ -36,7 +36,7 @@ from .options import (
     SchedulerOptions,
     output_formats,
 )
-from .save_fix import SaveFix, check_fix_path, save_first_fix
+from .save_fix import SaveFix, prepare_fix_file, save_first_fix
 
 if TYPE_CHECKING:
     from kschedctl.observer import Observer
@@ -138,7 +138,7 @@ def gate(
         manifests += (path if has_base and _is_absent(path) else render(path) for path in kustomize or ())
         base_manifests += (path if _is_absent(path) else render_base(path) for path in base_kustomize or ())
     files = scenario_files or []
-    check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
+    fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     check_stdin(cluster, scheduler, [*files, *manifests, *base_manifests])
     with progress_observer(report) as observer:
 
@@ -166,7 +166,7 @@ def gate(
                 jobs if CAN_FORK else jobs or 1, folder=os.environ.get(JOBLIB_FOLDER_VARIABLE, ""), forks=CAN_FORK
             ),
         )
-    save_first_fix(save_fix, gate_report.fixes)
+    save_first_fix(fix_file, gate_report.fixes)
     allowed_caveats = display_options(report).allowed_caveats
     file_display = DisplayOptions(width=120, now=datetime.now(UTC), allowed_caveats=allowed_caveats)
     for file_writer, path in file_outputs:

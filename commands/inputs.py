@@ -14,8 +14,9 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.settings import read_instance_types, read_node_groups
-from kschedctl.errors import ClusterError, UsageError, printable_path
+from kschedctl.errors import ClusterError, KschedError, UsageError, printable_path
 from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import Observer
 from kschedctl.operations.cluster import Cluster
@@ -105,6 +106,7 @@ def load_clusters(
     jobs: int | None = 1,
 ) -> list[Cluster]:
     """Read the cluster once and return it with each scheduler version (see `load_cluster`)."""
+    other_paths = list(other_paths)
     check_stdin(cluster, scheduler, other_paths)
     base_config = read_scheduler_config(scheduler)
     config_per_version = [replace(base_config, version=version) for version in versions]
@@ -112,7 +114,7 @@ def load_clusters(
         item.check()  # reject a bad configuration before the slow cluster read
     options = replace(scheduling_options(scheduler, every_failure=every_failure, jobs=jobs), timings=timings)
     with_autoscaling = _autoscaling_setup(scheduler)
-    loaded_objects, cluster_sources, connection = _load_objects(cluster, namespace, observer, base_config)
+    loaded_objects, cluster_sources, connection = _load_objects(cluster, namespace, observer, base_config, other_paths)
     clusters = [
         with_autoscaling(Cluster.of(loaded_objects, cluster_sources, item, options)).with_allowed_caveats(*allowed)
         for item in config_per_version
@@ -165,7 +167,11 @@ def _autoscaling_setup(options: SchedulerOptions) -> Callable[[Cluster], Cluster
 
 
 def _load_objects(
-    cluster: ClusterOptions, namespace: str | None, observer: Observer, scheduler: WrittenScheduler
+    cluster: ClusterOptions,
+    namespace: str | None,
+    observer: Observer,
+    scheduler: WrittenScheduler,
+    other_paths: Sequence[Path | str | None] = (),
 ) -> _LoadedCluster:
     """Read the files, then any remaining kinds from the live cluster if one is selected."""
     paths = [str(path) for path in cluster.cluster or ()]
@@ -193,6 +199,8 @@ def _load_objects(
         connection = connect_to_cluster(cluster)
     except ClusterError as error:
         hint = f"{error.hint}, or read files with --cluster FILE"
+        if not paths and (path := next(filter(_has_nodes, map(str, other_paths)), None)):
+            hint = f"{printable_path(path)} has Nodes. To use it as the cluster, pass it with --cluster instead."
         raise ClusterError(error.message, place=error.place, hint=hint) from None
     options = TakeOptions(
         timeout=cluster.timeout,
@@ -203,6 +211,13 @@ def _load_objects(
     live_objects = read_cluster(connection, datetime.now(UTC), options, observer)
     objects = live_objects if file_objects is None else concat_loaded(file_objects, live_objects)
     return objects, [*paths, str(connection)], connection if cluster.server_dry_run else None
+
+
+def _has_nodes(path: str) -> bool:
+    try:
+        return os.path.isfile(path) and Node in map(type, load([path]).objects)
+    except KschedError:  # this only chooses a hint for another error
+        return False
 
 
 def check_stdin(

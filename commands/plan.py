@@ -27,7 +27,7 @@ from .options import (
     SchedulerOptions,
     output_formats,
 )
-from .save_fix import SaveFix, check_fix_path, save_first_fix
+from .save_fix import SaveFix, prepare_fix_file, save_first_fix
 
 if TYPE_CHECKING:
     from kschedctl.reports.consolidation.model import Consolidation
@@ -150,7 +150,7 @@ def plan(
     from .progress import progress_observer
 
     _check_options(prices, shrink_options, scheduler)
-    check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
+    fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
 
     change_args = changes.ordered_values(option_order(context))
     manifest_paths = candidates.paths(manifests)
@@ -193,7 +193,7 @@ def plan(
             )
             plan_report = plan_nodes(loaded_cluster, plan_request, stdin=sys.stdin.buffer, observer=observer)
     print_report(REPORT_KINDS[plan_report.kind].writers, plan_report, report)
-    save_first_fix(save_fix, plan_report.fixes)
+    save_first_fix(fix_file, plan_report.fixes)
     return exit_code(plan_report, report)
 
 

@@ -25,14 +25,13 @@ from kschedctl.operations.pod_selection import (
     requests_for_resizes,
     requests_from_manifests,
 )
-from kschedctl.reports.document import FactList, Headline, ReportDocument
+from kschedctl.reports.document import Headline, ReportDocument
 from kschedctl.reports.explain.not_started import is_not_started
-from kschedctl.reports.explain.pending_overview import HeadlineBuilder, overview_document
+from kschedctl.reports.explain.pending_overview import HeadlineBuilder, no_pending_pods_document, overview_document
 from kschedctl.reports.model import Caveat, Report
 from kschedctl.reports.report_list import ReportList
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.tone import Tone
-from kschedctl.reports.verdicts import caveat_facts, qualified
 from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
 from kschedctl.writers.formats import Format
@@ -44,7 +43,7 @@ from .inputs import load_cluster, load_clusters, split_arguments
 from .one_screen import MAX_REPORTS, one_screen
 from .options import ClusterOptions, ManifestOptions, ReportOptions, SchedulerOptions
 from .output import ReportedAnswers, display_options, emit_chunks
-from .save_fix import save_first_fix
+from .save_fix import FixFile, save_first_fix
 
 if TYPE_CHECKING:
     from kschedctl.observer import Observer
@@ -334,23 +333,20 @@ def print_pod_results(
     *,
     has_details: bool = False,
     shorten: Callable[[list[A]], A | ReportDocument],
-    save_fix: str | None = None,
+    fix_file: FixFile | None = None,
 ) -> ExitCode:
     """Print the results and return the exit code.
 
     A list of several pending pods or stuck workloads starts with an overview. `has_details` says that an
     option asks for more. `shorten` returns the one report or summary to print if the default output would not fit
-    on a screen. It gets outlines of all but the first few reports. `save_fix` is the file for the first fix.
+    on a screen. It gets outlines of all but the first few reports. `fix_file` gets the first fix.
     """
     leading_documents: list[ReportDocument] = []
     stuck, shows_reports = selection.stuck, selection.shows_reports(report, has_details=has_details)
     is_default = report.output is Format.TABLE and not report.quiet and not has_details
     if selection.pending and not (selection.requests or (stuck and stuck.reports) or selection.resizes):
         scope = f"namespace {selection.namespace}" if selection.namespace else "the cluster"
-        hints = [selection.hint] if selection.hint else []
-        title = qualified(Headline(Tone.YES, f"No pending pods in {scope}"), selection.caveats)
-        blocks = [FactList.from_pairs(caveat_facts(selection.caveats))] if selection.caveats else []
-        leading_documents = [ReportDocument(title, lead_lines=hints, blocks=blocks)]
+        leading_documents = [no_pending_pods_document(selection.caveats, scope, selection.hint)]
     elif stuck is not None and stuck.has_several_causes:
         is_full_format = report.output in (Format.WIDE, Format.MARKDOWN, Format.HTML)
         if is_full_format or (has_details and report.output is Format.TABLE):
@@ -370,7 +366,7 @@ def print_pod_results(
     report_list = ReportList(outcome_recorder, selection.shared_fixes, selection.caveats)
 
     def finish() -> ExitCode:
-        save_first_fix(save_fix, report_list.summary.fixes if save_fix else ())
+        save_first_fix(fix_file, report_list.summary.fixes if fix_file else ())
         return outcome_recorder.verdicts.exit_code(report)
 
     if not is_default:

@@ -24,7 +24,7 @@ from .options import (
     TimingOptions,
     output_formats,
 )
-from .save_fix import SaveFix, check_fix_path
+from .save_fix import SaveFix, prepare_fix_file
 
 WRITERS = REPORT_KINDS["Preemption"].writers
 
@@ -78,7 +78,7 @@ def preempt(
     from .pod_selection import print_pod_results, select_pods
     from .timings import collect_timings
 
-    check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes)
+    fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     write_report = writer_for(WRITERS, report.output)
     with collect_timings(timing) as timings, ExitStack() as stack:
         selected_pods = select_pods(
@@ -111,5 +111,5 @@ def preempt(
             preempt_headline,
             report,
             shorten=summary_document,
-            save_fix=save_fix,
+            fix_file=fix_file,
         )

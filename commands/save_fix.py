@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
 from kschedctl.errors import UsageError
+from kschedctl.sources.overwrite_guard import is_same_file
 
 from .messages import print_stderr
 
@@ -32,38 +32,61 @@ _PROOF_WARNINGS = {
 }
 
 
-def check_fix_path(path: str | None, change_files: Sequence[str] | None, *, searches: bool) -> None:
-    """Reject a `--save-fix` that could not save anything, or that would overwrite the changes that it builds on."""
+class FixFile(NamedTuple):
+    """The file of `--save-fix`. `has_applied_changes` says that `--changes` reads it, so the fix builds on it."""
+
+    path: str
+    has_applied_changes: bool
+
+
+def prepare_fix_file(path: str | None, change_files: Sequence[str] | None, *, searches: bool) -> FixFile | None:
+    """Return where to save the fix, if anywhere.
+
+    Raises:
+        UsageError: The option could not save anything.
+    """
     if path is None:
-        return
+        return None
     if not searches:
         raise UsageError("--save-fix cannot be combined with --no-fixes or with two Kubernetes versions")
     if path in ("", "-"):
         raise UsageError("--save-fix requires a file name", hint="To read the fixes from stdout, use -o json.")
-    if os.path.realpath(path) in map(os.path.realpath, change_files or ()):
-        raise UsageError(
-            "--save-fix would overwrite the file of --changes", hint="Save to another file, and pass both."
-        )
+    return FixFile(path, any(is_same_file(path, change_file) for change_file in change_files or ()))
 
 
-def save_first_fix(path: str | None, fixes: Sequence[FixReport]) -> None:
+def save_first_fix(fix_file: FixFile | None, fixes: Sequence[FixReport]) -> None:
     """Write the preferred fix, and warn if the same command with that file may not say yes.
 
     Raises:
         InputError: The file cannot be written.
     """
-    if path is None:
+    if fix_file is None:
         return
     if not fixes:
-        print_stderr(f"no verified fix to save, so {path} was not written", "warning")
+        print_stderr(f"no verified fix to save, so {fix_file.path} was not written", "warning")
         return
     from kschedctl.sources.atomic_write import open_atomic
     from kschedctl.whatif.scenarios.changes_file import changes_document
     from kschedctl.writers.yaml_text import yaml_text
 
     fix = fixes[0]
-    with open_atomic(path) as file:
-        document = changes_document(fix.text, (change.entry for change in fix.changes))
-        file.write(yaml_text(document).rstrip("\n").encode() + b"\n")
+    # A document of its own lets the earlier changes settle first, as they did when the fix was verified.
+    texts = _documents_as_yaml(fix_file.path) if fix_file.has_applied_changes else []
+    texts.append(yaml_text(changes_document(fix.text, (change.entry for change in fix.changes))))
+    with open_atomic(fix_file.path) as file:
+        file.write("---\n".join(text.rstrip("\n") + "\n" for text in texts).encode())
+    if fix_file.has_applied_changes:
+        print_stderr(f"appended the fix to the changes in {fix_file.path}", "note")
     if fix.proof in _PROOF_WARNINGS:
         print_stderr(_PROOF_WARNINGS[fix.proof], "warning")
+
+
+def _documents_as_yaml(path: str) -> list[str]:
+    """Return a file's content in a form that a YAML document can follow. YAML keeps its comments."""
+    from kschedctl.sources.content import Input
+    from kschedctl.sources.document import load_documents
+    from kschedctl.sources.json import is_json
+    from kschedctl.writers.yaml_text import yaml_text
+
+    content = bytes(Input(path).read())
+    return [yaml_text(document.data) for document in load_documents(path)] if is_json(content) else [content.decode()]

@@ -31,7 +31,7 @@ from .options import (
     TimingOptions,
     output_formats,
 )
-from .save_fix import SaveFix, check_fix_path, save_first_fix
+from .save_fix import SaveFix, prepare_fix_file, save_first_fix
 
 if TYPE_CHECKING:
     from kschedctl.reports.simulate.model import Simulation
@@ -148,7 +148,7 @@ def simulate(
         report = replace(report, allow_caveat=[*(report.allow_caveat or ()), *allowed_by(loaded_scenario)])
         cluster = cluster.with_files(loaded_scenario.cluster) if loaded_scenario.cluster else cluster
     versions = parse_version_pair(scheduler.kubernetes_version)
-    check_fix_path(save_fix, changes.change_files, searches=not scheduler.no_fixes and versions is None)
+    fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes and versions is None)
     with collect_timings(timing) as timings, progress_observer(report) as observer:
         loaded_clusters = load_clusters(
             cluster,
@@ -179,7 +179,7 @@ def simulate(
         simulation_report = run_request(loaded_clusters[0], request, stdin=sys.stdin.buffer, observer=observer)
         if timings is not None:
             timings.pending = pending_by_queue(simulation_report)
-    save_first_fix(save_fix, simulation_report.fixes)
+    save_first_fix(fix_file, simulation_report.fixes)
     print_report(WRITERS, simulation_report, report)
     return exit_code(simulation_report, report)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from collections import Counter
 from collections.abc import Sequence
@@ -127,7 +126,7 @@ def take(
     from .live import connect_to_cluster
     from .progress import progress_observer
 
-    check_redaction(redaction, output, keep_annotations or ())
+    check_redaction(redaction, keep_annotations or ())
     _check_file_name(output)
     connection = connect_to_cluster(live, quiet=quiet)
     options = TakeOptions(
@@ -213,7 +212,7 @@ def convert(
     """
     from kschedctl.sources.snapshot_conversion import to_snapshot
 
-    check_redaction(redaction, output, keep_annotations or ())
+    check_redaction(redaction, keep_annotations or ())
     if to is not ConversionTarget.DIRECTORY:
         _check_file_name(output)
     loaded_objects = load_paths(inputs)
@@ -261,7 +260,7 @@ def _check_file_name(output: str) -> None:
         )
 
 
-def check_redaction(options: RedactOptions, output: str, keep_annotations: Sequence[str] = ()) -> None:
+def check_redaction(options: RedactOptions, keep_annotations: Sequence[str] = ()) -> None:
     """Validate the redaction options.
 
     Raises:
@@ -271,8 +270,6 @@ def check_redaction(options: RedactOptions, output: str, keep_annotations: Seque
         raise UsageError("--keep-annotation cannot be used with --redact: annotation values may contain names")
     if options.names_to is not None and options.redact is not Redact.NAMES:
         raise UsageError("--names-to requires --redact names")
-    if options.names_to is not None and os.path.realpath(options.names_to) == os.path.realpath(output):
-        raise UsageError("--names-to and -o must not name the same file")
 
 
 def apply_redaction(snapshot: Snapshot, options: RedactOptions) -> Snapshot:

@@ -13,6 +13,7 @@ import yaml
 from msgspec import Struct, field
 
 from kschedctl.errors import ClusterError, Place
+from kschedctl.sources.overwrite_guard import check_input
 
 
 class _Extension(Struct):
@@ -124,6 +125,7 @@ def read_kubeconfig(path: str) -> KubeconfigFile:
 
 
 def _read_file(path: str) -> bytes:
+    check_input(path)
     file = Path(path)
     return _read_pipe(file, file.stat().st_ino) if file.is_fifo() else file.read_bytes()
 
@@ -142,7 +144,9 @@ def _invalid_kubeconfig_error(path: str, reason: str, line: int | None = None) -
 
 def _resolve_paths(named_entry: _Named, directory: str) -> None:
     def resolve_path(path: str) -> str:
-        return path and os.path.normpath(os.path.join(directory, path))
+        resolved_path = path and os.path.normpath(os.path.join(directory, path))
+        check_input(resolved_path)
+        return resolved_path
 
     cluster, user = named_entry.cluster, named_entry.user
     cluster.certificate_authority = resolve_path(cluster.certificate_authority)

@@ -14,6 +14,7 @@ from contextlib import contextmanager
 from typing import BinaryIO
 
 from kschedctl.errors import InputError, Place, UsageError, printable_path
+from kschedctl.sources.overwrite_guard import check_input
 
 Buffer = bytes | bytearray | mmap.mmap
 
@@ -64,6 +65,7 @@ class Input:
         if isinstance(path, RenderedManifests):
             return cls(str(path), io.BytesIO(path.content))
         if path != STDIN:
+            check_input(path)
             return cls(path)
         if stdin is None:
             raise UsageError("cannot read -: standard input is not available")
@@ -130,7 +132,8 @@ class Input:
             raise self.error("the file name contains an invalid character") from None
         except OSError as error:
             hint = "URLs are not supported. Pipe the content instead: curl -sL URL | kschedctl ... -f -"
-            raise self.error(os_error_text(error), hint=hint if "://" in self.name else None) from None
+            is_url = "://" in self.name or self.name.startswith(("http:/", "https:/"))  # Path collapses the slashes
+            raise self.error(os_error_text(error), hint=hint if is_url else None) from None
 
     def _read_stream(self, stream: BinaryIO) -> bytes:
         content = io.BytesIO()

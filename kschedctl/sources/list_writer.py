@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
@@ -14,6 +15,7 @@ from kschedctl.objects.kinds import STORED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.template_digest import with_digest
 from kschedctl.sources.atomic_write import BinaryWriter, open_atomic, remove_atomic, replace_together, write_lines
+from kschedctl.sources.content import Input
 from kschedctl.sources.snapshot import LIST_HEADER_KEY, Header, RecordedOrigin
 from kschedctl.sources.stored_kinds import unstored_kinds, with_unstored_kinds
 
@@ -57,21 +59,23 @@ def save_directory(objects: Sequence[TopLevel], path: str, header: Header | None
     except OSError as error:
         raise InputError(f"cannot create the directory: {error.strerror or error}", place=Place(path)) from None
     with replace_together():
-        for kind in STORED_KINDS:
-            file_stem = kind.plural if find_kind(kind.plural) is kind else kind.resource
-            file_path = Path(path, f"{file_stem}.json")
-            if objects_of_kind := [obj for obj in objects if type(obj) is kind.type]:
-                save_list(objects_of_kind, str(file_path), header)
-            elif _is_own_list(file_path):
-                remove_atomic(str(file_path))
+        for type_, file_path in directory_files(path).items():
+            if objects_of_kind := [obj for obj in objects if type(obj) is type_]:
+                save_list(objects_of_kind, file_path, header)
+            elif is_own_list(file_path):
+                remove_atomic(file_path)
 
 
-def _is_own_list(path: Path) -> bool:
-    """Return whether `write_list` wrote a file. No other tool uses its layout."""
-    try:
-        if not path.is_file():
-            return False
-        with path.open("rb") as file:
-            return file.read(256).startswith(_OWN_STARTS)
-    except OSError as error:
-        raise InputError(f"cannot be read: {error.strerror or error}", place=Place(str(path))) from None
+def directory_files(directory: str) -> dict[type[TopLevel], str]:
+    """Return the file that `save_directory` writes for each kind."""
+    stems = {kind.type: kind.plural if find_kind(kind.plural) is kind else kind.resource for kind in STORED_KINDS}
+    return {type_: str(Path(directory, f"{stem}.json")) for type_, stem in stems.items()}
+
+
+def is_own_list(path: str) -> bool:
+    """Return whether `write_list` wrote a file. No other tool uses its layout.
+
+    Raises:
+        InputError: The file cannot be read.
+    """
+    return os.path.isfile(path) and bytes(Input(path).read()[:256]).startswith(_OWN_STARTS)

@@ -6,19 +6,22 @@ import os
 import posixpath
 import re
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from typing import TYPE_CHECKING, BinaryIO
 
 from msgspec import Struct, field
 
-from kschedctl.errors import UsageError, printable_path
+from kschedctl.errors import InputError, UsageError, printable_path
 from kschedctl.objects.phrases import format_names
 from kschedctl.sources.archive import EXTRACT_HINT, is_archive, read_members
 from kschedctl.sources.content import RECURSIVE_SUFFIX, STDIN, Input, os_error_text
+from kschedctl.sources.overwrite_guard import check_input, replaces_files
 
 if TYPE_CHECKING:
     from kschedctl.sources.dumps import Dump
 
-_MANIFEST_NAME = re.compile(r"(?!\._).+\.(?:json|yaml|yml)(?:\.gz)?", re.I)  # macOS stores attributes in ._NAME
+_MANIFEST_NAME = re.compile(r"(?!\.[_#]).+\.(?:json|yaml|yml)(?:\.gz)?", re.I)
+"""macOS stores a file's attributes in `._NAME`, and Emacs locks a file with the broken link `.#NAME`."""
 _NO_MANIFESTS = "no *.yaml, *.yml or *.json file"
 
 
@@ -81,6 +84,14 @@ def resolve(path: str, stdin: BinaryIO | None, *, is_cluster: bool) -> ResolvedI
     return ResolvedInputs([source], is_single_file=True)
 
 
+def check_input_path(path: str) -> None:
+    """Apply `check_input` to a file, or to the files that are read from a directory, without opening any."""
+    check_input(path)
+    if replaces_files() and os.path.isdir(path.removesuffix(RECURSIVE_SUFFIX)):
+        with suppress(InputError):  # reported when the directory is read
+            resolve(path, None, is_cluster=True)
+
+
 def _resolve_directory(directory: str, *, recursive: bool, is_cluster: bool) -> ResolvedInputs:
     walk_errors: list[OSError] = []
     entries = _entries_below(directory, walk_errors.append)
@@ -92,6 +103,8 @@ def _resolve_directory(directory: str, *, recursive: bool, is_cluster: bool) -> 
     def open_file(path: str) -> Input:
         return Input(entries[path])
 
+    for path in paths if recursive else top_level_paths:
+        check_input(entries[path])
     _reject_charts(paths if recursive else top_level_paths, lambda path: os.path.dirname(open_file(path).name))
     # Matching with the directory's own name also recognizes BUNDLE/cluster-resources.
     directory_name = os.path.basename(os.path.abspath(directory)) + "/"
@@ -102,6 +115,9 @@ def _resolve_directory(directory: str, *, recursive: bool, is_cluster: bool) -> 
         resolved_inputs = ResolvedInputs(list(map(open_file, top_level_paths)), skipped_directories=skipped_paths)
         walk_errors = [error for error in walk_errors if error.filename == directory]
         special_entries = {name for name in special_entries if "/" not in name}
+    for dump in resolved_inputs.dumps:
+        for path in dump.paths:
+            check_input(dump.open_file(path).name)
     _reject_several_dumps(resolved_inputs, Input(directory))
     if walk_errors:
         raise walk_errors[0]

@@ -50,6 +50,13 @@ class Repository:
         places = _best_places(self._objects(paths, kind, name), line_text)
         return places[0] if len(places) == 1 else None  # other environments may have the same object
 
+    def kustomization_inputs(self, directory: str) -> Iterator[str]:
+        """Yield the files that a build may read. Generators and transformers name theirs in many fields."""
+        for path in self._kustomization_files(directory, set()):
+            yield path
+            for line in _lines(path) if os.path.basename(path) in _KUSTOMIZATIONS else ():
+                yield from (os.path.join(os.path.dirname(path), word) for word in re.findall(r"[-\w./]+", line))
+
     @cached_property
     def _tracked_files(self) -> Mapping[str, None] | None:
         """The files that Git tracks, which exclude rendered output and a checkout of the base revision."""

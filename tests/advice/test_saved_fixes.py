@@ -206,7 +206,7 @@ def test_bad_entry_is_an_error_with_file_line_and_field(ask, entry, field):
 
 
 @pytest.mark.parametrize(
-    ("options", "code"), [("", 0), ("--no-fixes", 2), ("--changes ./fix.yaml", 2), ("--scale shop/deploy/x=1", 2)]
+    ("options", "code"), [("", 0), ("--no-fixes", 2), ("--changes ./fix.yaml", 0), ("--scale shop/deploy/x=1", 2)]
 )
 def test_existing_file_stays_unless_there_is_a_fix_to_save(ask, options, code):
     ask("simulate -c c.json -f r.json", c=NODES, r=WEB)

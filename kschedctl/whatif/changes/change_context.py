@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from kschedctl.errors import UsageError
 from kschedctl.simulation.modes import FailMode, RolloutMode
+from kschedctl.sources.paths import check_input_path
 from kschedctl.whatif.changes.changes import Patch
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE
 
@@ -53,4 +54,6 @@ class ChangeContext(Struct, frozen=True):
         """Resolve a path against `directory`."""
         if self.directory is None or file_path == "-":
             return file_path
-        return os.path.normpath(self.directory / file_path)
+        path = os.path.normpath(self.directory / file_path)
+        check_input_path(path)  # a scenario that fails early never opens it, but its report is written
+        return path

@@ -9,8 +9,8 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.errors import InputError, KschedError, UsageError
-from kschedctl.sources.document import load_document, raise_all
+from kschedctl.errors import InputError, KschedError, Place, UsageError
+from kschedctl.sources.document import EMPTY_INPUT_MESSAGE, Document, load_documents, raise_all
 from kschedctl.sources.schema_messages import SchemaMessages, violations
 from kschedctl.sources.schema_validation import schema_errors
 from kschedctl.whatif.changes.change_context import ChangeContext
@@ -25,20 +25,27 @@ _HEADER_HINT: Final = (
 
 
 class ChangesFile(Struct, frozen=True):
-    """The changes of a file, and how a report describes its entries."""
+    """The changes of one document, and how a report describes its entries."""
 
     changes: list[Change]
     texts: list[str]
 
 
-def load_changes(path: str, context: ChangeContext) -> ChangesFile:
-    """Read a `Changes` document, or only its list. Paths in it are relative to the file.
+def load_changes(path: str, context: ChangeContext) -> list[ChangesFile]:
+    """Read `Changes` documents, or only their lists. Paths in them are relative to the file.
 
     Raises:
         InputError: The file has one problem.
         InputErrors: It has several.
     """
-    document, schema = load_document(path), _schema()
+    documents = load_documents(path)
+    if not documents:
+        raise InputError(EMPTY_INPUT_MESSAGE, place=Place(file=path))
+    return [_parse_document(document, replace(context, directory=Path(path).parent)) for document in documents]
+
+
+def _parse_document(document: Document, context: ChangeContext) -> ChangesFile:
+    schema = _schema()
     if isinstance(document.data, list):
         entries, prefix = document.data, list[str]()
         schema = schema["properties"]["changes"] | {"$defs": schema["$defs"]}
@@ -47,7 +54,7 @@ def load_changes(path: str, context: ChangeContext) -> ChangesFile:
     else:
         raise_all(list(schema_errors(document, _HEADER["kind"], schema, _HEADER_HINT)))
         entries, prefix = document.data["changes"], ["changes"]
-    context, loaded = replace(context, directory=Path(path).parent), ChangesFile([], [])
+    loaded = ChangesFile([], [])
     errors: list[KschedError] = []
     for index, entry in enumerate(entries):
         ((kind, argument),) = entry.items()
