@@ -182,6 +182,7 @@ def select_in_cluster(
         selection = SelectedPods(pending_requests, True, stuck, resize_requests, namespace)
         if not is_healthy:
             return selection
+        loaded_cluster.require_nodes()
         hint, caveats = _other_namespaces_hint(loaded_cluster, namespace), caveats_if_none(loaded_cluster, namespace)
         return replace(selection, hint=hint, caveats=caveats)
     return SelectedPods(_pod_requests(loaded_cluster, manifest_paths, object_references, namespace, stdin, observer))

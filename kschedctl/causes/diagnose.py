@@ -11,6 +11,7 @@ from kschedctl.causes import registry
 from kschedctl.causes.base import BlockCause
 from kschedctl.causes.facts import FailedAttempt, Origin, Origins, PodFacts
 from kschedctl.causes.node_selection import with_mislabeled_nodes
+from kschedctl.causes.omissions import InputOmission, input_omission
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.reasons import narrow
 from kschedctl.causes.rejection import filter_rejection
@@ -25,6 +26,8 @@ from kschedctl.workloads.stateful_set_update import keeps_pending_pods
 
 def diagnose(facts: PodFacts) -> BlockCause:
     """Return the cause of a pod that stays unschedulable."""
+    if isinstance(facts.symptom, InputOmission):
+        return facts.symptom
     cause = next(filter(None, (detect(facts) for detect in registry.DETECTORS)), facts.symptom)
     for refine in registry.REFINERS:
         cause = refine(cause, facts)
@@ -35,6 +38,8 @@ def find_symptom(decision: Decision, reasons: Sequence[ReasonGroup], origins: Or
     """Return what a failed attempt shows. This reads the pods of the cluster, so call it before that changes."""
     narrowing = narrow(reasons)
     attempt = FailedAttempt(decision, reasons, origins, *narrowing.obstacles[0], narrowing.nodes)
+    if omission := input_omission(attempt):  # unlike the other detectors, it applies to DaemonSet pods too
+        return omission
     for detect in () if origins.daemon_set else registry.ATTEMPT_DETECTORS:
         if cause := detect(attempt):
             return cause

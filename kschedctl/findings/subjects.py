@@ -18,6 +18,7 @@ from kschedctl.findings.unread_kinds import Gaps, NodeResult, unevaluated_pods, 
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.simulation.handwritten import Omissions
 from kschedctl.simulation.replacement import is_guessed, replacement_pod, running_pod
 from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WORKLOAD_TYPES
@@ -91,6 +92,7 @@ class ClusterInput(Subject, frozen=True, kw_only=True):
         kubelet_version: The newest kubelet's version, if it stands in for that of the control plane.
         has_version: Whether the user or the input gave the Kubernetes version.
         calls_extenders: Whether extenders are called.
+        omissions: What handwritten objects leave out, and what was filled in.
     """
 
     session: Session
@@ -106,6 +108,7 @@ class ClusterInput(Subject, frozen=True, kw_only=True):
     kubelet_version: str | None = None
     has_version: bool = True
     calls_extenders: bool = False
+    omissions: Omissions = Omissions()
 
     def lacks_nodes(self, session: Session) -> bool:
         """Return whether the Nodes were not collected, and neither a change nor an autoscaler supplies any."""

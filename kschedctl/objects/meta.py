@@ -79,6 +79,11 @@ class ObjectMeta(KubeObject, frozen=True):
                 return owner_reference
         return None
 
+    @property
+    def is_handwritten(self) -> bool:
+        """Whether it lacks all that an API server gives to every object."""
+        return not (self.uid or self.resource_version or self.creation_timestamp)
+
     def first_label(self, label_keys: Sequence[str]) -> str | None:
         """Return the value of the first of `label_keys` that is present in the labels."""
         return next((self.labels[key] for key in label_keys if key in self.labels), None)

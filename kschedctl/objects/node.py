@@ -72,6 +72,8 @@ class NodeStatus(KubeObject, frozen=True):
     declared_features: tuple[str, ...] = ()
     node_info: NodeSystemInfo | None = None
 
+    unread_fields = "addresses config daemonEndpoints features phase runtimeHandlers volumesAttached volumesInUse"
+
 
 class Node(TopLevel, frozen=True):
     """A node. Scheduling uses `status.allocatable`, which admission defaults to `capacity` if it is absent."""

@@ -38,6 +38,7 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload, scale_target
 from kschedctl.simulation.pod_groups import schedules_groups
 from kschedctl.simulation.store import Store
+from kschedctl.sources.node_templates import warn_without_pod_limit
 from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS, CapacityCounter, FillRequest, in_rotation
 from kschedctl.whatif.capacity.fill_cluster import CapacityResult as Filled
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
@@ -94,6 +95,7 @@ def capacity(
     target_sets, changes = question.target, question.changes
     if target_sets is not None and target_sets < 1:
         raise UsageError(f"the target must be at least 1, got {target_sets}")
+    cluster = cluster.for_sizing() if question.shapes else cluster
     cluster = cluster.with_autoscaler_changes(question.changes)
     prepared = PreparedSimulation.read(cluster, SimulationOptions.of(question), stdin, observer)
     manifest_set, header = prepared.release, prepared.head
@@ -122,6 +124,7 @@ def capacity(
     filled = counter.count_capacity(request, check_changes)
     node_additions = [node_type for _, node_type in question.shapes]
     node_templates = [node_type.template for node_type in node_additions if node_type.template is not None]
+    warn_without_pod_limit(node_templates, observer)
     check_resources(question.headroom, [*filled.session.cluster.nodes.objects, *node_templates])
     reaches = list(_autoscaler_reaches(sources, filled))
     if target_sets is None and len(sources) == 1 and reaches and any(map(_is_autoscaler, question.references)):

@@ -89,7 +89,9 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
 
     Raises:
         UsageError: The selector is invalid, or no workload matches.
+        InputError: The input has no Nodes.
     """
+    cluster.require_nodes()
     cluster = cluster.with_autoscaling() if cluster.session.has_autoscaler else cluster
     selector = Selector(parse_selector(question.selector) if question.selector else ())
 

@@ -21,11 +21,13 @@ from msgspec.structs import replace
 
 from kschedctl.admission.inferred_gates import infer_gates
 from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster, read_instance_types, read_node_groups
-from kschedctl.errors import KschedError, Place, UsageError, printable_path
+from kschedctl.errors import InputError, KschedError, Place, UsageError, printable_path
 from kschedctl.findings.registry import check_caveat_id, run_checks
-from kschedctl.findings.subjects import ClusterInput, Subject
+from kschedctl.findings.subjects import NO_NODES, ClusterInput, Subject
 from kschedctl.findings.unread_kinds import Gaps, gaps_of
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.scheduler import WrittenScheduler, kubelet_version, running_version
 from kschedctl.products.platforms import UNDETECTED
@@ -37,6 +39,7 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.extenders.transport import Transport
 from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.scheduler.framework.configuration.platforms import with_platform_profiles
+from kschedctl.simulation.handwritten import Omissions, complete_cluster
 from kschedctl.simulation.session import Session
 from kschedctl.sources.completeness import OBJECT_MALFORMED
 from kschedctl.sources.input_time import input_time
@@ -91,6 +94,7 @@ class Cluster(Struct, frozen=True, dict=True):
         dry_run_client: Sends manifests to the API server; see `with_server_dry_run`.
         deletions: The deletions among `changes`. The API server still has those objects.
         patches: The JSON Patches among `changes`, which also apply to manifests loaded later.
+        omissions: What handwritten objects leave out, and what was filled in.
     """
 
     objects: Sequence[TopLevel]
@@ -118,6 +122,7 @@ class Cluster(Struct, frozen=True, dict=True):
     dry_run_client: DryRunClient | None = None
     deletions: tuple[Delete, ...] = ()
     patches: tuple[Change, ...] = ()
+    omissions: Omissions = Omissions()
 
     @classmethod
     def load(
@@ -143,10 +148,16 @@ class Cluster(Struct, frozen=True, dict=True):
         source: Sequence[str],
         scheduler: SchedulerConfiguration | WrittenScheduler | None = None,
         options: SchedulingOptions = EVERY_FAILURE,
+        *,
+        as_written: bool = False,
     ) -> Cluster:
         """Build a cluster from loaded objects; `source` names the inputs for reports.
 
-        Unless the scheduler sets them, the version and feature gates are inferred from the cluster.
+        Unless the scheduler sets them, the version and feature gates are inferred from the cluster. Unless
+        `as_written` is set, handwritten objects get what a kubelet or a controller would have filled in.
+
+        Raises:
+            InputError: The Nodes run pods that request resources, but no Node has any.
         """
         inferred_gates: Mapping[str, str] = {}
         given_settings: WrittenScheduler | None = None
@@ -174,7 +185,7 @@ class Cluster(Struct, frozen=True, dict=True):
                 for name, evidence in inferred_gates.items()
                 if changed_gates.get(name) and name not in given_settings.gates
             }
-        return cls(
+        cluster = cls(
             loaded.objects,
             with_platform_profiles(scheduler, platform),
             options,
@@ -190,6 +201,23 @@ class Cluster(Struct, frozen=True, dict=True):
             unstored=loaded.unstored,
             kubelet_version=newest_kubelet_version,
         )
+        if as_written:
+            return cluster
+        _check_node_resources(loaded)
+        return cluster._completed()
+
+    def _completed(self) -> Cluster:
+        def with_loaded_objects(objects: Sequence[TopLevel]) -> Cluster:
+            return replace(
+                self, objects=objects, autoscaling=AutoscalingSettings(LoadedCluster(objects, self.headers))
+            )
+
+        objects, omissions = complete_cluster(self.objects, self.headers, lambda o: with_loaded_objects(o).session)
+        absent = self.absent
+        # Exported nodes have pods of their own, which the supplied ones do not stand for.
+        if omissions.supplied_pods and all(obj.metadata.is_handwritten for obj in objects if type(obj) is Node):
+            absent -= set(map(type, objects))
+        return replace(with_loaded_objects(objects), omissions=omissions, absent=absent)
 
     @cached_property
     def session(self) -> Session:
@@ -238,6 +266,20 @@ class Cluster(Struct, frozen=True, dict=True):
         cluster_copy = replace(self, objects=objects)
         vars(cluster_copy)["_similar_session"] = vars(self).get("session")
         return cluster_copy
+
+    def require_nodes(self) -> None:
+        """Reject a question about the whole cluster if its Nodes were not collected.
+
+        Raises:
+            InputError: The input has no Nodes.
+        """
+        if self.input.lacks_nodes(self.session):
+            hint = "Export them with kubectl get nodes -o yaml, and pass that file with -c too."
+            raise InputError(NO_NODES, place=self.place, hint=hint)
+
+    def for_sizing(self) -> Cluster:
+        """Return a copy for a question that supplies the nodes, so that an input without any is complete."""
+        return replace(self, absent=self.absent - {Node}) if Node in self.absent else self
 
     def with_autoscaling(
         self,
@@ -371,6 +413,7 @@ class Cluster(Struct, frozen=True, dict=True):
             kubelet_version=self.kubelet_version,
             has_version=self.written is None or self.written.version is not None,
             calls_extenders=self.transport is not None,
+            omissions=self.omissions,
         )
 
     def caveats(self, *subjects: Subject) -> list[Caveat]:
@@ -405,6 +448,20 @@ class Cluster(Struct, frozen=True, dict=True):
     def scheduler_summary(self, profile: Profile | None) -> SchedulerSummary:
         """Return the scheduler section of a report."""
         return scheduler_summary(self.scheduler, self.options, profile.scheduler_name if profile else None)
+
+
+def _check_node_resources(loaded: LoadedObjects) -> None:
+    """Reject an export without statuses, in which no running pod would fit on its own node."""
+    nodes = {obj.name: obj for obj in loaded.objects if type(obj) is Node}
+    if any(node.status.allocatable or node.status.capacity for node in nodes.values()):
+        return
+    for pod in (obj for obj in loaded.objects if type(obj) is Pod and obj.spec.node_name in nodes):
+        if any(container.resources.requests for container in pod.spec.containers):
+            raise InputError(
+                "no Node has status.allocatable, but the pods on them request resources",
+                place=loaded.place_of(nodes[pod.spec.node_name], ("status", "allocatable")),
+                hint="Add cpu and memory there, or export the Nodes with their status: kubectl get nodes -o yaml",
+            )
 
 
 def announce_failure(cluster: Cluster, observer: Observer) -> None:

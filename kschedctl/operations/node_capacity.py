@@ -12,4 +12,4 @@ from kschedctl.sources.load import LoadedObjects
 
 def loaded_node_capacities(loaded: LoadedObjects, source: Sequence[str]) -> list[NodeRoom]:
     """Return the allocatable and requested resources of every node."""
-    return current_node_capacities(Cluster.of(loaded, source).session.cluster)
+    return current_node_capacities(Cluster.of(loaded, source, as_written=True).session.cluster)

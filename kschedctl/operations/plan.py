@@ -34,6 +34,7 @@ from kschedctl.reports.plan.build import plan_report
 from kschedctl.reports.plan.model import NodePlan
 from kschedctl.reports.simulate.pending_inspection import Inspector
 from kschedctl.simulation.modes import FailMode
+from kschedctl.sources.node_templates import warn_without_pod_limit
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
@@ -95,6 +96,7 @@ def plan(
         if not catalog.shapes:
             raise UsageError("the cluster has no node to copy", hint="Pass node types with --catalogue FILE.")
     node_templates = [node_type.template for node_type in catalog.shapes if node_type.template is not None]
+    warn_without_pod_limit(node_templates, observer)
     check_resources(question.headroom, [*cluster.session.cluster.nodes.objects, *node_templates])
     requirements = PlanRequirements(
         spec,

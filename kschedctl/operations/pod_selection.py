@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.errors import Place, UsageError
 from kschedctl.findings.checks.cluster_input import missing_pod_findings, unexplained_deployments
+from kschedctl.findings.checks.handwritten import supplied_pods, workloads_without_pods
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, SinglePod
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.meta import TopLevel
@@ -318,4 +319,5 @@ def _recorded_message(pod_record: PodRecord) -> str | None:
 def caveats_if_none(cluster: Cluster, namespace: str | None) -> list[Caveat]:
     """Return what limits the answer that no pod is pending, in one namespace or in all."""
     findings = [*missing_pod_findings(cluster.input, namespace), *unexplained_deployments(cluster.input, namespace)]
+    findings += (*workloads_without_pods(cluster.input, namespace), *supplied_pods(cluster.input))
     return [caveat_of(each, cluster.allowed_caveats) for each in findings]

@@ -34,7 +34,8 @@ class PodScaleUp:
             # kube-scheduler nominates a node before an autoscaler acts, so only the victims can get new nodes.
             self._pod_preempts = not isinstance(decision, AdmissionRejection) and decision.nominated_by_preemption
         self._scale_up_outcome = ScaleUpOutcome(ScaleUp(), succeeds=outcome is Outcome.SCHEDULED)
-        self._has_simulated = outcome is Outcome.UNSCHEDULABLE
+        skips_scheduler = isinstance(pod, Pod) and bool(pod.spec.node_name)  # so no autoscaler sees it
+        self._has_simulated = outcome is Outcome.UNSCHEDULABLE and not skips_scheduler
         if self._has_simulated:
             settings = replace(session.autoscaling, enabled=True)
             self._scale_up_outcome = scale_up_for_pod(session, pod, gang_candidates, settings)

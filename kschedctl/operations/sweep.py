@@ -122,7 +122,15 @@ def sweep(
     base_scenario = replace(
         sweep_file.base_scenario, ignore_pending=question.ignore_pending or sweep_file.base_scenario.ignore_pending
     )
-    trial_builder = _TrialBuilder(base_scenario, cluster_of, scheduler_settings, observer)
+    values = [value for axis in axes for value in axis.values]
+    changes = [change for value in values for change in (value.scenario or value).changes]
+    supplies_nodes = any(kind == "add-node" for kind, _ in changes)
+
+    def make_cluster(paths: tuple[str, ...], settings: WrittenScheduler) -> Cluster:
+        cluster = cluster_of(paths, settings)
+        return cluster.for_sizing() if supplies_nodes else cluster
+
+    trial_builder = _TrialBuilder(base_scenario, make_cluster, scheduler_settings, observer)
     allowed_caveats = allowed_by(base_scenario)
     results_by_index: dict[int, SweepTrial] = {}
     trials: list[Trial] = []

@@ -57,12 +57,12 @@ def sync_unbound_claim(
     if matching_volumes := [volume for volume in available_volumes if _check_volume_satisfy_claim(volume, claim)]:
         volume = min(matching_volumes, key=lambda v: (v.spec.claim_ref is None, volume_capacity(v).nano, v.name))
         spec = replace(volume.spec, claim_ref=_claim_ref(claim))
-        return _bind_claim(claim, volume), replace(volume, spec=spec, status=PersistentVolumeStatus(phase="Bound"))
+        return bind_claim(claim, volume), replace(volume, spec=spec, status=PersistentVolumeStatus(phase="Bound"))
     if not provision or claim.spec.volume_name or storage_class.provisioner in ("", NO_PROVISIONER):
         return claim, None
     topology_terms = [[(e.key, e.values) for e in t.match_label_expressions] for t in storage_class.allowed_topologies]
     volume = _provision_volume(claim, storage_class, topology_terms)
-    return _bind_claim(claim, volume), volume
+    return bind_claim(claim, volume), volume
 
 
 def sync_volume(store: Store, volume: PersistentVolume) -> PersistentVolume:
@@ -114,7 +114,7 @@ def assumed_volume_objects(store: Store, cluster: ClusterState) -> Iterator[TopL
     for name, claim_reference in cluster_storage.assumed.claim_by_volume.items():
         claim, volume = (cluster_storage.catalog.claims[claim_reference.key], cluster_storage.catalog.volumes[name])
         yield replace(volume, spec=replace(volume.spec, claim_ref=_claim_ref(claim)))
-        yield _bind_claim(claim, volume)
+        yield bind_claim(claim, volume)
     for claim_key, name in cluster_storage.assumed.node_by_claim.items():
         claim, node = (cluster_storage.catalog.claims[claim_key], cluster.nodes.objects[cluster.nodes.row_of[name]])
         storage_class = resolve_storage_class(store, claim) or StorageClass()
@@ -123,7 +123,7 @@ def assumed_volume_objects(store: Store, cluster: ClusterState) -> Iterator[TopL
         topology_term = [(key, (labels[key],)) for key in keys if key in labels]
         volume = _provision_volume(claim, storage_class, [topology_term] if topology_term else [])
         yield volume
-        yield _bind_claim(claim, volume)
+        yield bind_claim(claim, volume)
 
 
 def resolve_storage_class(store: Store, claim: PersistentVolumeClaim) -> StorageClass | None:
@@ -176,6 +176,7 @@ def _claim_ref(claim: PersistentVolumeClaim) -> ObjectReference:
     )
 
 
-def _bind_claim(claim: PersistentVolumeClaim, volume: PersistentVolume) -> PersistentVolumeClaim:
+def bind_claim(claim: PersistentVolumeClaim, volume: PersistentVolume) -> PersistentVolumeClaim:
+    """Return a PVC as it is once its binding is complete."""
     metadata = replace(claim.metadata, annotations={**claim.metadata.annotations, BIND_COMPLETED_ANNOTATION: "yes"})
     return replace(claim, metadata=metadata, spec=replace(claim.spec, volume_name=volume.name))

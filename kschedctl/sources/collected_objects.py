@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 
+import msgspec
 from msgspec import Struct, field
 
 from kschedctl.errors import InputError, KschedError, Place
+from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import KubeObject, TopLevel
+from kschedctl.sources.completeness import CLUSTER_FIELD_UNKNOWN
 from kschedctl.sources.embedded_template import embedded_template_path, path_in_custom_resource
 from kschedctl.sources.evidence import Evidence
 from kschedctl.sources.line_map import FieldPath
@@ -27,6 +30,9 @@ if TYPE_CHECKING:
 
 _MAX_LINE_LOOKUPS = 1_000
 """The number of problems that get a line number. Each lookup takes about a millisecond."""
+_MAX_CHECKED_OBJECTS = 500
+"""The number of handwritten cluster objects that are checked for unknown fields. Larger inputs are generated."""
+_MAX_FIELD_NOTES = 10
 
 
 class CollectedObjects(Struct):
@@ -48,7 +54,7 @@ class CollectedObjects(Struct):
     """Pod template locations in custom resources, or None for the built-in ones."""
     lists: ListRecords = field(default_factory=ListRecords)
     notes: list[Note] = field(default_factory=list)
-    """Notes on the malformed cluster objects that were ignored."""
+    """Notes on the malformed cluster objects and the unknown fields that were ignored."""
     evidence: Evidence = field(default_factory=Evidence)
     """A cluster's Events and CRDs, which join `objects` once all inputs are read."""
     evidence_notes: dict[str, Note] = field(default_factory=dict)
@@ -56,6 +62,7 @@ class CollectedObjects(Struct):
     """Counts of whatever else was left out and has no say, by description."""
     names: NamesByNamespace = field(default_factory=NamesByNamespace)
     _quantities: QuantityCheck = field(default_factory=QuantityCheck)
+    _checked_object_count: int = 0
 
     def _begin_document(self, position: DocumentPosition) -> int:
         self.provenance.origins.append(DocumentOrigin(len(self.objects), position))
@@ -91,6 +98,28 @@ class CollectedObjects(Struct):
         for unknown_field_path, hint in unknown_fields(raw_object, type_):
             source_location = self._source_location(field_path + unknown_field_path, len(self.unknown))
             self.unknown.append(UnknownField(object_index, source_location, hint))
+
+    def _check_handwritten_fields(self, source: Any, field_path: FieldPath) -> None:
+        """Note the unknown fields of the last cluster object. Those of an export come from a newer API."""
+        obj = self.objects[-1]
+        if not obj.metadata.is_handwritten or self._checked_object_count >= _MAX_CHECKED_OBJECTS:
+            return
+        if self.check_fields or KIND_BY_TYPE[type(obj)].auxiliary:
+            return
+        from kschedctl.sources.unknown_fields import UnknownField, unknown_fields
+
+        self._checked_object_count += 1
+        try:
+            raw_object = msgspec.json.decode(source) if isinstance(source, msgspec.Raw | memoryview) else source
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+            return  # the fault is in a value that typed decoding skips, so it has no say
+        for path, hint in unknown_fields(raw_object, type(obj)):
+            if path[-2:] == ("spec", "written"):  # kschedctl adds it to a manifest, which a program may then save
+                continue
+            if sum(note.code == CLUSTER_FIELD_UNKNOWN for note in self.notes) >= _MAX_FIELD_NOTES:
+                return
+            unknown_field = UnknownField(len(self.objects) - 1, self._source_location(field_path + path, 0), hint)
+            self.notes.append(Note(code=CLUSTER_FIELD_UNKNOWN, text=str(unknown_field)))
 
     def _check_quantities(self, first_object_index: int) -> None:
         quantity_check = self._quantities

@@ -23,6 +23,7 @@ LIST_TRUNCATED: Final = "list-truncated"
 COLLECTION_ERROR: Final = "collection-error"
 DIRECTORIES_LEFT_OUT: Final = "directories-left-out"
 OBJECT_MALFORMED: Final = "object-malformed"
+CLUSTER_FIELD_UNKNOWN: Final = "cluster-field-unknown"
 PARTIAL_INPUT: Final = {
     OBJECT_MALFORMED: "a malformed object was ignored",
     NAMESPACE_ONLY: "the input covers only some namespaces; pods in the others are not counted",

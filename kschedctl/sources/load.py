@@ -15,7 +15,7 @@ from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.kinds import KIND_BY_TYPE, KINDS, kind_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import SILENT, Observer
-from kschedctl.sources.completeness import proven_priority_classes
+from kschedctl.sources.completeness import CLUSTER_FIELD_UNKNOWN, proven_priority_classes
 from kschedctl.sources.content import paused_gc
 from kschedctl.sources.document import raise_all
 from kschedctl.sources.line_map import FieldPath
@@ -137,6 +137,9 @@ def load(
         other_headers = loader.finish()
     for field in collector.unknown:
         observer.warning(str(field))
+    for note in collector.notes:
+        if note.code == CLUSTER_FIELD_UNKNOWN:
+            observer.warning(note.text)
     raise_all(loader.problems)
     for (api_version, kind), skipped_count in sorted(collector.skipped.items()):
         observer.note(f"skipped {skipped_count} {kind} ({api_version}){_skip_reason(api_version, kind)}")

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import math
+import os
+import re
 from bisect import bisect_left, bisect_right
 from typing import TYPE_CHECKING, Any, BinaryIO
 
@@ -10,13 +12,15 @@ from msgspec.structs import replace
 
 from kschedctl.errors import InputError, KschedError, printable_path
 from kschedctl.objects.core import Namespace, PriorityClass
+from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, LEASES, NAMED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.observer import Observer
 from kschedctl.sources import completeness
-from kschedctl.sources.completeness import OBJECT_MALFORMED
+from kschedctl.sources.completeness import COLLECTION_ERROR, OBJECT_MALFORMED
 from kschedctl.sources.content import Input
 from kschedctl.sources.document import EMPTY_INPUT_MESSAGE, ParsedInput, parse
+from kschedctl.sources.misplaced_inputs import UNTYPED_ITEMS_HINT, is_stray_file
 from kschedctl.sources.object_collector import UNUSED_EVIDENCE, ObjectCollector
 from kschedctl.sources.paths import resolve
 from kschedctl.sources.provenance import select_documents
@@ -122,14 +126,30 @@ class Loader:
             dump_start = len(self.collector.objects)
             for dump in resolved_inputs.dumps:
                 self._load_dump(path, dump, dump_start)
+            stray_files: dict[Input, list[KschedError]] = {}
             for source in resolved_inputs.files:
+                problem_count = len(self.problems)
                 self._load_input(source, may_be_empty=not resolved_inputs.is_single_file)
+                if self._is_cluster and self.problems[problem_count:] and is_stray_file(source):
+                    stray_files[source] = self.problems[problem_count:]
+            if len(self.collector.objects) > dump_start:  # otherwise this is no export at all
+                self._skip_stray_files(stray_files)
         except InputError as error:
             self.problems.append(error)
+
+    def _skip_stray_files(self, problems_by_file: dict[Input, list[KschedError]]) -> None:
+        """Let an export hold other files, such as `helm list` output. One named after a kind is a failed export."""
+        for source, problems in problems_by_file.items():
+            self.problems = [problem for problem in self.problems if problem not in problems]
+            text = f"skipped {source.display_name}: it holds no readable objects"
+            self._observer.warning(text)
+            if any(map(find_kind, re.findall(r"[a-z]{3,}", os.path.basename(source.name).lower()))):
+                self._notes.append(Note(code=COLLECTION_ERROR, text=text))
 
     def finish(self) -> tuple[Header, ...]:
         """Remove duplicates and return headers that describe the inputs other than snapshots."""
         self._duplicate_checker.remove()
+        self.problems = _with_one_untyped_list(self.problems)
         collector, evidence = self.collector, self.collector.evidence.objects
         for obj in (*evidence, *collector.names.objects):
             collector.add_object(obj, ())
@@ -241,6 +261,16 @@ class Loader:
             for i in range(first_object_index, len(objects))
             if not objects[i].metadata.name
         ]
+
+
+def _with_one_untyped_list(problems: list[KschedError]) -> list[KschedError]:
+    """Report once what an exporter does wrong in every file."""
+    untyped = [problem for problem in problems if problem.hint == UNTYPED_ITEMS_HINT]
+    if len(untyped) < 2:
+        return problems
+    message = f"{untyped[0].message} (and {len(untyped) - 1} more like it)"
+    others = (problem for problem in problems if problem.hint != UNTYPED_ITEMS_HINT)
+    return [InputError(message, place=untyped[0].place, hint=UNTYPED_ITEMS_HINT), *others]
 
 
 def _looks_like_api_object(document_data: Any) -> bool:

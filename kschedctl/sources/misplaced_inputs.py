@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Mapping
 from typing import Any
 
+from kschedctl.errors import InputError
+from kschedctl.sources.content import Input
 from kschedctl.sources.json import TypeMeta
 
 _KUSTOMIZE_HINT = "build it first: kubectl kustomize DIR > built.yaml, or pipe it to -f -"
@@ -14,6 +17,12 @@ TEMPLATE_HINT = "This is a Helm template; render it first: helm template CHART >
 RENDER_HINTS = (_KUSTOMIZE_HINT, TEMPLATE_HINT)
 """Hints which show that other files, too, are not what would be applied."""
 _TRUNCATED_HINT = "kubectl prints `kind: List` after the items, so the file may be truncated."
+UNTYPED_ITEMS_HINT = (
+    "Export the objects again with kubectl get -o json, or put them under items in a list that names their kind, "
+    "such as apiVersion: v1, kind: NodeList."
+)
+_KIND = re.compile(rb"""^[- ]{0,4}(?:\{.{0,80}?)?"?kind"?: ?"?(\w+)""", re.MULTILINE)
+_OBJECT_KEY = re.compile(rb"""\b(?:apiVersion|kind|metadata|[iI]tems)["']?\s*:""")
 
 MISPLACED_KINDS: dict[str, tuple[str, str, str]] = {
     "KubeSchedulerConfiguration": (
@@ -49,3 +58,14 @@ def missing_kind_hint(raw_object: Mapping[str, Any], file: str | None) -> str | 
     if "items" in raw_object:
         return _TRUNCATED_HINT
     return _HINT_BY_FILE_NAME.get(os.path.basename(file or ""))
+
+
+def is_stray_file(source: Input) -> bool:
+    """Return whether a readable file has no trace of a relevant object, and is no sign of unrendered manifests."""
+    try:
+        content = source.read()
+    except InputError:  # the caller reports it
+        return False
+    if kinds := set(_KIND.findall(content)) - {b"List"}:
+        return kinds == {b"Secret"}  # never read, and often mangled by whatever masks their values
+    return not (_OBJECT_KEY.search(content) or os.path.basename(source.name).startswith("kustomization."))

@@ -34,7 +34,7 @@ from kschedctl.sources.evidence import EVIDENCE_TYPES, with_change_time
 from kschedctl.sources.json import JsonText, TypeMeta, syntax_problem
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.sources.list_items import decode_type_meta, decoder_for, item_from_data, item_from_json
-from kschedctl.sources.misplaced_inputs import MISPLACED_KINDS, is_misplaced, missing_kind_hint
+from kschedctl.sources.misplaced_inputs import MISPLACED_KINDS, UNTYPED_ITEMS_HINT, is_misplaced, missing_kind_hint
 from kschedctl.sources.object_names import NAMED_TYPES
 from kschedctl.sources.older_api_versions import OLDER_VERSIONS
 from kschedctl.sources.position import DocumentPosition
@@ -156,6 +156,8 @@ class ObjectCollector(CollectedObjects):
                 self._add_raw(raw_json, (*object_path, "items", i), implied_type)
             else:
                 self.add_object(self._finalize_object(obj, raw_json), (*object_path, "items", i))
+                if not self._in_snapshot:
+                    self._check_handwritten_fields(raw_json, (*object_path, "items", i))
             if json_text is not None and i % _ITEMS_PER_RELEASE == 0:
                 release_pages(json_text.buffer, released_offset, read_offset)
                 released_offset = read_offset
@@ -174,6 +176,7 @@ class ObjectCollector(CollectedObjects):
                     has_repeated_spec = isinstance(obj, Pod) and self._shared_specs.share(obj, raw_object, raw_json)
                     is_checked = has_repeated_spec and not self.unknown
                     self._attach_source_data(raw_object, object_path, spec_is_checked=is_checked)
+                self._check_handwritten_fields(raw_json, object_path)
                 return
             if is_snapshot(type_meta.api_version, type_meta.kind):
                 self._add_snapshot(raw_json, object_path)
@@ -200,6 +203,9 @@ class ObjectCollector(CollectedObjects):
 
     def _add_generic(self, raw_object: Any, object_path: FieldPath, implied_type: TypeMeta | None) -> None:
         """Add one object or List from generic data."""
+        if isinstance(raw_object, list) and not object_path and any(map(_resembles_object, raw_object)):
+            self._add_array(raw_object)
+            return
         if not isinstance(raw_object, Mapping):
             self.report_problem(
                 object_path, f"expected an object with apiVersion and kind, got {describe(raw_object)}"
@@ -239,6 +245,15 @@ class ObjectCollector(CollectedObjects):
             if self.check_fields:
                 self._keep_document(raw_object, object_path, first_object_index)
 
+    def _add_array(self, items: Sequence[Any]) -> None:
+        """Add a bare array of objects, as `jq .items` prints. kubectl does not apply one."""
+        if self.check_fields:
+            hint = 'Put the objects in a List: jq \'{apiVersion: "v1", kind: "List", items: .}\''
+            self.report_problem((), "expected an object with apiVersion and kind, got a list", hint=hint)
+            return
+        for i, item in enumerate(items):
+            self._add_generic(item, (i,), None)
+
     def _add_evidence(self, type_meta: TypeMeta | None, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> bool:
         """Add a cluster's evidence or the name of its object, and return whether that is all to be read."""
         if self.check_fields or type_meta is None:
@@ -267,6 +282,7 @@ class ObjectCollector(CollectedObjects):
                 self.report_problem(object_path + mismatch.path, mismatch.message)
             return
         self.add_object(self._with_digest(obj, raw_object), object_path)
+        self._check_handwritten_fields(raw_object, object_path)
         if self.check_fields and keeps_source:
             self._attach_source_data(raw_object, object_path)
 
@@ -291,6 +307,13 @@ class ObjectCollector(CollectedObjects):
 
     def _read_type_meta(self, raw_object: Mapping[str, Any], object_path: FieldPath) -> TypeMeta | None:
         """Return the apiVersion and kind, or record a problem and return None."""
+        if object_path and not (raw_object.get("apiVersion") or raw_object.get("kind")):
+            message = "missing; every item must set apiVersion and kind"
+            self.report_problem((*object_path, "kind"), message, hint=UNTYPED_ITEMS_HINT)
+            return None
+        if "Items" in raw_object and "kind" not in raw_object:
+            self.report_problem(object_path, "a list without apiVersion and kind", hint=UNTYPED_ITEMS_HINT)
+            return None
         type_meta_values = []
         for name in ("apiVersion", "kind"):
             field_value = raw_object.get(name)
@@ -334,6 +357,10 @@ class ObjectCollector(CollectedObjects):
             return with_field_digests(obj, source) if self._bare_pod_count <= _MAX_DIGESTED_PODS else obj
         obj = with_field_digests(obj, source)
         return with_change_time(with_autoscaler_command(with_digest(obj, source), source), source)
+
+
+def _resembles_object(raw_object: Any) -> bool:
+    return isinstance(raw_object, Mapping) and ("kind" in raw_object or "metadata" in raw_object)
 
 
 def _encode_json(raw_object: Any) -> bytes:

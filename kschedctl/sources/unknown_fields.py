@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from kschedctl.errors import Place
 from kschedctl.objects.meta import KubeObject, OpaqueField
+from kschedctl.objects.node import Node, NodeStatus
 from kschedctl.objects.pod_volumes import EphemeralVolumeSource
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.sources.field_types import ContainerKind, FieldType, field_types
@@ -23,7 +24,7 @@ from kschedctl.sources.line_map import FieldPath, path_text
 _Type = type[KubeObject]
 
 _STATUS: Final = "status"
-"""Not checked, because controllers of any version write it."""
+"""Not checked, because controllers of any version write it. That of a Node is, because people type it."""
 
 _TYPO_CUTOFF: Final = 0.9
 """The similarity above which a name counts as a typo rather than a misplaced field."""
@@ -94,7 +95,9 @@ def _find_unknown_fields(
         for field_name, nested_value in raw_value.items():
             field = known_fields.get(field_name)
             if field is None:
-                yield (*path, field_name), _unknown_field_hint(str(field_name), ancestors)
+                hint = _unknown_field_hint(str(field_name), ancestors)
+                if hint or type_ is not NodeStatus:  # a newer kubelet may report more
+                    yield (*path, field_name), hint
             elif field.type is not None:
                 yield from _find_unknown_fields(nested_value, field.type, (*path, field_name), ancestors)
 
@@ -107,7 +110,9 @@ def _known_fields_of(type_: _Type) -> dict[str, _Field]:
     if type_ is EphemeralVolumeSource:
         decoded_fields["volumeClaimTemplate"] = _Field(PersistentVolumeClaim)
     if "kind" in decoded_fields and "metadata" in decoded_fields:
-        decoded_fields[_STATUS] = _Field()
+        decoded_fields[_STATUS] = _Field(NodeStatus if type_ is Node else None)
+    if type_ is NodeStatus:  # its parts declare only what is read
+        decoded_fields = dict.fromkeys(decoded_fields, _Field())
     return decoded_fields | ignored_fields
 
 

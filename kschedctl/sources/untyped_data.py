@@ -10,6 +10,21 @@ from kschedctl.sources.line_map import FieldPath
 
 _EMPTY_MAPPING: Final[Mapping[str, Any]] = MappingProxyType({})
 
+MAX_DEPTH = 256
+"""The maximum nesting depth. Real manifests stay below 100."""
+TOO_DEEP_MESSAGE = f"nested more than {MAX_DEPTH} levels deep"
+
+
+def is_too_deep(data: object) -> bool:
+    """Return whether data exceeds `MAX_DEPTH`, beyond which code that walks it could run out of stack."""
+    level = [data]
+    for _ in range(MAX_DEPTH + 1):
+        containers = [value for value in level if isinstance(value, dict | list)]
+        if not containers:
+            return False
+        level = [child for value in containers for child in (value.values() if isinstance(value, dict) else value)]
+    return True
+
 
 def value_at(raw_data: Any, path: FieldPath) -> Any:
     """Return the value at a path of mappings, or None."""

@@ -13,8 +13,8 @@ from yaml.reader import ReaderError
 
 from kschedctl.sources.content import Buffer, find_utf8_error
 from kschedctl.sources.json import count_lines
+from kschedctl.sources.untyped_data import TOO_DEEP_MESSAGE
 from kschedctl.sources.yaml_builder import (
-    TOO_DEEP_MESSAGE,
     FatalYamlError,
     ScalarCaches,
     YamlBuilder,

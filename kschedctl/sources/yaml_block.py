@@ -17,8 +17,9 @@ from itertools import compress, count, islice
 from operator import length_hint, ne
 from typing import Any, Final
 
+from kschedctl.sources.untyped_data import MAX_DEPTH
 from kschedctl.sources.yaml import read_yaml
-from kschedctl.sources.yaml_builder import MAX_DEPTH, finite_value
+from kschedctl.sources.yaml_builder import finite_value
 from kschedctl.sources.yaml_scalars import key_text
 
 _SCALAR: Final = r"""(?:

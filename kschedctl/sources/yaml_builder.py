@@ -21,16 +21,11 @@ from yaml.events import (
     SequenceStartEvent,
 )
 
+from kschedctl.sources.untyped_data import MAX_DEPTH, TOO_DEEP_MESSAGE
 from kschedctl.sources.yaml_scalars import STRING_TAG, JsonScalar, ScalarCache, key_text, resolve, resolve_tagged
-
-MAX_DEPTH = 256
-"""The maximum nesting depth. Real manifests stay below 100."""
 
 MAX_ALIASED_NODES = 1_000_000
 """The most nodes that a document's aliases may expand to."""
-
-TOO_DEEP_MESSAGE = f"nested more than {MAX_DEPTH} levels deep"
-"""The error message for exceeding `MAX_DEPTH`."""
 
 
 _HELM_SOURCE_COMMENT = re.compile(rb"(?:[ \t]*+(?:#(?! Source: )[^\n]*+)?\r?\n)*+# Source: ([^\r\n]+)")

@@ -11,12 +11,12 @@ from kschedctl.autoscaling.instance_types.aws_labels import PREFIX, labels_from_
 from kschedctl.autoscaling.instance_types.from_nodes import instance_types_from_nodes
 from kschedctl.autoscaling.instance_types.instance_type_file import load_instance_types
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
-from kschedctl.autoscaling.instance_types.model import ARCH, CAPACITY_TYPE, INSTANCE_TYPE, OS, InstanceType, Offering
+from kschedctl.autoscaling.instance_types.model import CAPACITY_TYPE, INSTANCE_TYPE, InstanceType, Offering
 from kschedctl.autoscaling.instance_types.new_node import build_csi_node, build_node
 from kschedctl.errors import KschedError
 from kschedctl.objects.node import Node
 from kschedctl.objects.quantity import parse_quantity
-from kschedctl.objects.well_known import REGION, ZONE
+from kschedctl.objects.well_known import ARCH, OS, REGION, ZONE
 from tests.support.karpenter import ec2
 
 EBS_ZONE, ZONE_ID = "topology.ebs.csi.aws.com/zone", "topology.k8s.aws/zone-id"

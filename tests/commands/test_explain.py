@@ -444,7 +444,7 @@ def test_upstream_sampling_stops_at_100_feasible_nodes(run, tmp_path):
     assert "kube-scheduler stops at 100 feasible nodes" in " ".join(all_nodes.split())
     sampled = run("explain", "-", "-c", cluster, "--sampling", "upstream", stdin=(POD % "a").encode()).out
     assert "100 feasible of 100 evaluated, 150 nodes in total" in sampled
-    assert "Caveat" not in sampled
+    assert "kube-scheduler stops at" not in " ".join(sampled.split())
 
 
 def test_verbose_flag_reports_skipped_kinds(run, tmp_path):

@@ -31,6 +31,7 @@ def cluster(tmp_path, monkeypatch):
         "kind": "Deployment",
         "metadata": {"name": "api", "namespace": "shop"},
         "spec": {"selector": {"matchLabels": {"app": "api"}}, "template": template},
+        "status": {"observedGeneration": 1},
     }
     pods = [
         labeled_pod("web-1", "shop", "web"),

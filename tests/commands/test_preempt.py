@@ -270,7 +270,11 @@ def test_upstream_sampling_limits_candidate_nodes_to_100(run, written):
     asked = written("pod.yaml", pod("x", "1", priority=9)), "-c", written("cluster.yaml", *nodes, *pods)
     every = json.loads(run("preempt", *asked, "-o", "json").out)
     assert len(every["candidates"]) == 150
-    assert [c["code"] for c in every["cluster"]["caveats"]] == ["kind-absent", "all-candidates-compared"]
+    assert [c["code"] for c in every["cluster"]["caveats"]] == [
+        "field-assumed",
+        "kind-absent",
+        "all-candidates-compared",
+    ]
     some = [
         json.loads(run("preempt", *asked, "-o", "json", "--sampling", "upstream", "--seed", seed).out)
         for seed in ("1", "1", "2")
@@ -278,7 +282,7 @@ def test_upstream_sampling_limits_candidate_nodes_to_100(run, written):
     assert [len(report["candidates"]) for report in some] == [100, 100, 100]
     assert some[0] == some[1]
     assert some[0]["candidates"] != some[2]["candidates"]
-    assert [c["code"] for c in some[0]["cluster"]["caveats"]] == ["kind-absent"]
+    assert [c["code"] for c in some[0]["cluster"]["caveats"]] == ["field-assumed", "kind-absent"]
 
 
 def test_report_lists_cluster_changes_applied_first(run):

@@ -125,7 +125,8 @@ def test_caveat_lists_three_unknown_fields_and_counts_the_rest(run):
     )
 
 
-def test_unknown_fields_in_cluster_objects_are_ignored(run):
+def test_unknown_fields_in_exported_objects_are_ignored(run):
     with open("cluster.yaml", "a") as cluster:
-        cluster.write("---\n" + RIGHT.replace("spec: {", "spec: {tolerationz: [], "))
+        exported = RIGHT.replace("metadata: {", "metadata: {uid: a, ")
+        cluster.write("---\n" + exported.replace("spec: {", "spec: {tolerationz: [], "))
     assert run("explain", "pod/right", "-c", "cluster.yaml").err == ""

@@ -211,6 +211,7 @@ def test_continue_token_null_is_no_token(in_tmp_path, token, verdict):
 @pytest.mark.parametrize("status", ["False", "Unknown", "True"])
 def test_node_that_is_not_ready_counts_without_its_taint(in_tmp_path, text, status):
     node = NODES[0] | {"status": NODES[0]["status"] | {"conditions": [{"type": "Ready", "status": status}]}}
+    node["metadata"] = node["metadata"] | {"uid": "1"}  # a handwritten node would get the taint
     full = NODES[1] | {"spec": {"unschedulable": True}}
     arguments = export([node, full, SYSTEM_POD, *workload()])[2:]
     cli.run("snapshot", "convert", "c.json", "-o", "snapshot.json")

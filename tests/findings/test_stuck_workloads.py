@@ -118,7 +118,7 @@ HEALTHY = {
     "just deleted": [ONE_DB, s.pod("db-0", ONE_DB, deletionTimestamp=s.ago(0))],
     "rollout finished": [*s.deployment("web", conditions=STALLED), s.pod("web-1", WEB_RS)],
     "pods not in the input": [s.observed(DB, replicas=3), refused(DB)],
-    "handwritten": [m.deployment("web", 3, s.SPEC), m.stateful_set("db", 3, s.SPEC), m.quota({"pods": "0"})],
+    "handwritten": [m.deployment("web", 3, s.SPEC), m.stateful_set("db", 3, s.SPEC)],
     "DaemonSet on a lost node": [DOWN, AGENT, s.pod("agent-1", AGENT, on="a2", ready=False)],
 }
 

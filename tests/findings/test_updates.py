@@ -102,7 +102,8 @@ def queued(obj, queue="a", **annotations):
 )
 def test_kueue_refuses_updates(run_on, release, is_refused):
     web, *rest = live_deployment()
-    cluster = [*BASE, *kueue("0.17.8"), queued(m.stateful_set("db", 2, SPEC)), queued(web), *rest]
+    without_pods = queued(m.stateful_set("db", 2, SPEC)) | {"status": {"observedGeneration": 1}}
+    cluster = [*BASE, *kueue("0.17.8"), without_pods, queued(web), *rest]
     assert ("apply-rejected" in outcome(run_on, "simulate", cluster, [release], "--orders", "1")[1]) == is_refused
 
 

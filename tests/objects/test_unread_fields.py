@@ -9,6 +9,7 @@ from msgspec import inspect
 
 from kschedctl.objects import kueue
 from kschedctl.objects.kinds import KINDS, Kind
+from kschedctl.objects.node import NodeStatus
 from tests.support.sources import struct_types
 
 UNREAD = {type_: set(type_.unread_fields.split()) for type_ in struct_types() if type_.unread_fields}
@@ -46,7 +47,13 @@ def pairs(struct: inspect.StructType, model: str, seen: set) -> Iterator[tuple[i
     python_names = {name: python for python, name in client.attribute_map.items()}
     for field in struct.fields:
         inner = struct_in(field.type)
-        if inner is None or field.encode_name == "status" or field.encode_name not in python_names:
+        if struct.cls is NodeStatus:  # only its own keys are checked
+            continue
+        if (
+            inner is None
+            or (field.encode_name == "status" and inner.cls is not NodeStatus)
+            or field.encode_name not in python_names
+        ):
             continue
         declared = client.openapi_types[python_names[field.encode_name]]
         match = LIST.fullmatch(declared)

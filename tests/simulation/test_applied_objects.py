@@ -12,6 +12,7 @@ DEFAULT_CLASS = CLASS | {
 }
 ELSEWHERE = {"nodeSelectorTerms": [{"matchExpressions": [{"key": "disk", "operator": "Exists"}]}]}
 AGENT = workload("DaemonSet", "agent", cpu="3")
+PENDING = {"status": {"phase": "Pending"}}
 AVAILABLE = {"status": {"phase": "Available"}}
 
 
@@ -37,8 +38,8 @@ AVAILABLE = {"status": {"phase": "Available"}}
         pytest.param([pvc("fast")], [CLASS, USER], 0, id="missing class"),
         pytest.param([pvc(None)], [DEFAULT_CLASS, USER], 0, id="missing default class"),
         pytest.param([pvc(None), CLASS], [DEFAULT_CLASS, USER], 0, id="class becomes the default"),
-        pytest.param([pvc("fast"), CLASS], [CLASS, USER], 1, id="failing provisioner"),
-        pytest.param([pvc("fast"), CLASS], [pvc("fast"), USER], 1, id="failing provisioner, same PVC"),
+        pytest.param([pvc("fast") | PENDING, CLASS], [CLASS, USER], 1, id="failing provisioner"),
+        pytest.param([pvc("fast") | PENDING, CLASS], [pvc("fast"), USER], 1, id="failing provisioner, same PVC"),
         pytest.param([pvc(""), CLASS], [pvc("fast"), USER], 0, id="recreated PVC"),
     ],
 )

@@ -88,6 +88,9 @@ def inputs(spec):
             "spec": PVC_SPEC,
         },
     ]
+    for obj in (deployment, *cluster):
+        obj["metadata"]["resourceVersion"] = "1"  # a handwritten object would be completed
+    deployment["status"] = {"observedGeneration": 1}
     return {"web.json": [deployment], "cluster.json": cluster}
 
 

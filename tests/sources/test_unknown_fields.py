@@ -193,11 +193,11 @@ class TestLoading:
         content = f"{POD}spec: {{zzz: 1, aaa: 1}}\nxxx: 1\n".encode()
         assert [text.split(": ")[1] for text in self.warnings_of(content)] == ["spec.zzz", "spec.aaa", "xxx"]
 
-    def test_unknown_fields_are_not_checked_by_default(self):
+    def test_unknown_field_of_a_cluster_is_not_counted_as_a_manifests(self):
         Path("in").write_bytes(f"{POD}spec: {{tolerationz: []}}\n".encode())
         notes = Notes()
         assert load(["in"], observer=notes).unknown == ()
-        assert notes.warnings == []
+        assert notes.warnings == ["in, line 5: " + self.MEANT]
 
     def test_unknown_fields_are_reported_even_if_loading_fails(self):
         Path("in").write_bytes(f"{POD}spec: {{tolerationz: [], nodeName: 7}}\n---\n{POD}".encode())

@@ -10,10 +10,11 @@ from msgspec import Struct
 
 from kschedctl.autoscaling.instance_types import aws_labels
 from kschedctl.autoscaling.instance_types.ec2 import Ec2InstanceType
-from kschedctl.autoscaling.instance_types.model import ARCH, ON_DEMAND, OS, SPOT, InstanceType, Offering
+from kschedctl.autoscaling.instance_types.model import ON_DEMAND, SPOT, InstanceType, Offering
 from kschedctl.errors import InputError
 from kschedctl.objects.meta import NodeSelectorRequirement, RawQuantity, ResourceList
 from kschedctl.objects.quantity import Quantity, parse_quantity
+from kschedctl.objects.well_known import ARCH, OS
 
 UNLISTED_RESOURCES: Final = ("vpc.amazonaws.com/pod-eni", "vpc.amazonaws.com/PrivateIPv4Address")
 """The provider takes these from its own tables rather than from the EC2 API."""

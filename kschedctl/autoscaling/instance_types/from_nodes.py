@@ -10,11 +10,9 @@ from msgspec.structs import replace
 from kschedctl.autoscaling.instance_types import aws_labels
 from kschedctl.autoscaling.instance_types.labels import zone_from_labels
 from kschedctl.autoscaling.instance_types.model import (
-    ARCH,
     CAPACITY_TYPE,
     INSTANCE_TYPE,
     ON_DEMAND,
-    OS,
     SPOT,
     InstanceType,
     InstanceTypes,
@@ -24,7 +22,7 @@ from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.node import Node
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.storage import CsiNode
-from kschedctl.objects.well_known import REGION
+from kschedctl.objects.well_known import ARCH, OS, REGION
 
 INSTANCE_TYPE_LABELS: Final = (INSTANCE_TYPE, "beta.kubernetes.io/instance-type")
 _MACHINE_KEYS: Final = (OS, ARCH, REGION, "node.kubernetes.io/windows-build", aws_labels.NITRO_SANDBOX)

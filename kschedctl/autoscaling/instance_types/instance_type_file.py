@@ -14,12 +14,13 @@ from kschedctl.autoscaling.instance_types.catalogue import CatalogueEntry, read_
 from kschedctl.autoscaling.instance_types.ec2 import Ec2InstanceType, read_ec2_types
 from kschedctl.autoscaling.instance_types.from_nodes import INSTANCE_TYPE_LABELS, instance_type_from_node
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
-from kschedctl.autoscaling.instance_types.model import ARCH, OS, InstanceType, InstanceTypes
+from kschedctl.autoscaling.instance_types.model import InstanceType, InstanceTypes
 from kschedctl.errors import InputError, KschedError
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_selection import select_nodes
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.objects.storage import CsiNode
+from kschedctl.objects.well_known import ARCH, OS
 from kschedctl.sources.document import load_document, raise_all
 
 

@@ -8,9 +8,8 @@ from collections.abc import Iterable, Mapping
 from functools import cache
 from typing import Final
 
-from kschedctl.autoscaling.instance_types.model import ARCH, OS
 from kschedctl.objects.node import Node
-from kschedctl.objects.well_known import BETA_ZONE, ZONE
+from kschedctl.objects.well_known import ARCH, BETA_ZONE, OS, ZONE
 
 _LOCATION_KEY: Final = re.compile(r"(^|[/._-])(zone|region|az|datacenter)([_-]?(id|name))?$", re.IGNORECASE)
 

@@ -12,8 +12,6 @@ from kschedctl.objects.quantity import parse_quantity
 
 INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
 CAPACITY_TYPE: Final = "karpenter.sh/capacity-type"
-OS: Final = "kubernetes.io/os"
-ARCH: Final = "kubernetes.io/arch"
 ON_DEMAND: Final = "on-demand"
 SPOT: Final = "spot"
 

@@ -11,7 +11,7 @@ from kschedctl.autoscaling.instance_types import aws_labels
 from kschedctl.autoscaling.instance_types.aws import UNLISTED_RESOURCES, AwsNodeClass
 from kschedctl.autoscaling.instance_types.from_nodes import instance_types_from_nodes
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
-from kschedctl.autoscaling.instance_types.model import ARCH, INSTANCE_TYPE, ON_DEMAND, OS, SPOT, InstanceType, Offering
+from kschedctl.autoscaling.instance_types.model import INSTANCE_TYPE, ON_DEMAND, SPOT, InstanceType, Offering
 from kschedctl.autoscaling.karpenter.cluster_view import ApiReader
 from kschedctl.autoscaling.karpenter.instance_type_table import InstanceTypeTable
 from kschedctl.objects.apps import DaemonSet, Deployment
@@ -23,7 +23,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU, MEMORY, PODS
 from kschedctl.objects.quantity import Quantity, is_quantity, parse_quantity
 from kschedctl.objects.storage import CsiNode
-from kschedctl.objects.well_known import REGION
+from kschedctl.objects.well_known import ARCH, OS, REGION
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
 if TYPE_CHECKING:

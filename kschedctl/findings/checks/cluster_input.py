@@ -40,6 +40,14 @@ _NOTES: Final = {
 _RECORDED: Final = {
     **{code: register(code, Stage.SCHEDULE, Weight.UNKNOWN, text, _INCOMPLETE) for code, text in _UNKNOWNS.items()},
     **{code: register(code, Stage.SCHEDULE, Weight.NOTE, text) for code, text in _NOTES.items()},
+    completeness.CLUSTER_FIELD_UNKNOWN: register(
+        completeness.CLUSTER_FIELD_UNKNOWN,
+        Stage.SCHEDULE,
+        Weight.UNKNOWN,
+        "A handwritten cluster object has a misspelled or misplaced field, which was ignored.",
+        "the cluster input has unknown fields",
+        "Correct the field in the cluster input",
+    ),
 }
 """The checks whose findings are recorded in a header while the input is read."""
 NO_PODS = register(
@@ -49,7 +57,7 @@ PODS_ON_UNKNOWN_NODES = register(
     "pods-on-unknown-nodes",
     Stage.SCHEDULE,
     Weight.UNKNOWN,
-    "Pods bound to nodes that are not in the input were ignored. A note if the input has any node.",
+    "Pods bound to nodes that are not in the input were ignored. A note for an export that has any node.",
     "the input has no nodes",
 )
 
@@ -82,18 +90,23 @@ def missing_pods_or_nodes(cluster: ClusterInput) -> Iterator[Finding]:
     if Pod in cluster.absent and cluster_state.nodes.count:
         yield NO_PODS.finding("no Pod in the cluster input (kubectl get pods -A): assuming all nodes are empty")
     pods = cluster_state.pods
-    named_pods = (record for record in pods.records if record.pod.node_name)
-    if unknown_node_names := sorted({record.pod.node_name for record in named_pods if pods.node[record.id] < 0}):
-        yield PODS_ON_UNKNOWN_NODES.finding(
-            f"ignored pods bound to nodes that are not in the input ({format_names(unknown_node_names, 3)})",
-            weight=unknown_if(not cluster_state.nodes.count),  # otherwise those nodes were probably just deleted
-        )
+    ignored_pods = [record.pod for record in pods.records if record.pod.node_name and pods.node[record.id] < 0]
+    if not ignored_pods:
+        return
+    names = format_names(sorted({pod.node_name for pod in ignored_pods}), 3)
+    message = f"ignored pods bound to nodes that are not in the input ({names})"
+    if cluster_state.nodes.count and any(pod.metadata.is_handwritten for pod in ignored_pods):
+        check = replace(PODS_ON_UNKNOWN_NODES, summary="some pods name an unknown node")
+        yield check.finding(message, next_step="Correct spec.nodeName in the cluster input, or add that Node")
+    else:  # in an export with other nodes, those were probably just deleted
+        yield PODS_ON_UNKNOWN_NODES.finding(message, weight=unknown_if(not cluster_state.nodes.count))
 
 
 def missing_pod_findings(cluster: ClusterInput, namespace: str | None = None) -> list[Finding]:
     """Return the evidence that the input lacks pods, of the whole cluster or of one namespace."""
     has_namespace = any(type(obj) is Pod and obj.namespace == namespace for obj in cluster.objects)
     ignored = {completeness.OBJECT_MALFORMED, *([NAMESPACE_ONLY] if has_namespace else ())}
+    ignored.add(completeness.CLUSTER_FIELD_UNKNOWN)
     findings = (*recorded_notes(cluster), *missing_pods_or_nodes(cluster))
     return [each for each in findings if each.weight is Weight.UNKNOWN and each.check.id not in ignored]
 
@@ -104,7 +117,7 @@ def missing_displaced_pods(created: CreatedPods) -> Iterator[Finding]:
     for finding in missing_pod_findings(created.cluster) if created.effects.empties_nodes else ():
         nodes = (obj.metadata for obj in created.cluster.objects if type(obj) is Node)
         is_handwritten = not any(node.uid or node.resource_version for node in nodes)
-        if finding.check is not PODS_ON_UNKNOWN_NODES and not (finding.check is NO_PODS and is_handwritten):
+        if finding.check.id != PODS_ON_UNKNOWN_NODES.id and not (finding.check is NO_PODS and is_handwritten):
             check = replace(finding.check, stage=Stage.EVICT, summary="the input may lack pods that have to move")
             step = f"Supply the pods of all namespaces. If no others exist, use --allow-caveat {check.id}"
             yield check.finding(finding.message, next_step=step)

@@ -26,7 +26,7 @@ PDB_STATUS_MISSING = register(
     "pdb-status-missing",
     Stage.SCHEDULE,
     Weight.NOTE,
-    "A PDB has no status, so preemption assumes that it allows no disruption. With a status, the victims can differ.",
+    "A PDB has no status, which preemption reads. It is computed for a handwritten cluster, or else allows nothing.",
 )
 KIND_ABSENT = register(
     "kind-absent",

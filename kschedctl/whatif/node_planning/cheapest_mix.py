@@ -16,11 +16,10 @@ import numpy as np
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels, zone_from_labels
-from kschedctl.autoscaling.instance_types.model import ARCH
 from kschedctl.autoscaling.results import NoScaleUpCode
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import plural
-from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.objects.well_known import ARCH, HOSTNAME
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cache.arrays import Floats, Ints
 from kschedctl.scheduler.cache.resource_index import CPU, EPHEMERAL_STORAGE, MEMORY

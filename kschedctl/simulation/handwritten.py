@@ -1,0 +1,298 @@
+"""Fill in what the kubelet and the controllers would have added to handwritten cluster objects.
+
+Objects from an API server stay as they are, because there a missing field is evidence.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.admission.defaults import default_node, default_pod_spec, with_defaults
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
+from kschedctl.objects.core import PodDisruptionBudget
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, PersistentVolumeStatus
+from kschedctl.objects.well_known import ARCH, HOSTNAME, NOT_READY_TAINT, OS, UNREACHABLE_TAINT
+from kschedctl.products.add_on_versions import ADD_ONS
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.volumes.claims import is_fully_bound
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.store import Store
+from kschedctl.sources.snapshot import Header
+from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
+from kschedctl.workloads.daemon_set import daemon_pod_spec, should_run_on
+from kschedctl.workloads.job import concurrent_pods
+from kschedctl.workloads.paused_deployments import is_paused
+
+MAX_SUPPLIED_PODS: Final = 2_000
+"""Every command pays for scheduling them. Beyond this, their absence is reported instead."""
+_KUBELET_MAX_PODS: Final = "110"
+_PLATFORM_LABELS: Final = {OS: "linux", ARCH: "amd64"}
+_TAINT_BY_CONDITION: Final = {
+    ("Ready", "False"): NOT_READY_TAINT,
+    ("Ready", "Unknown"): UNREACHABLE_TAINT,
+    ("MemoryPressure", "True"): "node.kubernetes.io/memory-pressure",
+    ("DiskPressure", "True"): "node.kubernetes.io/disk-pressure",
+    ("PIDPressure", "True"): "node.kubernetes.io/pid-pressure",
+    ("NetworkUnavailable", "True"): "node.kubernetes.io/network-unavailable",
+}
+"""Upstream nodeConditionToTaintKeyStatusMap."""
+
+
+class SuppliedField(Struct, frozen=True):
+    """A field that was filled in: its object, its path, and its value if that is worth showing."""
+
+    owner: WorkloadKey
+    path: tuple[str, ...]
+    value: str = ""
+
+
+class Omissions(Struct, frozen=True):
+    """What a cluster's input left out.
+
+    Attributes:
+        supplied_fields: The fields that were filled in for handwritten objects.
+        supplied_pods: How many pods were created for each handwritten workload.
+        incomplete_workloads: The workloads without a status that lack pods even so, each with any refusal.
+    """
+
+    supplied_fields: Sequence[SuppliedField] = ()
+    supplied_pods: Mapping[WorkloadKey, int] = {}
+    incomplete_workloads: Mapping[WorkloadKey, str] = {}
+
+
+def complete_cluster(
+    objects: Sequence[TopLevel], headers: Sequence[Header], make_session: Callable[[Sequence[TopLevel]], Session]
+) -> tuple[Sequence[TopLevel], Omissions]:
+    """Return the objects as a running cluster would have them, and what that took."""
+    cluster = _HandwrittenCluster(objects)
+    cluster.register_nodes()
+    cluster.bind_volumes()
+    if keys := cluster.workloads_to_start():
+        cluster.start_workloads(keys, make_session(cluster.objects))
+    cluster.compute_pdb_statuses()
+    workloads = [obj for obj in objects if type(obj) in WORKLOAD_TYPES]
+    # Some exporters strip every status. So did early releases, but their snapshots have all pods.
+    is_stripped = not any(map(_has_status, workloads)) and not any(header.is_reduced for header in headers)
+    candidates = [workload for workload in workloads if is_stripped or workload.metadata.is_handwritten]
+    incomplete = [
+        workload_key(workload)
+        for workload, _ in _missing_pod_counts(candidates, cluster.objects)
+        if not isinstance(workload, DaemonSet) or pod_requests(default_pod_spec(workload.spec.template.spec))
+    ]
+    refusals = {key: cluster.refusals.get(key, "") for key in incomplete}
+    return cluster.objects, Omissions(cluster.fields, cluster.pod_counts, refusals)
+
+
+class _HandwrittenCluster:
+    """A cluster's objects while they are being completed.
+
+    Attributes:
+        objects: The objects so far. This is the original sequence until something is filled in.
+        fields: The fields that were filled in.
+        pod_counts: The number of pods that were created for each workload.
+        refusals: Why a workload's other pods were not.
+    """
+
+    def __init__(self, objects: Sequence[TopLevel]) -> None:
+        self.objects = objects
+        self.fields: list[SuppliedField] = []
+        self.pod_counts: dict[WorkloadKey, int] = {}
+        self.refusals: dict[WorkloadKey, str] = {}
+        self._handwritten = [obj for obj in objects if obj.metadata.is_handwritten]
+
+    def register_nodes(self) -> None:
+        """Do what the kubelet and the node lifecycle controller do.
+
+        If some nodes state a resource or a hostname label, the others may omit it on purpose, and keep lacking it.
+        """
+        nodes = [obj for obj in self._handwritten if type(obj) is Node]
+        stated = {key for node in nodes for key in (*default_node(node).status.allocatable, *node.metadata.labels)}
+        self._update([self._registered_node(node, stated) for node in nodes])
+
+    def _registered_node(self, node: Node, stated: set[str]) -> Node:
+        key = WorkloadKey("Node", "", node.name)
+        labels = node.metadata.labels
+        default_labels = {name: labels.get(f"beta.{name}", value) for name, value in _PLATFORM_LABELS.items()}
+        self.fields += (
+            SuppliedField(key, ("metadata", "labels", name), value)
+            for name, value in default_labels.items()
+            if name not in labels
+        )
+        if HOSTNAME not in stated:
+            default_labels[HOSTNAME] = node.name
+            self.fields.append(SuppliedField(key, ("metadata", "labels", HOSTNAME)))
+        allocatable = dict(default_node(node).status.allocatable)
+        for resource, amount in with_defaults(node.status.capacity, {"pods": _KUBELET_MAX_PODS}).items():
+            if resource not in stated:
+                allocatable[resource] = amount
+                self.fields.append(SuppliedField(key, ("status", "allocatable", resource), str(amount)))
+        taints = tuple(_missing_condition_taints(node))
+        self.fields += (SuppliedField(key, ("spec", "taints"), str(taint)) for taint in taints)
+        return replace(
+            node,
+            metadata=replace(node.metadata, labels=with_defaults(labels, default_labels)),
+            spec=replace(node.spec, taints=(*node.spec.taints, *taints)),
+            status=replace(node.status, allocatable=allocatable),
+        )
+
+    def bind_volumes(self) -> None:
+        """Do what the PersistentVolume controller does, except to a PVC that is stated to be Pending or Lost."""
+        volumes = [obj for obj in self._handwritten if type(obj) is PersistentVolume]
+        claims = [obj for obj in self._handwritten if type(obj) is PersistentVolumeClaim]
+        unbound = [claim for claim in claims if claim.status.phase in ("", "Bound") and not is_fully_bound(claim)]
+        if not unbound and all(volume.status.phase for volume in volumes):
+            return
+        from kschedctl.simulation.api_state import ApiState
+        from kschedctl.simulation.pvc_binding import bind_claim
+
+        named_volumes = {obj.spec.volume_name for obj in self.objects if type(obj) is PersistentVolumeClaim}
+        free_volumes = [
+            volume
+            for volume in volumes
+            if not volume.status.phase and volume.name not in named_volumes
+            if volume.spec.claim_ref is None or any(_is_meant_for(volume, claim) for claim in unbound)
+        ]
+        self._update([replace(volume, status=PersistentVolumeStatus(phase="Available")) for volume in free_volumes])
+        self.fields += (
+            SuppliedField(WorkloadKey("PersistentVolume", "", volume.name), ("status", "phase"), "Available")
+            for volume in free_volumes
+        )
+        api_state = ApiState(self.objects)
+        for claim in unbound:
+            volume = api_state.find(PersistentVolume, claim.spec.volume_name)
+            if volume is not None and _is_meant_for(volume, claim):
+                api_state.put(bind_claim(claim, volume))
+            else:
+                api_state.sync_claim(claim)
+            synced = api_state.find(PersistentVolumeClaim, claim.name, claim.namespace) or claim
+            if is_fully_bound(synced):
+                self.fields.append(SuppliedField(workload_key(claim), ("status", "phase"), "Bound"))
+            elif class_name := synced != claim and synced.spec.storage_class_name:
+                self.fields.append(SuppliedField(workload_key(claim), ("spec", "storageClassName"), class_name))
+        self.objects = api_state.objects_except({})
+
+    def workloads_to_start(self) -> list[WorkloadKey]:
+        """Return the workloads whose pods can be supplied."""
+        missing_counts = {
+            workload_key(workload): count
+            for workload, count in _missing_pod_counts(self._handwritten, self.objects)
+            # Without a replica count, these may only lend their selector to default topology spreading.
+            if not (isinstance(workload, ReplicaSet | StatefulSet) and workload.spec.replicas is None)
+        }
+        return list(missing_counts) if sum(missing_counts.values()) <= MAX_SUPPLIED_PODS else []
+
+    def start_workloads(self, keys: Sequence[WorkloadKey], session: Session) -> None:
+        """Create and schedule the missing pods, given a session of `objects`. No pod of the input is preempted."""
+        from kschedctl.simulation.api_state import ApiState
+        from kschedctl.simulation.simulator import Simulator
+
+        if session.has_autoscaler:  # a DaemonSet may then only describe the overhead of new nodes
+            keys = [key for key in keys if key.kind != "DaemonSet"]
+        api_state = ApiState(self.objects)
+        # DaemonSet pods are on a node before any others.
+        api_state.scaled_workloads = dict.fromkeys(sorted(keys, key=lambda key: key.kind != "DaemonSet"))
+        simulator = Simulator.start(api_state, session, SchedulingOptions(preemption=False), pending=False)
+        simulator.settle()
+        for tracked_pod in simulator.tasks:
+            if tracked_pod.key not in api_state.uncreated_pods and api_state.pod(tracked_pod.key) is not None:
+                self.pod_counts[tracked_pod.workload] = self.pod_counts.get(tracked_pod.workload, 0) + 1
+            elif tracked_pod.blocked is not None:
+                self.refusals.setdefault(tracked_pod.workload, tracked_pod.blocked.text)
+        if self.pod_counts:
+            self.objects = simulator.objects()
+
+    def compute_pdb_statuses(self) -> None:
+        """Do what the disruption controller does. Preemption reads only the status."""
+        pdbs = [obj for obj in self._handwritten if type(obj) is PodDisruptionBudget and not obj.status.is_reported]
+        if not pdbs:
+            return
+        from kschedctl.simulation.api_state import ApiState
+        from kschedctl.simulation.disruption_budgets import DisruptionBudgets, has_scale_subresource, split_by_scale
+
+        api_state = ApiState(self.objects)
+        computed_pdbs = []
+        for state in DisruptionBudgets(api_state).by_names({pdb.full_name for pdb in pdbs}):
+            owners = (pod.metadata.controller for pod in split_by_scale(api_state, state)[1] if state.needs_scale)
+            # A status would pass for proof that an unknown owner has a scale subresource, or that counting fails.
+            if state.expected_pods and all(has_scale_subresource(api_state, owner) for owner in owners if owner):
+                computed_pdbs.append(replace(state.source, status=state.status()))
+                path = ("status", "disruptionsAllowed")
+                self.fields.append(SuppliedField(workload_key(state.source), path, str(state.disruptions_allowed)))
+        self._update(computed_pdbs)
+
+    def _update(self, updated_objects: Sequence[TopLevel]) -> None:
+        """Replace objects of one kind, and keep their order."""
+        if updated_objects:
+            kind = type(updated_objects[0])
+            by_name = {obj.full_name: obj for obj in updated_objects}
+            self.objects = [by_name.get(obj.full_name, obj) if type(obj) is kind else obj for obj in self.objects]
+
+
+def _missing_condition_taints(node: Node) -> Iterator[Taint]:
+    for condition in node.status.conditions:
+        key = _TAINT_BY_CONDITION.get((condition.type, condition.status))
+        is_covered = any(taint.key == key for taint in node.spec.taints) or (
+            condition.type == "Ready" and node.is_down
+        )
+        if key and not is_covered:
+            yield Taint(key=key, effect="NoSchedule")
+
+
+def _is_meant_for(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+    """Return whether a PV that a PVC names is neither released nor reserved for another PVC."""
+    reference = volume.spec.claim_ref
+    is_own = reference is None or (reference.namespace or "default", reference.name) == (claim.namespace, claim.name)
+    return is_own and volume.status.phase not in ("Released", "Failed")
+
+
+def _missing_pod_counts(candidates: Sequence[TopLevel], objects: Sequence[TopLevel]) -> Iterator[tuple[Workload, int]]:
+    """Yield each workload among `candidates` that lacks pods in `objects`, and has no status that says why."""
+    workloads = [
+        obj
+        for obj in candidates
+        if isinstance(obj, WORKLOAD_TYPES) and not (isinstance(obj, CronJob) or _has_status(obj) or is_paused(obj))
+        if not (obj.metadata.controller or obj.metadata.deletion_timestamp)
+    ]
+    if not workloads:
+        return
+    store = Store(objects)
+    # A finished or rejected pod shows that the controller has acted, and says more than a supplied one would.
+    with_ended_pods = {store.workload_of(obj) for obj in objects if type(obj) is Pod and obj.is_terminal}
+    for workload in workloads:
+        pod_count = len(store.pods_of(workload))
+        if workload_key(workload) in with_ended_pods or any(map(_has_status, store.replica_sets_of(workload))):
+            continue
+        if pod_count and not workload.metadata.is_handwritten:  # pods come and go during an export
+            continue
+        if (missing_count := _desired_count(workload, store) - pod_count) > 0:
+            yield workload, missing_count
+
+
+def _has_status(workload: TopLevel) -> bool:
+    """Return whether the input has anything that a workload's controller reported."""
+    status = getattr(workload, "status", None)
+    return status is not None and status != type(status)()
+
+
+def _desired_count(workload: Workload, store: Store) -> int:
+    if isinstance(workload, DaemonSet):
+        spec = daemon_pod_spec(workload)
+        return sum(should_run_on(spec, node) for node in store.nodes)
+    if isinstance(workload, Job):
+        return 0 if workload.spec.suspend else concurrent_pods(workload)
+    if isinstance(workload, Deployment) and _describes_add_on(workload):
+        return 0
+    return replica_count(workload) or 0
+
+
+def _describes_add_on(deployment: Deployment) -> bool:
+    """Return whether it is in the input for the flags or the version of an autoscaler or of Kueue."""
+    return deployment.kschedctl_autoscaler is not None or any(add_on.version([deployment]) for add_on in ADD_ONS)
