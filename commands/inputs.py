@@ -36,6 +36,7 @@ from .options import CLUSTER_VARIABLE, ClusterOptions, SchedulerOptions
 if TYPE_CHECKING:
     from kschedctl.live import Connection
     from kschedctl.scheduler.framework.timings import Timings
+    from kschedctl.sources.custom_workloads import PodTemplates
 
     _LoadedCluster = tuple[LoadedObjects, Sequence[str], Connection | None]
     """The objects, the names of their sources, and the connection for dry runs if they are requested."""
@@ -123,12 +124,11 @@ def load_clusters(
         clusters = [replace(item, live_context=origin.context or "") for item in clusters]
     if connection is not None:
         clusters = [item.with_server_dry_run(connection, cluster.timeout) for item in clusters]
-    if cluster.pod_templates is not None:
-        from kschedctl.sources.custom_workloads import load_pod_templates
-
-        template_rules = load_pod_templates(str(cluster.pod_templates))
-        clusters = [replace(item, pod_templates=template_rules) for item in clusters]
-    return [replace(item, transport=extender_transport(scheduler, item.scheduler)) for item in clusters]
+    templates = _read_pod_templates(cluster)
+    return [
+        replace(item, pod_templates=templates, transport=extender_transport(scheduler, item.scheduler))
+        for item in clusters
+    ]
 
 
 def cluster_loader(
@@ -136,6 +136,7 @@ def cluster_loader(
 ) -> Callable[[tuple[str, ...], WrittenScheduler], Cluster]:
     """Return a caching cluster loader for sweeps. Given no paths, it loads the cluster in the options."""
     options, with_autoscaling = scheduling_options(scheduler), _autoscaling_setup(scheduler)
+    templates = _read_pod_templates(cluster)
     loaded_by_paths: dict[tuple[str, ...], _LoadedCluster] = {}
     transport_cache: dict[bool, Transport | None] = {False: None}
 
@@ -152,9 +153,17 @@ def cluster_loader(
         has_extenders = bool(loaded_cluster.scheduler.extenders)
         if has_extenders not in transport_cache:
             transport_cache[has_extenders] = extender_transport(scheduler, loaded_cluster.scheduler)
-        return replace(loaded_cluster, transport=transport_cache[has_extenders])
+        return replace(loaded_cluster, pod_templates=templates, transport=transport_cache[has_extenders])
 
     return load_for_paths
+
+
+def _read_pod_templates(cluster: ClusterOptions) -> PodTemplates | None:
+    if cluster.pod_templates is None:
+        return None
+    from kschedctl.sources.custom_workloads import load_pod_templates
+
+    return load_pod_templates(str(cluster.pod_templates))
 
 
 def _autoscaling_setup(options: SchedulerOptions) -> Callable[[Cluster], Cluster]:

@@ -179,7 +179,9 @@ class ClusterOptions(Struct, frozen=True):
 
     def with_files(self, paths: Iterable[str | Path]) -> "ClusterOptions":
         """Return the options for a cluster that a scenario names."""
-        return ClusterOptions([Path(path) for path in paths], server_dry_run=self.server_dry_run)
+        return ClusterOptions(
+            [Path(path) for path in paths], pod_templates=self.pod_templates, server_dry_run=self.server_dry_run
+        )
 
 
 class LiveOptions(Struct, frozen=True):

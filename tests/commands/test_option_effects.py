@@ -562,9 +562,7 @@ def outcome_of(servers, calls, run, retry_clock, monkeypatch):
 
 
 @pytest.mark.parametrize(("command", "effect"), CASES, ids=[f"{command} {effect.name}" for command, effect in CASES])
-def test_option_changes_the_outcome(request, outcome_of, command, effect):
-    if (command, effect.name) == ("sweep", "--pod-templates"):
-        request.applymarker(pytest.mark.xfail(reason="sweep does not read the file"))
+def test_option_changes_the_outcome(outcome_of, command, effect):
     line = command_line(command, effect)
     before = outcome_of(line, effect)
     after = outcome_of(f"{line} {effect.option}", effect)
@@ -579,3 +577,10 @@ def test_every_option_has_a_case():
 def test_every_row_is_used_and_expects_a_difference():
     used = {effect for _, effect in CASES}
     assert [effect.option for effect in EFFECTS if effect not in used or effect.before == effect.after] == []
+
+
+@pytest.mark.parametrize("command", ["gate", "simulate --scenario"])
+@pytest.mark.usefixtures("outcome_of")
+def test_pod_templates_apply_to_a_scenario_that_names_its_cluster(run, command):
+    arguments = [*command.split(), "own-cluster.json", "--no-fixes"]
+    assert [run(*arguments, *option).code for option in ([], ["--pod-templates=templates.json"])] == [0, 1]

@@ -115,6 +115,7 @@ def _settings(extender_url):
     widget = {"group": "example.com", "kind": "Widget", "pods": [{"template": "/spec/template"}]}
     return {
         "scenario": scenario({"schedulable": "all"}, manifests=["huge.json"]),
+        "own-cluster": scenario({"schedulable": "all"}, cluster="free.json", manifests=["widget.json"]),
         "no-pending": scenario({"schedulable": "all"}),
         "sweep": sweep,
         "sweep-widget": sweep | {"manifests": ["new.json", "widget.json"]},
