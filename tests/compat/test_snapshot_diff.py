@@ -46,3 +46,10 @@ def test_every_stored_field_has_a_release():
             types += [field.struct] if field.struct and field.struct not in types else []
     assert added_after((0,)) <= names
     assert len(names - added_after((0, 7, 0))) == 1188, "list new fields and annotations in stored_fields.json"
+
+
+def test_old_snapshot_equals_its_list(tmp_path):
+    snapshot = RELEASES / "e71f75c/snapshot.json"
+    for source in (OLD, snapshot):
+        cli.run("snapshot", "convert", str(source), "-o", str(tmp_path / "list.json"))
+        assert diff(source, tmp_path / "list.json") == (True, None)
