@@ -111,13 +111,17 @@ def _missing_node_field(attempt: FailedAttempt) -> MissingNodeField | None:
 def _field_behind(cause: Cause) -> _FieldPath | None:
     if cause.code == CauseCode.TOO_MANY_PODS:
         return "status", "allocatable", "pods"
-    if cause.code == CauseCode.INSUFFICIENT_RESOURCE and cause.key in _RESOURCES:
+    if cause.code == CauseCode.INSUFFICIENT_RESOURCE:
         return "status", "allocatable", cause.key
     return ("metadata", "labels", HOSTNAME) if cause.key == HOSTNAME else None
 
 
 def _lacks(node: Node, path: _FieldPath) -> bool:
     key = path[2]
+    if key not in (HOSTNAME, "pods", *_RESOURCES) and not (
+        key in node.status.capacity and node.metadata.is_handwritten
+    ):
+        return False  # most nodes do not have an extended resource
     # A real node can lose its label, and a virtual one reports no local storage.
     if key in (HOSTNAME, "ephemeral-storage") and not node.metadata.is_handwritten:
         return False

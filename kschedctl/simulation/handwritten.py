@@ -85,7 +85,9 @@ def complete_cluster(
     incomplete = [
         workload_key(workload)
         for workload, _ in _missing_pod_counts(candidates, cluster.objects)
-        if not isinstance(workload, DaemonSet) or pod_requests(default_pod_spec(workload.spec.template.spec))
+        if not isinstance(workload, DaemonSet)
+        or workload_key(workload) in cluster.refusals
+        or _occupies_node(workload)
     ]
     refusals = {key: cluster.refusals.get(key, "") for key in incomplete}
     return cluster.objects, Omissions(cluster.fields, cluster.pod_counts, refusals)
@@ -111,7 +113,7 @@ class _HandwrittenCluster:
     def register_nodes(self) -> None:
         """Do what the kubelet and the node lifecycle controller do.
 
-        If some nodes state a resource or a hostname label, the others may omit it on purpose, and keep lacking it.
+        If some nodes state a pod limit or a hostname label, the others may omit it on purpose, and keep lacking it.
         """
         nodes = [obj for obj in self._handwritten if type(obj) is Node]
         stated = {key for node in nodes for key in (*default_node(node).status.allocatable, *node.metadata.labels)}
@@ -130,10 +132,9 @@ class _HandwrittenCluster:
             default_labels[HOSTNAME] = node.name
             self.fields.append(SuppliedField(key, ("metadata", "labels", HOSTNAME)))
         allocatable = dict(default_node(node).status.allocatable)
-        for resource, amount in with_defaults(node.status.capacity, {"pods": _KUBELET_MAX_PODS}).items():
-            if resource not in stated:
-                allocatable[resource] = amount
-                self.fields.append(SuppliedField(key, ("status", "allocatable", resource), str(amount)))
+        if "pods" not in stated:
+            allocatable["pods"] = node.status.capacity.get("pods", _KUBELET_MAX_PODS)
+            self.fields.append(SuppliedField(key, ("status", "allocatable", "pods"), str(allocatable["pods"])))
         taints = tuple(_missing_condition_taints(node))
         self.fields += (SuppliedField(key, ("spec", "taints"), str(taint)) for taint in taints)
         return replace(
@@ -258,7 +259,8 @@ def _missing_pod_counts(candidates: Sequence[TopLevel], objects: Sequence[TopLev
     workloads = [
         obj
         for obj in candidates
-        if isinstance(obj, WORKLOAD_TYPES) and not (isinstance(obj, CronJob) or _has_status(obj) or is_paused(obj))
+        if isinstance(obj, WORKLOAD_TYPES)
+        and not (isinstance(obj, CronJob) or _status_explains_shortfall(obj) or is_paused(obj))
         if not (obj.metadata.controller or obj.metadata.deletion_timestamp)
     ]
     if not workloads:
@@ -268,12 +270,33 @@ def _missing_pod_counts(candidates: Sequence[TopLevel], objects: Sequence[TopLev
     with_ended_pods = {store.workload_of(obj) for obj in objects if type(obj) is Pod and obj.is_terminal}
     for workload in workloads:
         pod_count = len(store.pods_of(workload))
-        if workload_key(workload) in with_ended_pods or any(map(_has_status, store.replica_sets_of(workload))):
+        if workload_key(workload) in with_ended_pods or any(
+            map(_status_explains_shortfall, store.replica_sets_of(workload))
+        ):
             continue
         if pod_count and not workload.metadata.is_handwritten:  # pods come and go during an export
             continue
         if (missing_count := _desired_count(workload, store) - pod_count) > 0:
             yield workload, missing_count
+
+
+def _occupies_node(daemon_set: DaemonSet) -> bool:
+    spec = default_pod_spec(daemon_set.spec.template.spec)
+    return bool(pod_requests(spec)) or any(port.host_port for container in spec.containers for port in container.ports)
+
+
+def _status_explains_shortfall(workload: Workload) -> bool:
+    """Return whether it has a status other than a handwritten claim that all of its pods exist."""
+    if isinstance(workload, CronJob) or not _has_status(workload):
+        return False
+    if not workload.metadata.is_handwritten:
+        return True
+    if isinstance(workload, DaemonSet):
+        status = workload.status  # people copy `desiredNumberScheduled` alone, but no controller writes it alone
+        return bool(status.observed_generation) and status.current_number_scheduled < status.desired_number_scheduled
+    if isinstance(workload, Job):
+        return workload.status.active < max(concurrent_pods(workload), 1)
+    return workload.status.replicas < (replica_count(workload) or 0)
 
 
 def _has_status(workload: TopLevel) -> bool:

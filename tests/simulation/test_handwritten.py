@@ -144,6 +144,7 @@ def test_workload_in_the_cluster_gets_its_pods(command, replicas, verdict):
         [app("web", 3, 1000)],
         [app("web", 3, 1000), m.pod("web", m.pod_spec(1000, nodeName="a"))],
         [m.stateful_set("db", 3, m.pod_spec(1000))],
+        [m.stateful_set("db", 3, m.pod_spec(1000)) | {"status": {"replicas": 3}}],
         [m.workload("DaemonSet", "agent", m.pod_spec(3000))],
         [m.manifest("batch/v1", "Job", "run", spec={"template": {"spec": m.pod_spec(3000, restartPolicy="Never")}})],
     ],
@@ -161,7 +162,14 @@ def test_pods_that_cannot_be_supplied_make_the_answer_unknown(command, objects):
 
 
 @pytest.mark.parametrize("command", HEADLINE_COMMANDS)
-@pytest.mark.parametrize("objects", [[app("web"), m.quota({"pods": "1"})], [app("web", priorityClassName="absent")]])
+@pytest.mark.parametrize(
+    "objects",
+    [
+        [app("web"), m.quota({"pods": "1"})],
+        [app("web", priorityClassName="absent")],
+        [m.workload("DaemonSet", "no-image", {"containers": [{"name": "a"}]})],
+    ],
+)
 def test_workload_whose_pods_are_refused_never_passes(command, objects):
     assert ask(command, [node(), *objects])["verdict"] != "yes"
 

@@ -36,7 +36,7 @@ WORKLOAD_PODS_MISSING = register(
     "workload-pods-missing",
     Stage.CREATE,
     Weight.UNKNOWN,
-    "A workload in the cluster input has no status, and lacks pods that could not be supplied.",
+    "A workload in the cluster input lacks pods that could not be supplied, and no status says why.",
     "the input lacks pods of {}",
     "Add its pods to the cluster input, or pass the workload with -f to simulate their creation",
 )
