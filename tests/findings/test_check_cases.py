@@ -16,6 +16,7 @@ from kschedctl.operations import manifests
 from tests.support import kueue as q
 from tests.support import manifests as m
 from tests.support import recorded_states as s
+from tests.support.builders import profile
 from tests.support.cases import Case, annotated, container, cron_job, gate, job, labeled, patched, web, with_last
 from tests.support.check_clusters import app, running
 from tests.support.extender_server import Server
@@ -231,8 +232,8 @@ CASES["not-rendered"] = {
 class DryRun(Case):
     """A release whose Deployment and pod get these answers from the API server."""
 
-    def __init__(self, of_manifest, of_pod="ACCEPTED", cluster=()):
-        super().__init__("simulate", [*NODES, *cluster], [WEB])
+    def __init__(self, of_manifest, of_pod="ACCEPTED", cluster=(), workload=WEB):
+        super().__init__("simulate", [*NODES, *cluster], [workload])
         name = ObjectName("Deployment", m.NAMESPACE, "web")
         self.answers = DryRunResults(*({name: DryRunAnswer(DryRunOutcome[each])} for each in (of_manifest, of_pod)))
 
@@ -1084,7 +1085,7 @@ CASES["kinds-not-evaluated"] = {
 
 
 def repelling(name, **term):
-    term |= {"labelSelector": m.selector(name), "topologyKey": m.HOSTNAME}
+    term = {"labelSelector": m.selector(name), "topologyKey": m.HOSTNAME} | term
     return {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
 
 
@@ -1155,6 +1156,99 @@ CASES["recently-preempted"] = {
     "no ordinal": (NOTHING, preempted(victim="db-x7k2p", live=DATABASE)),
     "Indexed Job": (NOTE, preempted(victim="task-3-x7k2p", live=running_job(1, "a1"))),
     "no index": (NOTHING, preempted(victim="task-b-x7k2p", live=running_job(1, "a1"))),
+}
+
+
+CASES["apply-rejected"] |= {
+    "dry run accepts it": (NOTHING, DryRun("ACCEPTED", cluster=LIVE, workload=TIERED)),
+    "dry run skips it": (BLOCKER, DryRun("SKIPPED", cluster=LIVE, workload=TIERED)),
+    "dry run counts no quota": (BLOCKER, DryRun("ACCEPTED", cluster=[deployment_quota(0)])),
+    "dry run has rejected it": (NOTHING, DryRun("REJECTED", cluster=[deployment_quota(0)])),
+    "Job template": (BLOCKER, simulate([job(cpu=1)], [job()])),
+    "Job deleted first": (NOTHING, simulate([job(cpu=1)], [job()], "--delete shop/job/task")),
+    "image of a suspended Job": (BLOCKER, simulate([job(pod=container(image="new"), suspend=True)], [job(suspend=True)])),
+    "placement of a suspended Job": (NOTHING, simulate([job(pod=ON_A1, suspend=True)], [job(suspend=True)])),
+    "running pod": (BLOCKER, simulate([POD], [s.pod("solo", uid="1")])),
+    "terminating pod": (NOTHING, simulate([POD], [s.pod("solo", uid="1", **TERMINATING)])),
+    "question about a pod": (NOTHING, explain([POD], [s.pod("solo", uid="1")])),
+}
+CASES["pod-security"] |= {
+    "dry run accepts the pod": (NOTHING, DryRun("SKIPPED", cluster=[enforcing("restricted")])),
+    "dry run skips the pod": (BLOCKER, DryRun("ACCEPTED", "SKIPPED", [enforcing("restricted")])),
+}
+CASES["dry-run-skipped"] = {"skipped": (NOTE, DryRun("SKIPPED")), "failed": (NOTHING, DryRun("FAILED"))}
+CASES["dry-run-failed"] = {"pod": (UNKNOWN, DryRun("ACCEPTED", "FAILED")), "skipped": (NOTHING, DryRun("SKIPPED"))}
+
+
+def reported(reason, candidate=POD, config=None, **fields):
+    condition = s.condition("PodScheduled", "False", "Unschedulable", f"0/2 nodes are available: 2 {reason}.")
+    pending = patched(s.pod("old", on=""), spec=fields, status={"conditions": [condition]})
+    return Case("explain --scheduler-config config.json", [*NODES, pending], [candidate], config=config or profile())
+
+
+SKEWED = "node(s) didn't match pod topology spread constraints"
+CASES["scheduler-differs"] = {
+    "unknown reason": (UNKNOWN, reported("no license")),
+    "scheduled since": (NOTHING, reported("no license", nodeName="a1")),
+    "from another scheduler": (NOTHING, reported("no license", schedulerName="other")),
+    "for another scheduler": (NOTHING, reported("no license", patched(POD, spec={"schedulerName": "other"}))),
+    "extender": (NOTHING, reported("no license", config=with_extenders(extender()))),
+    "volume": (NOTHING, reported("node(s) had volume node affinity conflict")),
+    "known reason": (NOTHING, reported("Too many pods")),
+    "disabled plugin": (UNKNOWN, reported("Too many pods", config=profile(plugins={"filter": {"disabled": [{"name": "NodeResourcesFit"}]}}))),
+    "no constraint": (UNKNOWN, reported(SKEWED)),
+    "own constraint": (NOTHING, reported(SKEWED, **m.zone_spread("old"))),
+}
+
+
+def mid_rollout(cpu):
+    """Return a Deployment with two old pods. Its new ReplicaSet has yet to create one."""
+    _, *old = app("web", "a1", "b1")
+    deployment, new_set = app("web", cpu=cpu)
+    template_hash = {"pod-template-hash": "new"}
+    spec = {"selector": {"matchLabels": template_hash}, "template": {"metadata": {"labels": template_hash}}}
+    return [patched(deployment, spec={"replicas": 2}), patched(new_set, metadata={"name": "web-new"}, spec=spec), *old]
+
+
+RECREATING = with_last(running(patched(web(1, 3000), spec={"strategy": {"type": "Recreate"}}), "a1"), metadata={"deletionTimestamp": s.ago(-0.25)})
+CASES["workload-unfinished"] = {
+    "rollout would get stuck": (UNKNOWN, drain(mid_rollout(2500))),
+    "rollout would finish": (NOTHING, drain(mid_rollout(1000))),
+    "pods are left alone": (NOTHING, simulate([POD], mid_rollout(4001))),
+    "drain fails anyway": (NOTHING, drain([*mid_rollout(2500), *app("api", "a1", pod=ON_A1)])),
+    "capacity of a Recreate is taken": (UNKNOWN, simulate([api(1, 1001)], RECREATING, nodes=TIMED_NODES[:1])),
+    "capacity of a Recreate is left": (NOTHING, simulate([api(1, 1000)], RECREATING, nodes=TIMED_NODES[:1])),
+    "quota lets a replica start": (UNKNOWN, simulate([m.quota({"pods": "9"})], [*running(api(3), "a1"), m.quota({"pods": "1"})])),
+    "quota is unchanged": (NOTHING, simulate([m.quota({"pods": "9"})], [*running(api(3), "a1"), m.quota({"pods": "9"})])),
+}
+
+
+def survival(cluster, options="", expectations=NODE_LOSS, nodes=NODES):
+    return gate(expectations, [*nodes, *cluster], options=options)
+
+
+CASES["fail-mode-assumed"] = {
+    "StatefulSet": (UNKNOWN, survival(DATABASE)),
+    "Deployment": (NOTHING, survival(LIVE)),
+    "toleration": (UNKNOWN, survival(app("web", "a1", pod=TOLERANT))),
+    "zone spread": (UNKNOWN, survival(app("web", "a1", "b1", pod=m.zone_spread("web")), expectations=ZONE_LOSS)),
+    "anti-affinity": (UNKNOWN, survival(app("web", "a1", pod=repelling("web", topologyKey="pool")))),
+    "fails in both modes": (NOTHING, survival(running(m.stateful_set("db", 1, SPEC | ON_A1), "a1"))),
+    "mode chosen": (NOTHING, survival(DATABASE, "--fail-mode gone")),
+    "one order": (NOTHING, survival(DATABASE, "--orders 1")),
+    "failure as a change": (UNKNOWN, Case(f"simulate {FAIL_A}", [*NODES, *DATABASE])),
+}
+RETURNING = app("web", "a1", pod=TOLERANT)
+LARGER_B1 = [A1, m.node("b1", "b", 64000)]
+CASES["pod-may-return"] = {
+    "drain": (UNKNOWN, drain([*RETURNING, *app("api", "a1")], nodes=LARGER_B1)),
+    "expected drain": (UNKNOWN, expect(DRAINABLE, RETURNING, nodes=LARGER_B1)),
+    "does return": (NOTHING, drain(RETURNING, nodes=[A1])),
+    "expectation fails": (NOTHING, expect(DRAINABLE, RETURNING, nodes=[A1])),
+    "DaemonSet": (NOTHING, expect(DRAINABLE, running(m.workload("DaemonSet", "agent", SPEC | TOLERANT), "a1"))),
+    "upgrade deletes the node": (NOTHING, drain(RETURNING, "--replace", LARGER_B1)),
+    "upgrade in place": (UNKNOWN, drain(RETURNING, "--replace --platform aks", LARGER_B1)),
+    "upgrade needs an empty node": (UNKNOWN, drain(RETURNING, "--replace --platform eks", LARGER_B1)),
 }
 
 

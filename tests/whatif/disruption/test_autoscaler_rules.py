@@ -4,6 +4,7 @@ import pytest
 
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.whatif.disruption.scale_down.check_nodes import check_all_nodes
 from kschedctl.whatif.disruption.scale_down.release_effects import disrupted_by_release
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.disruption.upgrade_karpenter import drift_obstacles, limit_surge_to_node_pool
@@ -264,6 +265,12 @@ def test_nodes_that_a_release_disrupts(name):
     assert [(each.action, each.nodes, each.pods) for each in groups] == [(action, ["n1"], ["default/web"])] * bool(
         action
     )
+
+
+def test_scale_down_is_checked_after_the_release_has_settled():
+    release = SimulationSpec(parsed(workload("Deployment", "web", 2, cpu="3")))
+    results = check_all_nodes(session(parsed(*in_group())), SchedulingOptions(), release)
+    assert [[each.code for each in result.blockers] for result in results] == [["utilization"]] * 2
 
 
 def test_pruned_node_pool_loses_its_nodes():
