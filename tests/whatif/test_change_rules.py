@@ -46,7 +46,11 @@ def state_after(cluster, *changes, manifests=(), **fields):
         ("label", "a1 key=", "a1 key"),
         ("fail-domain", "key=a", "?=a"),
         ("fail-domain", "key=a", "key="),
-        ("json-patch", {"object": "pod/a", "patch": [{"op": "remove", "path": "/a"}]}, {"object": "pod/a", "patch": [{"op": "remove", "path": "/a"}, {"op": "add", "path": "/a"}]}),
+        (
+            "json-patch",
+            {"object": "pod/a", "patch": [{"op": "remove", "path": "/a"}]},
+            {"object": "pod/a", "patch": [{"op": "remove", "path": "/a"}, {"op": "add", "path": "/a"}]},
+        ),
     ],
     ids=lambda value: str(value)[:24],
 )
@@ -101,7 +105,9 @@ def test_count_may_be_zero_but_not_negative():
             state_after(LIVE, change)
 
 
-@pytest.mark.parametrize(("cluster", "replicas", "is_ignored"), [(LIVE, 0, True), (LIVE, 1, False), (LIVE[1:], 0, False)])
+@pytest.mark.parametrize(
+    ("cluster", "replicas", "is_ignored"), [(LIVE, 0, True), (LIVE, 1, False), (LIVE[1:], 0, False)]
+)
 def test_deployment_undoes_the_scale_down_of_its_replica_set(cluster, replicas, is_ignored):
     assert bool(state_after(cluster, Scale("shop/rs/web-5d4f", replicas)).ignored_scaling) == is_ignored
 
@@ -126,8 +132,14 @@ def test_pvc_is_recreated_only_if_no_scheduled_pod_uses_it():
     claim = s.pvc("data")
     deletion = Delete("shop/pvc/data")
     mount = s.with_pvc("data")
-    others = [s.pod("a", on="", spec=mount), s.pod("b", spec=mount, deletionTimestamp=s.ago(0)), s.pod("c", spec=s.with_pvc("other"))]
-    assert [each.name for each in state_after([claim, *others], deletion, deletion, manifests=[claim]).recreated] == ["data"]
+    others = [
+        s.pod("a", on="", spec=mount),
+        s.pod("b", spec=mount, deletionTimestamp=s.ago(0)),
+        s.pod("c", spec=s.with_pvc("other")),
+    ]
+    assert [each.name for each in state_after([claim, *others], deletion, deletion, manifests=[claim]).recreated] == [
+        "data"
+    ]
     with pytest.raises(UsageError):
         state_after([claim, s.pod("user", spec=mount)], deletion, manifests=[claim])
 
@@ -138,12 +150,16 @@ def test_manifests_that_were_not_read_from_files_are_patched():
     assert [each.spec.replicas for each in with_patches(release, [patch], None).objects] == [3, 1]
 
 
-@pytest.mark.parametrize("workload", [cron_job(suspend=True), job(suspend=True, completions=1) | {"status": {"succeeded": 1}}])
+@pytest.mark.parametrize(
+    "workload", [cron_job(suspend=True), job(suspend=True, completions=1) | {"status": {"succeeded": 1}}]
+)
 def test_copies_of_a_job_ignore_its_state(workload):
     assert len(create_extra_replicas(ApiState(()), ReplicaSource(*parsed(workload)), 3)) == 3
 
 
-@pytest.mark.parametrize(("nodes", "names"), [((), ["db-0", "db-1"]), (("a1",), ["db-2", "db-3"]), (("a1",) * 3, ["db-3", "db-4"])])
+@pytest.mark.parametrize(
+    ("nodes", "names"), [((), ["db-0", "db-1"]), (("a1",), ["db-2", "db-3"]), (("a1",) * 3, ["db-3", "db-4"])]
+)
 def test_copies_of_a_stateful_set_follow_its_replicas(nodes, names):
     objects = parsed(*running(m.stateful_set("db", 2, s.SPEC), *nodes))
     assert [each.name for each in create_extra_replicas(ApiState(objects), ReplicaSource(objects[0]), 2)] == names

@@ -92,7 +92,9 @@ def test_four_failures_in_a_row_are_a_plain_no(failing_seeds, orders, repeats, f
         (1, TieBreak.UPSTREAM, 0, (TieBreak.UPSTREAM, 7)),
     ],
 )
-def test_other_orders_vary_ties_in_small_clusters_and_skip_what_only_reports_need(node_count, tie_break, seed, expected):
+def test_other_orders_vary_ties_in_small_clusters_and_skip_what_only_reports_need(
+    node_count, tie_break, seed, expected
+):
     calls = []
     options = SchedulingOptions(tie_break=tie_break, seed=7, every_failure=True, score_single=True, reuse=False)
     spec = SimulationSpec(record_events=True, measures_slack=True)
@@ -126,7 +128,9 @@ def test_only_a_close_result_is_worth_repeating(release, cluster, node_count, pa
 
 @pytest.mark.parametrize(("slacks", "titles"), [({"a": 5, "b": 4}, "b"), ({"a": 3, "c": 1, "b": 1, "d": 0}, "dbc")])
 def test_three_tightest_trials_are_repeated(slacks, titles):
-    assert [each.title for each in tightest((slack, Question(title=key)) for key, slack in slacks.items())] == [*titles]
+    assert [each.title for each in tightest((slack, Question(title=key)) for key, slack in slacks.items())] == [
+        *titles
+    ]
 
 
 @pytest.mark.parametrize(

@@ -93,8 +93,16 @@ def failing(name, message="no network 1", status="False", **fields):
         ([node("a", "1"), node("b", "2", cpu="3900m")], {}, ["like-b 1 2"]),
         ([node("a", memory="9Gi"), node("b"), node("c")], {}, ["like-b", "like-a"]),
         ([node("a", labels=SAME_TYPE), node("b", cpu="3", labels=SAME_TYPE)], {}, ["m5"]),
-        ([node("a", labels=SAME_TYPE), node("b", labels=SAME_TYPE, taints=["x:NoSchedule"])], {}, ["like-a", "like-b"]),
-        ([node("a"), node("b", labels={"disk": "ssd"}, more={"nvidia.com/gpu": "0", "hugepages-2Mi": "2Mi"})], {}, ["like-a"]),
+        (
+            [node("a", labels=SAME_TYPE), node("b", labels=SAME_TYPE, taints=["x:NoSchedule"])],
+            {},
+            ["like-a", "like-b"],
+        ),
+        (
+            [node("a"), node("b", labels={"disk": "ssd"}, more={"nvidia.com/gpu": "0", "hugepages-2Mi": "2Mi"})],
+            {},
+            ["like-a"],
+        ),
         ([node("a"), node("b", labels={"disk": "ssd"})], {"nodeSelector": {"disk": "ssd"}}, ["like-a", "like-b"]),
         ([node("a", more=GPU), node("b")], {}, ["like-b"]),
         ([node("a", more=GPU), node("b")], {"more": GPU}, ["like-a", "like-b"]),

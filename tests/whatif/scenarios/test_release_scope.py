@@ -50,7 +50,12 @@ SCOPES = {
     "not from the chart": ([web(), API], [web(2), API], [*HELM, API], {"awaited": "web"}),
     "new in the chart": ([web()], [web(), labeled(API, CHART), labeled(job(), CHART)], HELM, {"awaited": "api web"}),
     "other release": ([web(), API], [web(2), API], [*HELM, installed(API, "other")], {"awaited": "web"}),
-    "other namespace": ([web(), elsewhere(API)], [web(2), elsewhere(API)], [*HELM, installed(elsewhere(API))], {"awaited": "web"}),
+    "other namespace": (
+        [web(), elsewhere(API)],
+        [web(2), elsewhere(API)],
+        [*HELM, installed(elsewhere(API))],
+        {"awaited": "web"},
+    ),
     "cluster-scoped change": ([web()], [web(), m.priority_class("a", 1)], HELM, {"awaited": "web"}),
     "hook shows Helm": ([web(), HOOK], [web(2), HOOK], [labeled(web(), CHART)], {"awaited": "web", "hooks": "task"}),
     "pruned": ([web(), API, job()], [web()], [*HELM, installed(API)], {"awaited": "web", "pruned": "api"}),
@@ -62,7 +67,12 @@ SCOPES = {
     "ConfigMap removed": ([web(), SETTINGS], [web()], HELM, {"awaited": "web"}),
     "ConfigMap of another release": ([web()], [web(), part_of(SETTINGS, "other")], HELM, {}),
     "chart version only": ([web(), SETTINGS], [web(), labeled(SETTINGS, {"helm.sh/chart": "2"})], HELM, {}),
-    "reference dropped": ([web()], [CONFIGURED], [*HELM, installed(SETTINGS)], {"awaited": "web", "dropped": "settings"}),
+    "reference dropped": (
+        [web()],
+        [CONFIGURED],
+        [*HELM, installed(SETTINGS)],
+        {"awaited": "web", "dropped": "settings"},
+    ),
     "reference declared": ([web()], [CONFIGURED, SETTINGS], [*HELM, installed(SETTINGS)], {"awaited": "web"}),
     "reference not from Helm": ([web()], [CONFIGURED], [*HELM, SETTINGS], {"awaited": "web"}),
 }
@@ -118,7 +128,11 @@ CHECKS = [{"kind": "Deployment", "name": "api"}, {"kind": "Deployment", "name": 
     [
         ([FIRST, bundle("own", "./apps", "first", "missing")], "1", None),
         ([bundle("first"), bundle("own", "apps", "first")], None, None),
-        ([FIRST, bundle("next", "none", "first", healthChecks=CHECKS), bundle("own", "apps", "first", "next")], "2", None),
+        (
+            [FIRST, bundle("next", "none", "first", healthChecks=CHECKS), bundle("own", "apps", "first", "next")],
+            "2",
+            None,
+        ),
         ([FIRST, bundle("own", "apps", dependsOn=[{"name": "first", "readyExpr": "true"}])], None, None),
         ([FIRST, bundle("own", "apps", dependsOn=[{"name": "first", "namespace": "other"}])], None, None),
         ([FIRST | {"apiVersion": "example.com/v1"}, bundle("own", "apps", "first")], None, None),

@@ -1,0 +1,225 @@
+"""Cases for the checks of nodes, volumes and platforms."""
+
+from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support.cases import Case, annotated, container, labeled, patched, web, with_last
+from tests.support.check_cases.common import (
+    A1,
+    AGENT,
+    B1,
+    BLOCKER,
+    CLAIM,
+    CORDONED,
+    DRAINABLE,
+    LIVE,
+    MOUNT,
+    NODE_LOSS,
+    NODES,
+    NOT_SHOP,
+    NOTE,
+    NOTHING,
+    ON_A1,
+    ON_B1,
+    OTHER_AGENT,
+    POD,
+    SPEC,
+    TERMINATING,
+    TOLERANT,
+    UNKNOWN,
+    WEB,
+    drain,
+    expect,
+    explain,
+    repelling,
+    simulate,
+)
+from tests.support.check_clusters import app, running
+from tests.support.extender_server import Server
+from tests.support.extenders import extender, with_extenders
+from tests.support.findings import service
+
+CASES = {}
+
+
+class Extended(Case):
+    """A pod for which an extender returns these nodes, and prefers the first."""
+
+    def __init__(self, *nodes):
+        super().__init__("explain --allow-extenders --scheduler-config scheduler.json", NODES, [POD])
+        items = [{"metadata": {"name": name}} for name in nodes]
+        self.answers = {"filter": {"Nodes": {"items": items}}, "prioritize": [{"Host": nodes[0], "Score": 10}]}
+
+    def run(self, *options):
+        server = Server()
+        server.answers = self.answers
+        self.files["scheduler"] = with_extenders(extender(server.url, nodeCacheCapable=False))
+        try:
+            return super().run(*options)
+        finally:
+            server.close()
+
+
+CASES["made-up-node"] = {
+    "selected": (BLOCKER, Extended("ghost")),
+    "not selected": (NOTE, Extended("a1", "ghost")),
+    "real node": (NOTHING, Extended("a1")),
+}
+
+CASES["pvc-never-bound"] = {
+    "nodeName": (BLOCKER, simulate([CLAIM, web(nodeName="a1", **MOUNT)], [m.storage_class()])),
+    "nodeSelector": (NOTHING, simulate([CLAIM, web(**ON_A1, **MOUNT)], [m.storage_class()])),
+}
+
+
+def attached(driver=m.CSI_DRIVER, **fields):
+    """Return a volume that any node can attach, and a workload that uses it on a1."""
+    claim = annotated(s.pvc("data", volumeName="pvc-data"), {"pv.kubernetes.io/bind-completed": "yes"})
+    volume = patched(m.zonal_volume(claim, "a"), spec={"nodeAffinity": None, "csi": {"driver": driver}})
+    csi_driver = m.manifest("storage.k8s.io/v1", "CSIDriver", driver, spec={"attachRequired": True})
+    return [csi_driver, claim, volume, *app("api", "a1", pod=MOUNT | fields)]
+
+
+UNREACHABLE = "--fail-mode unreachable"
+CASES["multi-attach"] = {
+    "other node": (BLOCKER, simulate([web(2, **MOUNT, **ON_B1)], attached())),
+    "same node": (NOTHING, simulate([web(**MOUNT, **ON_A1)], attached())),
+    "no CSIDriver": (BLOCKER, simulate([web(**MOUNT, **ON_B1)], attached()[1:])),
+    "single pod": (BLOCKER, explain([patched(POD, spec=MOUNT | ON_B1)], attached())),
+    "user terminates": (
+        UNKNOWN,
+        explain([patched(POD, spec=MOUNT | ON_B1)], with_last(attached(), metadata=TERMINATING)),
+    ),
+    "unreachable node": (BLOCKER, expect(NODE_LOSS, attached(), options=UNREACHABLE)),
+    "never evicted": (NOTHING, expect(NODE_LOSS, attached(**TOLERANT), options=UNREACHABLE)),
+    "deleted node": (NOTHING, expect(NODE_LOSS, attached(), options="--fail-mode gone")),
+    "no failure": (NOTHING, expect(DRAINABLE, attached(), options=UNREACHABLE)),
+}
+
+OS = "kubernetes.io/os"
+MIXED = [labeled(m.node("a1", cpu=16000), {OS: "linux"}), labeled(B1, {OS: "windows"})]
+LINUX = {"os": {"name": "linux"}}
+CASES["pod-os-mismatch"] = {
+    "placed on the wrong node": (BLOCKER, simulate([web(os={"name": "windows"})], nodes=MIXED)),
+    "label": (BLOCKER, explain([labeled(POD, {OS: "windows"})], nodes=MIXED[:1])),
+    "wrong node is possible": (UNKNOWN, simulate([web(**LINUX)], nodes=MIXED)),
+    "wrong node is cordoned": (NOTHING, simulate([web(**LINUX)], nodes=with_last(MIXED, spec=CORDONED))),
+    "nodeSelector": (NOTHING, simulate([web(**LINUX, **ON_A1)], nodes=MIXED)),
+    "unlabeled nodes": (NOTHING, simulate([web(**LINUX)])),
+}
+
+CRITICAL = {"priorityClassName": "system-cluster-critical"}
+PRESSED = with_last(NODES, spec={"taints": [{"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"}]})
+CASES["node-pressure"] = {
+    "DaemonSet": (UNKNOWN, simulate([AGENT], nodes=PRESSED)),
+    "critical DaemonSet": (NOTHING, simulate([m.workload("DaemonSet", "agent", SPEC | CRITICAL)], nodes=PRESSED)),
+    "other node": (NOTHING, simulate([WEB], nodes=PRESSED)),
+}
+
+
+def priority_quota(name):
+    scope = {"scopeName": "PriorityClass", "operator": "In", "values": [name]}
+    return patched(m.quota({"pods": "9"}), spec={"scopeSelector": {"matchExpressions": [scope]}})
+
+
+GKE_QUOTA = m.manifest("v1", "ResourceQuota", "gcp-critical-pods", "kube-system", spec={"hard": {"pods": "9"}})
+CASES["priority-needs-quota"] = {
+    "quota without a scope": (BLOCKER, simulate([web(**CRITICAL), POD], [GKE_QUOTA, m.quota({"pods": "9"})])),
+    "quota for another class": (BLOCKER, simulate([web(**CRITICAL)], [GKE_QUOTA, priority_quota("urgent")])),
+    "quota": (NOTHING, simulate([web(**CRITICAL)], [GKE_QUOTA, priority_quota("system-cluster-critical")])),
+    "system namespace": (NOTHING, simulate([m.pod("dns", SPEC | CRITICAL, "kube-system")], [GKE_QUOTA])),
+    "class in use": (UNKNOWN, simulate([web(**CRITICAL)], [GKE_QUOTA, *app("api", "a1", pod=CRITICAL)])),
+    "no quotas": (UNKNOWN, simulate([web(**CRITICAL)], options="--platform gke")),
+    "no quotas, class in use": (
+        NOTHING,
+        simulate([web(**CRITICAL)], app("api", "a1", pod=CRITICAL), "--platform gke"),
+    ),
+    "other platform": (NOTHING, simulate([web(**CRITICAL)], options="--platform eks")),
+}
+
+
+def on_fargate(cluster=(), **fields):
+    return simulate([web(2, schedulerName="fargate-scheduler", **fields)], cluster, "--platform eks")
+
+
+HOST_PORT = container(ports=[{"containerPort": 80, "hostPort": 80}])
+CASES["platform-unsupported"] = {
+    "host network": (BLOCKER, on_fargate(hostNetwork=True)),
+    "host port": (BLOCKER, on_fargate(**HOST_PORT)),
+    "privileged": (BLOCKER, on_fargate(**container(securityContext={"privileged": True}))),
+    "not privileged": (NOTHING, on_fargate(**container(securityContext={"privileged": False}))),
+    "EBS volume": (BLOCKER, on_fargate(attached("ebs.csi.aws.com")[:3], **MOUNT)),
+    "EBS class": (BLOCKER, on_fargate([CLAIM, m.storage_class() | {"provisioner": "ebs.csi.aws.com"}], **MOUNT)),
+    "EFS volume": (NOTHING, on_fargate(attached("efs.csi.aws.com")[:3], **MOUNT)),
+    "ordinary node": (NOTHING, simulate([web(hostNetwork=True)], options="--platform eks")),
+}
+
+
+def service_lb(*nodes, **fields):
+    labels = {"svccontroller.k3s.cattle.io/svcname": "edge", "svccontroller.k3s.cattle.io/svcnamespace": m.NAMESPACE}
+    daemon_set = m.workload("DaemonSet", "svclb-edge", HOST_PORT | fields)
+    return running(patched(daemon_set, spec={"template": {"metadata": {"labels": labels}}}), *nodes)
+
+
+PORT_81 = container(ports=[{"containerPort": 81, "hostPort": 81}])
+CASES["load-balancer-port"] = {
+    "taken": (BLOCKER, simulate([WEB, service()], service_lb("a1", "b1"))),
+    "free": (NOTHING, simulate([WEB, service(port=81)], service_lb("a1", "b1"))),
+    "free on one node": (
+        NOTHING,
+        simulate([WEB, service(port=81)], [*service_lb("a1", "b1"), s.pod("p", spec=PORT_81)]),
+    ),
+}
+
+
+def tainted(key):
+    return with_last(NODES, spec={"taints": [{"key": key, "effect": "NoSchedule"}]})
+
+
+PINNED_AGENT = m.workload("DaemonSet", "agent", SPEC | ON_A1)
+CASES["daemonset-skips-nodes"] = {
+    "taint": (NOTE, simulate([AGENT], nodes=tainted("dedicated"))),
+    "pod predates the taint": (NOTHING, simulate([AGENT], running(AGENT, "a1", "b1"), nodes=tainted("dedicated"))),
+    "pod of another DaemonSet": (
+        NOTE,
+        simulate([AGENT], running(OTHER_AGENT, "a1", "b1"), nodes=tainted("dedicated")),
+    ),
+    "control plane": (NOTHING, simulate([AGENT], nodes=tainted("node-role.kubernetes.io/control-plane"))),
+    "transient taint": (NOTHING, simulate([AGENT], nodes=tainted("node.kubernetes.io/not-ready"))),
+    "selector": (NOTHING, simulate([PINNED_AGENT])),
+    "selector, when asked": (NOTE, explain([PINNED_AGENT])),
+    "selector matches nothing": (NOTE, simulate([PINNED_AGENT], nodes=[B1])),
+}
+
+KARPENTER_NODES = [labeled(A1, {"karpenter.sh/nodepool": "general"}), B1]
+CASES["scale-up-unknown"] = {
+    "no NodePool": (NOTE, simulate([web(1, 4001)], nodes=KARPENTER_NODES)),
+    "no NodePool, autoscaled": (UNKNOWN, simulate([web(1, 4001)], [], "--autoscale", KARPENTER_NODES)),
+    "single pod": (NOTE, explain([web(1, 4001)], nodes=KARPENTER_NODES)),
+    "release fits": (NOTHING, simulate([WEB], nodes=KARPENTER_NODES)),
+    "single pod fits": (NOTHING, explain([WEB], nodes=KARPENTER_NODES)),
+}
+
+CASES["no-autoscaler"] = {
+    "needed": (UNKNOWN, simulate([web(1, 4001)], options="--autoscale")),
+    "not needed": (NOTE, simulate([WEB], options="--autoscale")),
+}
+
+UNAVAILABLE = s.observed(WEB, conditions=[s.condition("Available", "False", "MinimumReplicasUnavailable")])
+CASES["kind-absent"] = {
+    "PDBs of a drain": (UNKNOWN, drain(LIVE)),
+    "ReplicaSet of a pod": (NOTE, simulate([], app("web", "")[-1:])),
+    "pod has its own spreading": (NOTHING, simulate([], app("web", "", pod=m.zone_spread("web"))[-1:])),
+    "CSINodes of a volume": (UNKNOWN, simulate([web(**MOUNT, **ON_A1)], attached())),
+    "CSINodes of an ephemeral volume": (
+        UNKNOWN,
+        simulate([web(volumes=[m.EPHEMERAL_VOLUME])], [*LIVE, m.storage_class()]),
+    ),
+    "Namespaces of a term": (UNKNOWN, simulate([web(**repelling("api", **NOT_SHOP))], LIVE)),
+    "Namespaces of another pod's term": (
+        UNKNOWN,
+        simulate([POD], app("api", "a1", pod=repelling("solo", **NOT_SHOP))),
+    ),
+    "term about other pods": (NOTHING, simulate([POD], app("api", "a1", pod=repelling("web", **NOT_SHOP)))),
+    "ReplicaSet of an unavailable Deployment": (UNKNOWN, explain([], [UNAVAILABLE, s.pod("solo")])),
+    "available Deployment": (NOTHING, explain([], [WEB, s.pod("solo")])),
+}
