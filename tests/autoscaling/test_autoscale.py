@@ -56,7 +56,6 @@ def counting_caveats(report):
     return {caveat["code"] for caveat in report["cluster"]["caveats"] if caveat["mayChangeAnswer"]}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("command", "nodes"),
     [(SIMULATE, 2), ("explain web.json -c cluster.json", 1), ("drain na -c cluster.json", 1)],
@@ -130,7 +129,6 @@ def test_replicas_beyond_the_pod_limits_of_current_nodes_are_created(ask, cluste
     assert (code, report["placed"]) == (1, 219)
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("command", ["explain", "preempt", "simulate -f", "capacity"])
 def test_no_node_is_added_in_a_failed_zone(ask, cluster, command):
     line = f"{command} web.json -c cluster.json --autoscale --fail-domain {m.ZONE}=a"
@@ -138,7 +136,6 @@ def test_no_node_is_added_in_a_failed_zone(ask, cluster, command):
     assert ask(line, web=web(1, nodeSelector={m.ZONE: "b"}))[0] == 0
 
 
-@pytest.mark.slow(keep=1)
 def test_survives_check_does_not_add_nodes_in_the_failed_zone(ask, cluster):
     scenario = own("Scenario", autoscale=True, expectations={"survives": {"nodes": 1, "zones": 1}})
     _, report = ask("gate s.json", s=scenario, cluster=cluster(zones="ab"))
@@ -160,7 +157,6 @@ def test_pod_preempts_first_and_its_victim_gets_the_new_node(ask, cluster):
     assert (victim["fate"], summary(report)) == ("Moves", ("fits-with-new-nodes", 1))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("autoscale", [False, True])
 @pytest.mark.parametrize(("spare", "maximum", "code"), [(3, 2, 0), (3, 1, 1), (1, 2, 1)])
 def test_max_new_nodes_check_fails_if_more_are_needed_or_pool_is_full(ask, cluster, autoscale, spare, maximum, code):
@@ -186,7 +182,6 @@ def test_sweep_does_not_resume_from_results_with_other_settings(ask, cluster):
     assert ask(line, s=sweep)[0] == 1
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("flags", "sets", "nodes", "is_exact"),
     [("", 12, 3, True), ("--target 5", 8, 2, False), ("--headroom cpu=1", 9, 3, True)],

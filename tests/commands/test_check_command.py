@@ -129,7 +129,6 @@ def test_exporter_runs_with_read_only_rights_and_valid_flags(run):
 
 
 @needs_prometheus
-@pytest.mark.slow
 def test_promtool_accepts_the_metrics_and_the_rules(run):
     metrics = run("check", *CLUSTER, "-o", "prometheus").out
     subprocess.run(["promtool", "check", "metrics"], input=metrics, text=True, check=True)
@@ -138,7 +137,6 @@ def test_promtool_accepts_the_metrics_and_the_rules(run):
 
 
 @needs_prometheus
-@pytest.mark.slow
 def test_prometheus_scrapes_the_exporter_and_raises_an_alert(tmp_path):
     command = [sys.executable, "-m", "kschedctl", "check", *CLUSTER, "--listen", "0"]
     with socket.socket() as free:

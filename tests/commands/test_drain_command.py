@@ -85,7 +85,6 @@ def test_selector_flag_selects_nodes_by_label(run):
     assert run("drain", "--selector=topology.kubernetes.io/zone=b", *ZONES) == plain
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("option", ["--ignore-daemonsets", "--delete-emptydir-data", "--dry-run=server"])
 def test_kubectl_drain_flags_are_accepted_and_change_nothing(run, option):
     assert run("drain", "a08", *ZONES, option) == run("drain", "a08", *ZONES)
@@ -104,7 +103,6 @@ def test_missing_or_comma_separated_node_names_exit_2_with_hint(run, arguments, 
     assert message in result.err
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("effects", ["in-flight", "immediate"])
 def test_json_report_records_effects_flag(run, effects):
     result = run("drain", "w1", "-c", "fixtures/release-shop/cluster.yaml", "--effects", effects, "-o", "json")

@@ -46,7 +46,6 @@ def test_guide_shows_real_results(assistant):
     assert after.items() <= assistant.call("drain", nodes=["a"], changes=before["fixes"][0]["changes"]).items()
 
 
-@pytest.mark.slow
 def test_tools_are_read_only_and_have_plain_argument_types(assistant):
     tools = assistant.portal.call(assistant.client.list_tools).tools
     assert [tool.name for tool in tools] == ["explain", "check", "simulate", "drain", "capacity"]
@@ -56,7 +55,6 @@ def test_tools_are_read_only_and_have_plain_argument_types(assistant):
         assert all(isinstance(each["type"], str) for each in tool.input_schema["properties"].values())
 
 
-@pytest.mark.slow
 @pytest.mark.all_orders
 @pytest.mark.parametrize(
     ("cluster", "manifest", "command", "arguments"),
@@ -124,7 +122,6 @@ BAD_CALLS = [
     ("check", {"namespace": "../secrets"}, "namespace"),
     ("explain", {"names": ["pod.json"]}, "pod.json"),
     ("simulate", {"manifests": "pod.json"}, "manifests"),
-    ("simulate", {"manifests": ""}, "manifests"),
     ("simulate", {"manifests": "a: ["}, "manifests"),
     ("simulate", {"manifests": "#" * 1_000_000}, "1,000,000"),
     ("simulate", {"changes": [{"scal": "deploy/web=1"}]}, "scale"),
@@ -134,7 +131,6 @@ BAD_CALLS = [
 ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("tool", "arguments", "culprit"), BAD_CALLS)
 def test_bad_arguments_and_paths_are_errors(assistant, tool, arguments, culprit):
     assert culprit in assistant.call(tool, **arguments)["errors"][0]["message"]

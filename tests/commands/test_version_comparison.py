@@ -24,7 +24,6 @@ def version_flag(versions: str) -> tuple[str, str]:
     return "--kubernetes-version", versions
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("name", "arguments", "code"),
     [

@@ -25,7 +25,6 @@ def gate(run_on, policies, release=(WEB,)):
     return outcome(run_on, "gate", [*BASE, *policies], release)
 
 
-@pytest.mark.slow(keep=7)
 @pytest.mark.parametrize(
     ("resource", "expression", "expected"),
     [

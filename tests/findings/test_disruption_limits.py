@@ -44,7 +44,6 @@ DISCOVERED_LABELS = (
 )
 
 
-@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize(
     ("first", "second", "fields", "is_unknown"),
     [
@@ -78,7 +77,6 @@ def test_nodes_without_a_pool_are_no_evidence(run_on):
     )
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("survives", "workload", "is_lost"),
     [

@@ -143,7 +143,6 @@ WITH_CLAIM = [*NODES, SYSTEM_POD | {"status": {"phase": "Succeeded"}}, *workload
 OTHER_CLAIM = m.manifest("v1", "PersistentVolumeClaim", "other", m.NAMESPACE)
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     "text",
     [
@@ -159,7 +158,6 @@ def test_export_without_pvcs_fails_nothing_that_needs_them(in_tmp_path, text):
     assert answer(*question(text), *export([*WITH_CLAIM, OTHER_CLAIM]))[:3] == (1, "no", "✗")
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     "text",
     [*(f"{each} -f new.json" for each in ("simulate", "gate", "capacity", "explain", "preempt")), "gate survives"],
@@ -206,7 +204,6 @@ def test_continue_token_null_is_no_token(in_tmp_path, token, verdict):
     assert answer("explain", *export(COMPLETE), "-c", "more.json")[1] == verdict
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("text", ["simulate -f new.json", "explain new.json", "capacity new.json", "drain n1"])
 @pytest.mark.parametrize("status", ["False", "Unknown", "True"])
 def test_node_that_is_not_ready_counts_without_its_taint(in_tmp_path, text, status):

@@ -87,7 +87,6 @@ HEALTHY = {
 }
 
 
-@pytest.mark.slow(keep=9)
 @pytest.mark.parametrize("name", CONTRADICTED)
 def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run_on, command, name):
     objects, manifest, stage, quote = CONTRADICTED[name]
@@ -97,7 +96,6 @@ def test_prediction_in_the_scope_of_a_failure_is_unknown_and_quotes_it(run_on, c
     assert quote in finding["message"]
 
 
-@pytest.mark.slow(keep=10)
 @pytest.mark.parametrize("command", ["gate", "explain"])
 @pytest.mark.parametrize("name", HEALTHY)
 def test_prediction_outside_its_scope_passes(run_on, command, name):
@@ -150,7 +148,6 @@ def launching(reason):
     return claim | {"status": {"conditions": [{"type": "Launched", "status": "Unknown", "reason": reason}]}}
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("autoscaler", "records", "is_unknown"),
     [
@@ -183,7 +180,6 @@ def test_attached_volume_is_recognized_in_any_wording(prefix):
     assert start_failure_of("FailedAttachVolume", message) is start_failure_of("FailedAttachVolume", "Multi-Attach")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("command", ["simulate", "gate", "explain"])
 @pytest.mark.parametrize(
     ("autoscaler", "records", "is_unknown"),
@@ -207,7 +203,6 @@ def test_pool_that_the_autoscaler_did_not_grow(run_on, command, autoscaler, reco
     assert [finding["code"] for finding in recorded(out)] == ["recorded-scale-up-failure"] * is_unknown
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("autoscaler", "refusal"),
     [

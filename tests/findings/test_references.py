@@ -155,7 +155,6 @@ def test_order_of_the_release(ask, kind, late):
     assert ask(LISTS, [annotated(job, {HOOK: "test"}), PROBE]) == PASSES
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("kind", NEEDS)
 @pytest.mark.parametrize(("annotations", "expected"), [({}, BLOCKED), ({"helm.sh/resource-policy": "keep"}, PASSES)])
 def test_pruned_object(ask, cli, kind, annotations, expected):
@@ -166,7 +165,6 @@ def test_pruned_object(ask, cli, kind, annotations, expected):
         assert outcome(*cli("gate", *arguments)) == result
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 @pytest.mark.parametrize("question", [{"drain": "a1"}, {"expectations": {"survives": {"nodes": 1}}}])
 def test_replacement_needs_what_was_deleted(ask, kind, question):
@@ -178,7 +176,6 @@ def test_replacement_needs_what_was_deleted(ask, kind, question):
     assert ask(cluster, [PROBE], **question)[1] == set()
 
 
-@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_release_repairs_a_live_workload(ask, command, kind):
     cluster = [*web(NEEDS[kind]), *LISTS]

@@ -144,7 +144,6 @@ def shortfalls(path):
     return [report.shortfall for report in explain_stuck(Cluster.load(path)) if report.shortfall]
 
 
-@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("name", STUCK)
 def test_stuck_workload_is_reported_from_files_and_from_a_redacted_snapshot(cli, name):
     objects, expected = STUCK[name]
@@ -172,7 +171,6 @@ def test_stale_records_and_transient_states_stay_green(cli, name):
     assert (code, out[0]) == (0, "✓")
 
 
-@pytest.mark.slow
 def test_work_grows_with_the_number_of_stuck_pods_and_not_with_its_square(cli):
     deployment, replica_set = s.deployment("web", 600)
     pods = [s.pod(f"web-{i}", replica_set, waiting="ImagePullBackOff" if i % 2 else None) for i in range(600)]
@@ -205,7 +203,6 @@ def test_many_workloads_fit_one_screen(cli, golden):
     golden(Path(__file__).parent / "stuck-workloads.txt", out)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("output", ["wide", "markdown", "html"])
 def test_other_formats_name_every_workload_and_escape_recorded_text(cli, output):
     hostile = s.deployment("odd", failure="\x1b[2J<script>alert(1)</script>")

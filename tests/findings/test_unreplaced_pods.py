@@ -65,7 +65,6 @@ def result_of(run_on, *arguments, **options):
     return code, {finding["code"] for finding in json.loads(out)["findings"] if finding["weight"] != "note"}
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("kind", ["Deployment", "DaemonSet"])
 @pytest.mark.parametrize(
     "make_spec", [lambda v: with_port(100, v), lambda v: spec(3000, v)], ids=["host port", "capacity"]
@@ -96,7 +95,6 @@ def test_only_a_parallel_stateful_set_replaces_its_pending_pod(run_on, policy, c
     assert run_on("simulate", cluster, [database(spec(100, version))])[0] == code
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize(
     ("kind", "fields"),
     [

@@ -36,7 +36,6 @@ def stored_pod():
     return pod
 
 
-@pytest.mark.slow("unchanged", "args")
 @pytest.mark.parametrize(
     ("fields", "expected"),
     [
@@ -63,7 +62,6 @@ def test_redaction_drops_the_digests_and_keeps_the_version(in_tmp_path):
 REDACT = "--redact", "names"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("value", "expected"), [(80, REJECTED), ("80", YES)])
 def test_types_are_checked_in_kinds_that_are_not_simulated(run_on, value, expected):
     settings = m.manifest("v1", "ConfigMap", "a", m.NAMESPACE, data={"port": value}, newerField=[1])
@@ -88,7 +86,6 @@ def queued(obj, queue="a", **annotations):
     return obj
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("release", "is_refused"),
     [
@@ -107,7 +104,6 @@ def test_kueue_refuses_updates(run_on, release, is_refused):
     assert ("apply-rejected" in outcome(run_on, "simulate", cluster, [release], "--orders", "1")[1]) == is_refused
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("version", "fields", "annotations", "is_unknown"),
     [

@@ -64,7 +64,6 @@ def pod_group(size, total):
     return [pod | {"metadata": pod["metadata"] | metadata} for pod in pods]
 
 
-@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize(
     ("release", "scheduled", "held"),
     [
@@ -93,7 +92,6 @@ def test_each_kind_is_admitted_in_its_own_units(ask, release, scheduled, held):
     assert not [code for code in caveats(report) if code.startswith(("queue", "custom-fields"))]
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("objects", "release", "code"),
     [
@@ -220,7 +218,6 @@ def stuck_cluster(*objects, flavor=TAINTED, queue=None, **fields):
     return [*NODES, flavor, queue or q.cluster_queue(), q.local_queue(), q.priority_class(), job, recorded, *objects]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("objects", "fix"),
     [

@@ -63,7 +63,6 @@ def test_hook_that_does_not_fit_stops_any_change_of_its_release(verdict, events,
         assert verdict(chart(app("web"), CONFIG_MAP, hook), chart(*change, hook), installed(app("web")))[0] == code
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("release", "expected"), [("shop", (1, {"service-account-missing"})), ("blog", (0, set()))])
 def test_blocked_hook_stops_only_its_own_release(verdict, release, expected):
     expiring = PRE_HOOK | {"helm.sh/hook-delete-policy": "hook-succeeded"}
@@ -73,7 +72,6 @@ def test_blocked_hook_stops_only_its_own_release(verdict, release, expected):
     assert verdict(chart(app("web")) + hooks, chart(BUMPED) + hooks, installed(app("web"))) == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("policy", "codes"), [("hook-succeeded", {"object-exists"}), ("before-hook-creation", set())])
 def test_cluster_scoped_hook_belongs_to_the_release(verdict, policy, codes):
     hook = with_metadata(
@@ -84,7 +82,6 @@ def test_cluster_scoped_hook_belongs_to_the_release(verdict, policy, codes):
     assert verdict(chart(app("web"), hook), chart(BUMPED, hook), running) == (2 * bool(codes), codes)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("release", "web", "codes"),
     [("shop", BUMPED, {"helm-wait-times-out"}), ("blog", BUMPED, set()), ("shop", app("web"), set())],
@@ -95,7 +92,6 @@ def test_helm_waits_for_the_unchanged_workloads_of_a_changed_release(verdict, re
     assert verdict(chart(app("web")) + stuck, chart(web) + stuck, running) == (2 * bool(codes), codes)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("hook_cpu", "new_cpu", "codes"), [(9000, 3000, {"helm-history-unknown"}), (10, 3000, set()), (9000, 100, set())]
 )
@@ -105,7 +101,6 @@ def test_objects_of_a_failed_revision_may_stay(verdict, hook_cpu, new_cpu, codes
     assert verdict(chart(old, hook), chart(app("new", 2, new_cpu)), installed(old)) == (2 * bool(codes), codes)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("release", "expected"), [("shop", (2, {"helm-history-unknown"})), ("blog", (1, set()))])
 def test_workload_that_a_failed_revision_did_not_prune_may_go(verdict, release, expected):
     base = chart(app("web"), job("migrate", m.pod_spec(9000), **PRE_HOOK))
@@ -124,7 +119,6 @@ def test_post_hook_can_use_what_a_job_frees(verdict, cpu, expected):
     assert verdict([], chart(*jobs, job("check", m.pod_spec(cpu), **POST_HOOK)), []) == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("base_cpu", "backup_cpu", "codes"), [(9000, 9000, {"helm-history-unknown"}), (20, 9000, set()), (9000, 10, set())]
 )
@@ -135,7 +129,6 @@ def test_release_after_a_failed_install_is_an_upgrade(verdict, base_cpu, backup_
     assert verdict(base, head, []) == (2 * bool(codes), codes)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("policy", "weight", "is_in_base", "codes"),
     [
@@ -156,7 +149,6 @@ def test_delete_policy_shows_whether_a_hook_secret_exists(verdict, policy, weigh
     assert verdict(base, chart(BUMPED, *hooks), installed(app("web"))) == (2 * bool(codes), codes)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 @pytest.mark.parametrize(
     ("hook_cpu", "is_from_helm", "is_restored", "codes"),
@@ -175,7 +167,6 @@ def test_reference_that_a_failed_revision_dropped_may_go(verdict, kind, hook_cpu
     assert verdict(base, head + chart(*needed) * is_restored, installed(web), existing) == (2 * bool(codes), codes)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("kind", LISTED_KINDS)
 def test_helm_adopts_only_its_own_configuration(verdict, kind):
     revisions = chart(app("web")), chart(app("web"), named(kind)), installed(app("web"))

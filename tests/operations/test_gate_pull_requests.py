@@ -79,7 +79,6 @@ def tight(replicas=4, cpu=1200, image="app:1"):
     return m.deployment("web", replicas, m.pod_spec(cpu, image=image), **NO_SURGE)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("expect", "base", "head", "expected"),
     [
@@ -226,7 +225,6 @@ def test_impact_lists_only_what_changes(gate):
     jsonschema.validate(json.loads(Path("report.json").read_text()), shipped_schema(Gate))
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("base", "head", "expected"),
     [
@@ -344,7 +342,6 @@ def test_kustomize_findings_point_at_the_file_that_sets_the_field(run, in_tmp_pa
     assert annotated_locations(done) == [("prod/size.yaml", line_with("prod/size.yaml", "cpu"))]
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("taken_at", "flags", "code", "warns"),
     [
@@ -375,7 +372,6 @@ def test_stale_snapshot_warns_or_fails(run, in_tmp_path, monkeypatch, taken_at, 
     assert (done.code, "warning" in done.err) == (code, warns)
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("command", ["gate", "simulate", "explain"])
 @pytest.mark.parametrize(
     ("name", "flags", "is_guessed"),
@@ -391,7 +387,6 @@ def test_manifest_without_namespace_is_unknown_if_its_namesake_runs_elsewhere(
     assert ('"namespace-guessed"' in done.out, done.code) == (is_guessed, 2 * is_guessed)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "expect",
     [
@@ -404,7 +399,6 @@ def test_placement_is_uncertain_while_pods_of_its_workload_are_pending(gate, exp
     assert gate([], [app("api", replicas, 3000), *others], "--strict-caveats", expect=expect)[0].code == code
 
 
-@pytest.mark.slow
 def test_pods_that_a_quota_refuses_anyway_lose_no_margin(gate):
     running = [app("web"), m.quota({"pods": "3"})]
     _, result = gate(running, [app("web", 4)], expect={"maxPending": 0}, with_base=False)
@@ -412,7 +406,6 @@ def test_pods_that_a_quota_refuses_anyway_lose_no_margin(gate):
     assert margins(result) == []
 
 
-@pytest.mark.slow
 def test_cron_job_runs_again_on_a_saved_state(gate):
     run = {"spec": {"template": {"spec": m.pod_spec(10, restartPolicy="Never")}}}
     report = m.manifest("batch/v1", "CronJob", "report", m.NAMESPACE, spec={"schedule": "@daily", "jobTemplate": run})
@@ -426,7 +419,6 @@ def test_pods_of_a_pruned_namespace_are_deleted_once(gate):
     assert len(result["simulation"]["removed"]) == 3  # two of web, and the one that `deploy` adds
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("overhead", "cpu", "names_class"), [("150", 300, True), ("3", 2000, False)])
 def test_advice_names_an_overhead_that_fits_no_node(gate, overhead, cpu, names_class):
     kata = m.manifest("node.k8s.io/v1", "RuntimeClass", "kata", handler="a", overhead={"podFixed": {"cpu": overhead}})

@@ -116,7 +116,6 @@ def stateful_set(strategy):
     return workload
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("workload", "owner", "code"),
     [
@@ -134,13 +133,11 @@ def test_setting_restarts_what_the_resource_owns(run, workload, owner, code):
     assert restart(run, workload, owner) == code
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("workload", [app("logs"), stateful_set("RollingUpdate")])
 def test_restart_on_cordoned_nodes_does_not_pass(run, workload):
     assert restart(run, workload, OWNER, is_cordoned=True) != 0
 
 
-@pytest.mark.slow
 def test_restart_needs_quota_for_its_surge_pod(run):
     assert [restart(run, app("logs"), OWNER, m.quota({"pods": pods})) == 0 for pods in "39"] == [False, True]
 
@@ -161,7 +158,6 @@ def restart(run, workload, owner, *others, is_cordoned=False):
     return run("gate", "-f", head, *flags).code
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("group", "kind", "code"),
     [

@@ -98,7 +98,6 @@ def test_trouble_stops_only_the_change_that_adds_it(check, name):
     assert (done := check(base, [*old, app("web", 9, 3000)])).code == 1, done.out
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize("seed", range(int(os.environ.get("GATE_SEEDS", "40"))))
 def test_harmless_change_passes_whatever_the_rest_is(check, seed):
     generator = random.Random(seed)
@@ -110,7 +109,6 @@ def test_harmless_change_passes_whatever_the_rest_is(check, seed):
     assert done.code == 0, done.out
 
 
-@pytest.mark.slow
 def test_later_pods_that_fail_alike_in_the_base_are_excused(check):
     target = {"kind": "Deployment", "name": "burst"}
     scaler = resource("keda.sh/v1alpha1", "ScaledObject", "burst", scaleTargetRef=target, maxReplicaCount=2)
@@ -148,7 +146,6 @@ def test_document_with_a_known_repeated_key_is_evaluated(check):
     assert [check(repeated(500), repeated(cpu)).code for cpu in (400, 9000)] == [0, 1]
 
 
-@pytest.mark.slow
 def test_change_may_repair_an_invalid_document(check):
     assert check([app("web", "two")], [app("web")]).code == 0
     assert check(["kind: [\n"], [app("web")]).code == 2  # nothing shows what such a base had
@@ -189,7 +186,6 @@ def checkouts(in_tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(Path.cwd()), prepend=":")
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(("flag", "base_flag"), [("-f", "--base"), ("-k", "--base-kustomize")])
 @pytest.mark.parametrize(
     ("head", "base", "expected"),

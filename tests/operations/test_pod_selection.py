@@ -109,7 +109,6 @@ def test_cronjob_is_reported_without_replica_count(asked, verb):
     assert "simulate -f pod.yaml" in output
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     "reference", ["deployment/api", "deploy/api", "deployments/api", "deployment.apps/api", "Deployment/api"]
@@ -185,7 +184,6 @@ LEFT_OUT = "pod group default/train-w is ignored: it requires feature gate Gener
 BOTH_GATES = "(--feature-gates GenericWorkload=true,GangScheduling=true)"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("verb", [*VERBS, "simulate", "capacity"])
 @pytest.mark.parametrize(
     ("version", "membership", "code", "told"),
@@ -304,7 +302,6 @@ def test_bound_pod_is_evaluated_as_if_recreated(asked, verb):
 NAMESPACE = plain("Namespace", "prod")
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("candidates", "cluster", "missing"),

@@ -49,7 +49,6 @@ def test_every_row_has_a_source():
     assert [platform.name for platform in PLATFORMS.values() if not platform.source] == ["auto", "none"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("question", ["explain", "simulate", "gate", "capacity"])
 def test_gke_needs_a_quota_for_system_priorities(run_on, question):
     release = [m.deployment("agent", 1, SPEC | {"priorityClassName": "system-node-critical"})]
@@ -89,7 +88,6 @@ def service_lb():
     return [daemon_set, *(running(daemon_set, f"svclb-edge-{node}", spec, node) for node in ("a1", "a2"))]
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("cluster", "services", "is_taken"),
     [

@@ -34,7 +34,6 @@ GATE = "gate -c cluster.json -f chart.json --base base.json --strict-caveats"
 OPTIONS = f"{ARGO}sync-options"
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("name", "expected"), [("seed", 0), ("data", 0), ("backup", 1)])
 def test_hooks_of_equal_weight_run_by_name_and_then_by_kind(ask, name, expected):
     chart = [
@@ -45,20 +44,17 @@ def test_hooks_of_equal_weight_run_by_name_and_then_by_kind(ask, name, expected)
     assert ask(STRICT, cluster=WITH_DISK, chart=chart)[0] == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("policy", "expected"), [("before-hook-creation", 0), ("hook-succeeded", 1)])
 def test_helm_deletes_a_succeeded_hook_when_its_phase_ends(ask, policy, expected):
     claim = annotated(CLAIM, {"helm.sh/hook": "pre-install", "helm.sh/hook-delete-policy": policy})
     assert ask(STRICT, cluster=WITH_DISK, chart=[claim, deployment("db", 1, volumes=VOLUMES)])[0] == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("events", "expected"), [("pre-install,test", 1), ("pre-install,crd-install", 0)])
 def test_helm_skips_a_hook_with_an_invalid_event(ask, events, expected):
     assert ask(STRICT, cluster=CLUSTER, chart=[web(), helm_hook(events, "9")])[0] == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("release", "expected"), [("shop", 0), ("other", 1)])
 def test_new_workload_in_an_installed_release_runs_no_install_hook(ask, release, expected):
     cluster = with_live(RUNNING, annotated, {"meta.helm.sh/release-name": "shop"})
@@ -66,14 +62,12 @@ def test_new_workload_in_an_installed_release_runs_no_install_hook(ask, release,
     assert ask(SIMULATE, cluster=cluster, chart=[web(), deployment("api", 1), install_hook])[0] == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("policy", "expected"), [("BeforeHookCreation", []), ("HookFailed", ["apply-rejected"])])
 def test_changed_hook_is_rejected_unless_its_previous_run_is_deleted(ask, policy, expected):
     changed = annotated(job("2"), {f"{ARGO}hook": "PreSync", f"{ARGO}hook-delete-policy": policy})
     assert caveats(ask(SIMULATE, cluster=[*CLUSTER, job("1") | COMPLETE], chart=[changed])[1]) == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("idle", [with_spec(job("1"), suspend=True), with_spec(deployment("a", 1), paused=True)])
 @pytest.mark.parametrize(("number", "expected"), [(-1, ["wave-deadlock"]), (0, []), (1, [])])
 def test_suspended_object_holds_back_later_waves(ask, idle, number, expected):
@@ -81,7 +75,6 @@ def test_suspended_object_holds_back_later_waves(ask, idle, number, expected):
     assert (code, caveats(report)) == (len(expected), expected)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("condition", "expected"), [("Complete", 0), ("Failed", 1)])
 def test_failed_job_holds_back_later_waves(ask, condition, expected):
     live = job("1") | {"status": {"conditions": [{"type": condition, "status": "True"}]}}
@@ -93,7 +86,6 @@ def test_suspended_hook_never_ends(ask):
     assert caveats(ask(SIMULATE, cluster=CLUSTER, chart=chart)[1]) == ["wave-deadlock"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("live", "applied", "expected"),
     [
@@ -109,14 +101,12 @@ def test_force_is_read_from_the_live_object_and_needs_a_client_side_apply(ask, l
     assert ask(SIMULATE, cluster=cluster, chart=[annotated(job("2"), applied)])[0] == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("force", "expected"), [("true", ["apply-rejected"]), ("false", [])])
 def test_force_with_server_side_apply_depends_on_the_version(ask, force, expected):
     chart = [annotated(web(), {OPTIONS: f"Force={force},ServerSideApply=true"})]
     assert caveats(ask(SIMULATE, cluster=CLUSTER, chart=chart)[1]) == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("mark", [annotated, labeled])
 @pytest.mark.parametrize(
     ("option", "value", "expected"), [("reconcile", "disabled", 1), ("ssa", "Ignore", 1), ("ssa", "IfNotPresent", 0)]
@@ -126,7 +116,6 @@ def test_flux_skips_an_object_for_its_live_metadata(ask, mark, option, value, ex
     assert ask(SIMULATE, cluster=cluster, chart=[deployment("old", 1), web()])[0] == expected
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("mark", "entries", "expected"),
     [
@@ -148,7 +137,6 @@ def test_pruning_that_needs_a_confirmation_is_unknown(ask):
     assert [finding["code"] for finding in report["findings"]] == ["prune-unconfirmed"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("priority", "expected"), [(0, 0), (100, 1)])
 def test_new_pod_may_preempt_before_pruned_pods_are_gone(ask, priority, expected):
     priority_class = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "own"}}
@@ -164,7 +152,6 @@ def kustomization(name, *dependencies, **spec):
     return header | {"metadata": {"name": name, "namespace": "flux-system"}, "spec": spec}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("spec", "expected"),
     [
@@ -198,7 +185,6 @@ def test_directories_assign_objects_and_a_patch_keeps_their_order(ask, tmp_path)
     )
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("claim_owner", "user_owner", "expected"), [("b", "b", 0), ("a", "b", 1), ("b", "a", 1)])
 def test_pvc_and_its_first_pod_need_the_same_kustomization(ask, claim_owner, user_owner, expected):
     chart = [kustomization("a", wait=True), kustomization("b", "a"), member(web(1), "a"), member(job("1"), "b")]
@@ -211,14 +197,12 @@ def test_cycle_of_dependencies_is_ignored(ask):
     assert ask(SIMULATE, cluster=CLUSTER, chart=chart)[0] == 0
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("force", "expected"), [(True, 0), (False, 1)])
 def test_kustomization_forces_its_objects(ask, force, expected):
     chart = [kustomization("apps", force=force), member(job("2"), "apps")]
     assert ask(STRICT, cluster=[*CLUSTER, job("1") | COMPLETE], chart=chart)[0] == expected
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("prune", "expected"), [(True, 0), (False, 1)])
 def test_kustomization_may_not_prune(ask, prune, expected):
     chart, base = ([kustomization("apps", prune=prune), member(obj, "apps")] for obj in (web(), deployment("old", 3)))

@@ -33,7 +33,6 @@ from tests.support.releases import (
 )
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("form", [dict, as_pod])
 @pytest.mark.parametrize(
     ("events", "expected"),
@@ -43,7 +42,6 @@ def test_presync_hook_must_fit_alongside_the_old_pods(ask, form, events, expecte
     assert ask(SIMULATE, cluster=RUNNING, chart=[web(cpu="100m"), form(argo_hook(events, "3"))])[0] == expected
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("events", ["Skip", "SyncFail", "PostDelete", "PreDelete", "presync"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate -f"])
 def test_hook_that_a_sync_does_not_run_is_ignored(ask, events, command):
@@ -240,7 +238,6 @@ APPLICATION = ("argoproj.io/v1alpha1", "Application")
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "settings"}}
 
 
-@pytest.mark.slow(keep=8)
 @pytest.mark.parametrize(
     ("resource", "other", "is_rendered"),
     [

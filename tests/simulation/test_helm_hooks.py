@@ -7,7 +7,6 @@ from tests.support.own_formats import catalogue, caveats, scenario
 from tests.support.releases import CLUSTER, RUNNING, SIMULATE, as_pod, helm_hook, scheduled, web
 
 
-@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize("events", ["test", "test-success", "pre-delete, post-delete", "pre-rollback", "pre-upgrade"])
 @pytest.mark.parametrize("command", ["simulate -f", "explain", "capacity", "gate gate.json -f"])
 def test_hook_that_an_install_does_not_run_is_ignored(ask, events, command):
@@ -19,7 +18,6 @@ def test_hook_that_an_install_does_not_run_is_ignored(ask, events, command):
     assert ask(f"{command} chart.json -c cluster.json --strict-caveats", **files)[0] == 0
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("options", ["", "--effects immediate", "--single-pass", "--detail", "--timeline"])
 @pytest.mark.parametrize("form", [dict, as_pod])
 def test_pre_install_hooks_finish_one_by_one_before_the_release(ask, options, form):
@@ -29,7 +27,6 @@ def test_pre_install_hooks_finish_one_by_one_before_the_release(ask, options, fo
     assert report["load"][0]["after"]["requested"] == 3000
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("cpu", "expected"), [("1", 0), ("2", 1)])
 @pytest.mark.parametrize("events", ["post-install", "pre-install,post-install"])
 def test_post_install_hook_must_fit_alongside_the_release(ask, events, cpu, expected):
@@ -59,7 +56,6 @@ def test_pending_hook_blocks_higher_weight_hooks_and_the_release(ask):
     assert ask("gate gate.json -f chart.json -c cluster.json", gate=gate)[0] == 1
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("rollout", ["rolling", "recreate"])
 @pytest.mark.parametrize(("events", "expected"), [("pre-upgrade", 1), ("pre-install", 0)])
 def test_pre_upgrade_hook_must_fit_alongside_the_old_pods(ask, rollout, events, expected):
@@ -101,7 +97,6 @@ def test_scale_flags_apply_to_a_release_that_waits_for_a_hook(ask, options, repl
     assert (code, scheduled(report)["web"]) == (0, replicas)
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(
     ("events", "free", "cost"), [("pre-install", 4, 1), ("post-install", 4, 2), ("pre-install", 1, 2)]
 )

@@ -43,7 +43,6 @@ def daemon_set(node):
     return web, [web, running(web, "web-a", OLD, "a1", old), running(web, "web-b", NEW, node, new)]
 
 
-@pytest.mark.slow(keep=4)
 @pytest.mark.parametrize("build", [deployment, stateful_set, partitioned, daemon_set])
 @pytest.mark.parametrize(("cpu", "ready", "placed"), [(2000, True, 0), (4000, True, 1), (4000, False, 0)])
 def test_applying_the_same_template_resumes_a_rollout(ask, build, cpu, ready, placed):

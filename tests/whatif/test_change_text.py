@@ -53,7 +53,6 @@ FORMS = pytest.mark.parametrize(
 )
 
 
-@pytest.mark.slow(keep=16)
 @FORMS
 def test_each_change_syntax_is_parsed(kind, text, change, tmp_path):
     assert parse(kind, text, tmp_path) == [change]

@@ -83,7 +83,6 @@ FAULTS = {
 }
 
 
-@pytest.mark.slow(keep=5)
 @pytest.mark.parametrize("name", FAULTS)
 def test_fault_is_one_cause_and_its_twin_is_clean(tmp_path, name):
     faulty, healthy, (event, effect) = FAULTS[name]
@@ -97,7 +96,6 @@ def test_fault_is_one_cause_and_its_twin_is_clean(tmp_path, name):
     assert {each.code for each in twin.cluster.caveats if each.may_change_answer} <= {"kind-absent", "no-pods"}
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("name", ["label", "taint", "quota", "no surge", "one node", "one zone", "pdb"])
 def test_first_fix_passes_the_whole_check(tmp_path, name):
     report = checked(tmp_path, *FAULTS[name][0], fixes=True, fail_on=RiskEffect.BLOCKS_MAINTENANCE)
@@ -211,7 +209,6 @@ def test_mutating_webhook_makes_pod_security_uncertain(tmp_path):
     assert [each.weight for each in report.cluster.caveats if each.code == "pod-security"] == ["unknown"]
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(12))
 def test_proofs_agree_with_simulations(tmp_path, monkeypatch, seed):
     rng, names = random.Random(seed), [f"n{index}" for index in range(24)]
@@ -231,7 +228,6 @@ def test_proofs_agree_with_simulations(tmp_path, monkeypatch, seed):
     assert checked(tmp_path, *objects).risks == with_proofs.risks
 
 
-@pytest.mark.slow
 def test_nodes_for_a_lost_zone_also_cover_a_lost_node(tmp_path):
     web = app("web", "a1", "a2", "b1", "b2", cpu=3000)
     first = checked(tmp_path, *nodes(), *web, fixes=True, fail_on="degraded").fixes[0]
@@ -239,7 +235,6 @@ def test_nodes_for_a_lost_zone_also_cover_a_lost_node(tmp_path):
     assert (first.proof, sum(change.entry["add-node"]["count"] for change in first.changes)) == ("passes", 4)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fail_mode", ["gone", "unreachable"])
 @pytest.mark.parametrize("spec", [{"unschedulable": True}, TAINT, {}])
 def test_cordon_or_taint_on_the_other_zone_is_no_design(tmp_path, spec, fail_mode):
@@ -253,7 +248,6 @@ def test_cordon_or_taint_on_the_other_zone_is_no_design(tmp_path, spec, fail_mod
     assert {name for name, event, _ in risks(report) if event == "zone-loss"} == ({"web"} if spec else set())
 
 
-@pytest.mark.slow
 def test_step_is_verified_only_if_the_whole_check_passes_with_it(tmp_path):
     web = app("web", "a1", "a2", "b1", "b2", cpu=3000)
     report = checked(tmp_path, *nodes(), *web, fixes=True, fail_on="degraded")

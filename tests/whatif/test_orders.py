@@ -77,7 +77,6 @@ def test_displaced_pods_race_in_every_command(ask, command, expectations):
     assert unknown_codes(ask(f"{command} -c c.json", c=[*ROOMY, *displaced])[1]) == set()
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("command", ["plan --catalogue k.json -f m.json", "sweep w.json --jobs 1 --orders 10"])
 def test_plan_and_sweep_repeat_their_result(ask, command):
     sweep = scenario({"schedulable": "all"}, manifests=["m.json"])

@@ -46,7 +46,6 @@ def steps(report):
     ]
 
 
-@pytest.mark.slow(keep=6)
 @pytest.mark.parametrize(
     ("platform", "flags", "expected"),
     [
@@ -77,7 +76,6 @@ def test_each_node_pool_uses_its_own_upgrade_strategy(ask):
     assert pools == [("db", "eks", 1), ("spot", "generic", 1), ("web", "eks", 2)]
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("zone", "abc")
 @pytest.mark.parametrize(("platform", "code", "surge"), [("aks", 1, 3), ("eks", 0, 3), ("gke", 0, 1)])
 def test_zonal_volume_needs_a_surge_node_in_its_zone(ask, zone, platform, code, surge):
@@ -156,7 +154,6 @@ def test_slow_drain_is_a_caveat_in_drain_and_gate(ask, fields):
         assert {"upgrade-assumed", "upgrade-timeout"} <= set(caveats(result))
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize("seed", range(8))
 def test_gate_agrees_with_drain_and_the_smallest_surge_works(ask, seed):
     flags = f"-c c.json --platform {('eks', 'gke', 'aks', 'none')[seed % 4]}"
@@ -196,7 +193,6 @@ def test_invalid_upgrade_flags_are_rejected(ask, flags, message):
         ask(f"drain a1 {flags} -c c.json", c=pool("gke"))
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("target", ["pool=web", "*"])
 @pytest.mark.parametrize(
     "command",

@@ -59,7 +59,6 @@ def test_memory_overhead_is_read_from_the_controller(value, expected):
     assert with_autoscaler_command(convert(raw, Deployment), raw).kschedctl_vm_memory_overhead == expected
 
 
-@pytest.mark.slow(keep=2)
 @pytest.mark.parametrize(
     ("fields", "disrupts"),
     [
@@ -80,7 +79,6 @@ def test_node_class_drifts_by_the_fields_that_karpenter_hashes(ask, fields, disr
     assert ("autoscaler-disrupts-nodes" in [caveat["code"] for caveat in report["cluster"]["caveats"]]) == disrupts
 
 
-@pytest.mark.slow(keep=1)
 @pytest.mark.parametrize(("tag", "is_kept"), [("1.13.0", True), ("1.15.0", False), ("1.15.2", True), ("dev", True)])
 def test_cheap_pod_keeps_a_node_in_most_versions(ask, tag, is_kept):
     pod = replica("web0", "a", cpu="1")
