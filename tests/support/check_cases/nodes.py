@@ -11,6 +11,7 @@ from tests.support.check_cases.common import (
     CLAIM,
     CORDONED,
     DRAINABLE,
+    IS_URGENT,
     LIVE,
     MOUNT,
     NODE_LOSS,
@@ -26,6 +27,7 @@ from tests.support.check_cases.common import (
     TERMINATING,
     TOLERANT,
     UNKNOWN,
+    URGENT,
     WEB,
     drain,
     expect,
@@ -222,4 +224,36 @@ CASES["kind-absent"] = {
     "term about other pods": (NOTHING, simulate([POD], app("api", "a1", pod=repelling("web", **NOT_SHOP)))),
     "ReplicaSet of an unavailable Deployment": (UNKNOWN, explain([], [UNAVAILABLE, s.pod("solo")])),
     "available Deployment": (NOTHING, explain([], [WEB, s.pod("solo")])),
+}
+
+NO_LIMIT = {"allocatable": {"pods": None}, "capacity": {"pods": None}}
+NO_HOSTNAME = {"labels": {m.HOSTNAME: None}}
+CASES["field-assumed"] = {
+    "pod limit": (NOTE, simulate([WEB], nodes=[patched(m.node(name), status=NO_LIMIT) for name in "abcd"])),
+    "hostname": (NOTE, simulate([WEB], nodes=[patched(A1, metadata=NO_HOSTNAME)])),
+    "OS label in use": (NOTE, simulate([web(nodeSelector={OS: "linux"})])),
+    "OS label and PDB status unused": (NOTHING, simulate([WEB], [m.pdb("web", minAvailable=1)])),
+}
+CASES["node-field-missing"] = {
+    "hostname in use": (UNKNOWN, simulate([web(**ON_A1)], nodes=with_last(NODES, metadata=NO_HOSTNAME))),
+    "hostname unused": (NOTHING, simulate([WEB], nodes=with_last(NODES, metadata=NO_HOSTNAME))),
+    "exported node": (NOTHING, simulate([web(**ON_A1)], nodes=with_last(NODES, metadata=NO_HOSTNAME | {"uid": "1"}))),
+    "pod limit": (NOTE, simulate([WEB], nodes=with_last(NODES, status=NO_LIMIT))),
+}
+CASES["pods-assumed"] = {
+    "no pods": (NOTE, simulate([POD], [web(3)])),
+    "listed pods": (NOTHING, simulate([POD], LIVE)),
+}
+
+
+def preempting(cpu, **victim):
+    objects = [URGENT, m.pdb("api", minAvailable=0), *app("api", "a1", pod=victim)]
+    return simulate([web(1, cpu, **IS_URGENT)], objects, nodes=[A1])
+
+
+CASES["pdb-status-missing"] = {"preemption": (NOTE, preempting(3501)), "no preemption": (NOTHING, preempting(3500))}
+CASES["kind-absent"] |= {
+    "PriorityClass of a victim": (UNKNOWN, preempting(3501, priorityClassName="low")),
+    "victim states its priority": (NOTHING, preempting(3501, priorityClassName="low", priority=1)),
+    "no victim": (NOTHING, preempting(3500, priorityClassName="low")),
 }

@@ -109,7 +109,7 @@ CASES["recorded-create-failure"] = {
     "hostPath": (UNKNOWN, refused(f"{VIOLATION}restricted volume types (hostPath)", enforcing("baseline"))),
 }
 
-B1_UNREADY = with_last(NODES, status=NOT_READY)
+B1_UNREADY = with_last(NODES, status=NOT_READY, metadata={"uid": "1"})  # a handwritten node would get the taint
 STARTING = s.pod("starting", on="b1", waiting="ContainerCreating")
 CASES["recorded-start-failure"] = {
     "unready node": (UNKNOWN, simulate([web(**ON_B1)], nodes=B1_UNREADY)),
