@@ -17,14 +17,14 @@ CORDONED = patched(m.node("a1"), spec={"unschedulable": True})
 DISK_FULL = patched(
     m.node("a1"), spec={"taints": [{"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"}]}
 )
+TERM = {"weight": 100, "preference": {"matchExpressions": [{"key": m.ZONE, "operator": "In", "values": ["a"]}]}}
+PREFERS_A = {"affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [TERM]}}}
 
 
 def race(port):
     """If the other pod comes first, it takes its host port on the only node that `web` can use."""
-    term = {"weight": 100, "preference": {"matchExpressions": [{"key": m.ZONE, "operator": "In", "values": ["a"]}]}}
-    prefers_a = {"affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [term]}}}
     pinned = web(nodeSelector={m.HOSTNAME: "a1"}, **container(ports=[{"containerPort": 80, "hostPort": 80}]))
-    other = m.deployment("other", 1, prefers_a | container(ports=[{"containerPort": 80, "hostPort": port}]))
+    other = m.deployment("other", 1, PREFERS_A | container(ports=[{"containerPort": 80, "hostPort": port}]))
     return Case("simulate --orders 10", [CORDONED, m.node("b1", "b", 500)], [pinned, other])
 
 
@@ -46,6 +46,31 @@ CASES = {
 def test_first_fix_has_the_level_only_in_its_case(proof):
     with_level, without_level = (case.run().report["fixes"][0]["proof"] for case in CASES[proof])
     assert with_level == proof != without_level
+
+
+def test_alternative_fix_is_tried_in_other_orders_too():
+    """A lower request fits only if the two small pods share a node."""
+    release = [web(1, 3100), m.deployment("small", 2, m.pod_spec(1500)), m.deployment("z", 1, m.pod_spec(1100))]
+    report = Case("simulate --orders 10", [m.node("a"), m.node("b")], release).run().report
+    assert [fix["proof"] for fix in report["fixes"]] == ["passes", "some-orders"]
+
+
+def test_fix_for_one_workload_is_tried_in_other_orders_too(monkeypatch):
+    # Equivalent replicas rarely race each other, so the test supplies the failed order.
+    monkeypatch.setattr("kschedctl.advice.trials.Trials.other_orders", lambda _, parts, steps: list(parts))
+    report = Case("explain", [CORDONED], [web()]).run().report
+    assert {fix["proof"] for fix in report["fixes"]} == {"some-orders"}
+
+
+@pytest.mark.parametrize(("cpu", "proof"), [(1000, "passes"), (1001, "some-orders")])
+def test_fix_of_check_passes_only_if_no_order_takes_a_workload_down(cpu, proof):
+    """If `old` fails and all three small pods move first, they may leave too little of a1 for the pinned one."""
+    nodes = [m.node("a1", "a"), m.node("b1", "b", tainted=True), m.node("old", "c", 8000)]
+    tolerant = PREFERS_A | {"tolerations": [m.POOL_TAINT]}
+    small = [each for name in "xyz" for each in app(name, "old", cpu=1000, pod=tolerant)]
+    typo = app("typo", "", cpu=0, pod={"nodeSelector": {"pool": "genral"}})
+    report = Case("check --orders 20", [*nodes, *app("pinned", "old", cpu=cpu), *small, *typo]).run().report
+    assert report["fixes"][0]["proof"] == proof
 
 
 def test_every_proof_level_has_a_case():

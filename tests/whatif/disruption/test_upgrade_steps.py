@@ -1,0 +1,100 @@
+"""How an upgrade divides a pool, which surges it tries, and what outlasts a PDB."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.controllers.node_drainer import DrainOptions
+from kschedctl.whatif.disruption.upgrade_search import UpgradeTrials, simulate_upgrade
+from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings, upgrade_pools
+from kschedctl.whatif.simulate import SimulationSpec
+from tests.support import manifests as m
+from tests.support.builders import made, node, session
+from tests.support.cases import annotated, parsed
+from tests.support.check_clusters import app
+from tests.support.karpenter import managed, pool
+
+NODES = [made(node(f"n{index:02}", "ab"[index % 2])) for index in range(20)]
+
+
+@pytest.mark.parametrize(
+    ("surge", "unavailable", "needed", "tried", "smallest"),
+    [
+        (1, 0, 3, [2, 3], 3),
+        (2, 0, 1, [1], 1),
+        (2, 1, 0, [0], 0),
+        (1, 0, 11, [2, 3, 4, 5, 6, 7, 8, 16, 12, 10, 11], 11),
+        (1, 0, 21, [2, 3, 4, 5, 6, 7, 8, 16, 20], None),
+        (10, 0, 10, [1, 2, 3, 4, 5, 6, 7, 8, 9], 10),
+    ],
+)
+def test_small_surges_are_all_tried_and_large_ones_bisected(surge, unavailable, needed, tried, smallest):
+    surges = []
+
+    class Scripted(UpgradeTrials, frozen=True):
+        def run(self, settings):
+            surges.append(settings.max_surge)
+            obstacles = dict.fromkeys(("unmanaged_pods", "karpenter_blockers", "blocking_pdbs"), ())
+            return SimpleNamespace(
+                pools=upgrade_pools(NODES, "", settings), succeeds=surges[-1] >= needed, **obstacles
+            )
+
+    trials = Scripted(None, None, None, ())
+    settings = UpgradeSettings(surge, unavailable)
+    assert trials.smallest_surge(settings, trials.run(settings)) == smallest
+    assert surges[1:] == tried
+
+
+@pytest.mark.parametrize(
+    ("platform", "settings", "expected"),
+    [
+        ("", (None, None), (1, 0, 1)),
+        ("", (0, None), (0, 1, 1)),
+        ("", ("11%", 1), (3, 1, 4)),
+        ("", (99, 0), (20, 0, 20)),
+        ("aks", (None, None), (2, 0, 2)),
+        ("aks", (None, 3), (0, 3, 3)),
+        ("eks", (None, None), (2, 1, 1)),
+        ("eks", (None, 3), (3, 3, 3)),
+        ("eks", (4, 0), (4, 0, 4)),
+    ],
+)
+def test_surge_unavailable_nodes_and_batch_size(platform, settings, expected):
+    (result,) = upgrade_pools(NODES, platform, UpgradeSettings(*settings))
+    assert (result.max_surge, result.max_unavailable, result.batch_size) == expected
+
+
+NODE = managed("n1", "a")[0]
+GUARDED = [*app("web", "n1"), m.pdb("web", minAvailable=1)]
+PROTECTED = annotated(NODE, {"karpenter.sh/do-not-disrupt": "true"})
+
+
+@pytest.mark.parametrize(
+    ("cluster", "disable_eviction", "expected"),
+    [
+        ([NODE, pool(), *GUARDED], False, (False, 0, [], ["shop/web"], [])),
+        ([NODE, pool(), *GUARDED], True, (True, 1, [], [], ["n1-new-1"])),
+        (
+            [NODE, pool(template={"terminationGracePeriod": "1h"}), *GUARDED],
+            False,
+            (True, 1, [False], ["shop/web"], ["n1-new-1"]),
+        ),
+        ([PROTECTED, pool()], False, (False, 0, [True], [], [])),
+        ([PROTECTED, pool()], True, (True, 0, [False], [], [])),
+    ],
+)
+def test_karpenter_deletes_protected_pods_after_the_grace_period(cluster, disable_eviction, expected):
+    arguments = session(parsed(*cluster)), SchedulingOptions(), SimulationSpec(), ["n1"], UpgradeSettings()
+    result, surge = simulate_upgrade(
+        *arguments, find_surge=True, drain_options=DrainOptions(disable_eviction=disable_eviction)
+    )
+    obstacles = list(result.karpenter_obstacles.values())
+    assert (
+        result.succeeds,
+        result.waves,
+        obstacles,
+        result.exhausted_pdbs,
+        [each.node for each in result.tasks],
+    ) == expected
+    assert (surge, [step.removes_surge for step in result.steps]) == (1 if result.succeeds else None, [False])
