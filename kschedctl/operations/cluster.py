@@ -45,6 +45,8 @@ from kschedctl.sources.completeness import OBJECT_MALFORMED
 from kschedctl.sources.input_time import input_time
 from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.sources.snapshot import Header, Note
+from kschedctl.workloads import WORKLOAD_TYPES
+from kschedctl.workloads.workload import pod_template
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -453,15 +455,16 @@ class Cluster(Struct, frozen=True, dict=True):
 def _check_node_resources(loaded: LoadedObjects) -> None:
     """Reject an export without statuses, in which no running pod would fit on its own node."""
     nodes = {obj.name: obj for obj in loaded.objects if type(obj) is Node}
-    if any(node.status.allocatable or node.status.capacity for node in nodes.values()):
+    if not nodes or any(node.status.allocatable or node.status.capacity for node in nodes.values()):
         return
-    for pod in (obj for obj in loaded.objects if type(obj) is Pod and obj.spec.node_name in nodes):
-        if any(container.resources.requests for container in pod.spec.containers):
-            raise InputError(
-                "no Node has status.allocatable, but the pods on them request resources",
-                place=loaded.place_of(nodes[pod.spec.node_name], ("status", "allocatable")),
-                hint="Add cpu and memory there, or export the Nodes with their status: kubectl get nodes -o yaml",
-            )
+    specs = [obj.spec for obj in loaded.objects if type(obj) is Pod and obj.spec.node_name in nodes]
+    specs += (pod_template(obj).spec for obj in loaded.objects if isinstance(obj, WORKLOAD_TYPES))
+    if any(container.resources.requests for spec in specs for container in spec.containers):
+        raise InputError(
+            "no Node has status.allocatable, but the cluster's pods request resources",
+            place=loaded.place_of(next(iter(nodes.values())), ("status", "allocatable")),
+            hint="Add cpu and memory there, or export the Nodes with their status: kubectl get nodes -o yaml",
+        )
 
 
 def announce_failure(cluster: Cluster, observer: Observer) -> None:

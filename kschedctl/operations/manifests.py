@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, BinaryIO
 
+from msgspec.structs import replace
+
 from kschedctl.admission.pod_groups import new_group_problems
 from kschedctl.admission.rejection import FieldProblem
 from kschedctl.errors import InputError, Place
@@ -51,6 +53,8 @@ def read_manifests(
     """
     pod_templates = cluster.pod_templates
     manifests = load_manifests(paths, namespace=namespace, pod_templates=pod_templates, stdin=stdin, observer=observer)
+    if cluster.omissions.supplied_fields:
+        manifests = replace(manifests, objects=tuple(map(cluster.omissions.kept_in, manifests.objects)))
     if paths and (cluster.patches or changes):
         from kschedctl.whatif.changes.object_changes import with_patches  # slow to import
 

@@ -6,6 +6,7 @@ Objects from an API server stay as they are, because there a missing field is ev
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import reduce
 from typing import Final
 
 from msgspec import Struct
@@ -67,6 +68,28 @@ class Omissions(Struct, frozen=True):
     supplied_pods: Mapping[WorkloadKey, int] = {}
     incomplete_workloads: Mapping[WorkloadKey, str] = {}
 
+    def kept_in(self, manifest: TopLevel) -> TopLevel:
+        """Give the manifest of an existing Node the fields that were supplied for it, which an apply would keep."""
+        if type(manifest) is not Node:
+            return manifest
+        node = manifest
+        for field in (field for field in self.supplied_fields if field.owner == ("Node", "", manifest.name)):
+            node = _with_field(node, field)
+        return node
+
+
+def _with_field(node: Node, field: SuppliedField) -> Node:
+    """Set a field unless the node has it. The hostname label has no value of its own, as it is the node's name."""
+    match field.path:
+        case ("metadata", "labels", label):
+            labels = with_defaults(node.metadata.labels, {label: field.value or node.name})
+            return replace(node, metadata=replace(node.metadata, labels=labels))
+        case ("status", "allocatable", resource):
+            allocatable = {resource: field.value, **default_node(node).status.allocatable}
+            return replace(node, status=replace(node.status, allocatable=allocatable))
+        case _:
+            return replace(node, spec=replace(node.spec, taints=(*node.spec.taints, *_missing_condition_taints(node))))
+
 
 def complete_cluster(
     objects: Sequence[TopLevel], headers: Sequence[Header], make_session: Callable[[Sequence[TopLevel]], Session]
@@ -117,32 +140,12 @@ class _HandwrittenCluster:
         """
         nodes = [obj for obj in self._handwritten if type(obj) is Node]
         stated = {key for node in nodes for key in (*default_node(node).status.allocatable, *node.metadata.labels)}
-        self._update([self._registered_node(node, stated) for node in nodes])
-
-    def _registered_node(self, node: Node, stated: set[str]) -> Node:
-        key = WorkloadKey("Node", "", node.name)
-        labels = node.metadata.labels
-        default_labels = {name: labels.get(f"beta.{name}", value) for name, value in _PLATFORM_LABELS.items()}
-        self.fields += (
-            SuppliedField(key, ("metadata", "labels", name), value)
-            for name, value in default_labels.items()
-            if name not in labels
-        )
-        if HOSTNAME not in stated:
-            default_labels[HOSTNAME] = node.name
-            self.fields.append(SuppliedField(key, ("metadata", "labels", HOSTNAME)))
-        allocatable = dict(default_node(node).status.allocatable)
-        if "pods" not in stated:
-            allocatable["pods"] = node.status.capacity.get("pods", _KUBELET_MAX_PODS)
-            self.fields.append(SuppliedField(key, ("status", "allocatable", "pods"), str(allocatable["pods"])))
-        taints = tuple(_missing_condition_taints(node))
-        self.fields += (SuppliedField(key, ("spec", "taints"), str(taint)) for taint in taints)
-        return replace(
-            node,
-            metadata=replace(node.metadata, labels=with_defaults(labels, default_labels)),
-            spec=replace(node.spec, taints=(*node.spec.taints, *taints)),
-            status=replace(node.status, allocatable=allocatable),
-        )
+        registered_nodes = []
+        for node in nodes:
+            fields = list(_omitted_node_fields(node, stated))
+            self.fields += fields
+            registered_nodes.append(reduce(_with_field, fields, node))
+        self._update(registered_nodes)
 
     def bind_volumes(self) -> None:
         """Do what the PersistentVolume controller does, except to a PVC that is stated to be Pending or Lost."""
@@ -235,6 +238,20 @@ class _HandwrittenCluster:
             kind = type(updated_objects[0])
             by_name = {obj.full_name: obj for obj in updated_objects}
             self.objects = [by_name.get(obj.full_name, obj) if type(obj) is kind else obj for obj in self.objects]
+
+
+def _omitted_node_fields(node: Node, stated_by_others: set[str]) -> Iterator[SuppliedField]:
+    key = WorkloadKey("Node", "", node.name)
+    labels = node.metadata.labels
+    for label, default in _PLATFORM_LABELS.items():
+        if label not in labels:
+            yield SuppliedField(key, ("metadata", "labels", label), labels.get(f"beta.{label}") or default)
+    if HOSTNAME not in stated_by_others:
+        yield SuppliedField(key, ("metadata", "labels", HOSTNAME))
+    if "pods" not in stated_by_others:
+        pod_limit = node.status.capacity.get("pods", _KUBELET_MAX_PODS)
+        yield SuppliedField(key, ("status", "allocatable", "pods"), str(pod_limit))
+    yield from (SuppliedField(key, ("spec", "taints"), str(taint)) for taint in _missing_condition_taints(node))
 
 
 def _missing_condition_taints(node: Node) -> Iterator[Taint]:

@@ -337,8 +337,9 @@ def test_quiet_still_warns_about_version_mismatch(run, tmp_path):
     assert result.err == "warning: the cluster runs v1.34.1; this result is for 1.36\n"
 
 
-def test_pods_on_unknown_nodes_do_not_fail_strict_caveats(run, tmp_path):
-    cluster = write_cluster(tmp_path, "n1", pods=[("a", "gone")])
+def test_exported_pods_on_unknown_nodes_do_not_fail_strict_caveats(run, tmp_path):
+    exported = "{apiVersion: v1, kind: Pod, metadata: {name: a, uid: a}, spec: {nodeName: gone}}\n---\n"
+    cluster = write_cluster(tmp_path, "n1", more=exported)
     result = run("explain", "-", "-c", cluster, "--strict-caveats", stdin=(POD % "b").encode())
     assert "ignored pods bound to nodes that are not in the input" in " ".join(result.out.split())
     assert result.code == 0

@@ -125,8 +125,9 @@ def test_omission_is_not_the_cause_if_the_node_is_too_small_anyway():
     assert report["blocked"][0]["cause"]["code"] == "InsufficientResource"
 
 
-def test_export_without_node_resources_gets_no_answer():
-    path = write("cluster.yaml", [node(allocatable={}), new_pod(nodeName="a")])
+@pytest.mark.parametrize("running", [new_pod(nodeName="a"), app("web")])
+def test_export_without_node_resources_gets_no_answer(running):
+    path = write("cluster.yaml", [node(allocatable={}), running])
     assert "status.allocatable" in cli.run("check", "-c", path, exit_codes=[2]).stderr
     assert cli.run("snapshot", "info", path, "-ojson").passed
 
@@ -238,3 +239,9 @@ def test_node_type_without_a_pod_limit_is_named(command, template, is_named):
     write("types.yaml", [{"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Catalogue", "shapes": shapes}])
     result = cli.run(*command.split(), write("new.yaml", [new_pod()]), "-c", write("cluster.yaml", [node()]))
     assert ("status.allocatable.pods" in result.stderr) == is_named
+
+
+@pytest.mark.parametrize("command", HEADLINE_COMMANDS)
+def test_applied_node_keeps_what_was_supplied_for_it(command):
+    pod = new_pod(nodeSelector={m.HOSTNAME: "a", "kubernetes.io/os": "linux"})
+    assert ask(command, [node()], node(), pod)["verdict"] == "yes"
