@@ -9,7 +9,7 @@ import sys
 import pytest
 import typer
 
-from commands import mcp_results, status_line
+from commands import mcp_results, status_line, streams
 from commands.errors import run_guarded
 from commands.exporter import parse_address
 from commands.options import ReportOptions
@@ -130,3 +130,31 @@ def test_tool_result_is_cut_only_past_its_limits():
     at_limit = {"text": "x" * 1000, "items": [0] * 8}
     assert mcp_results.shortened(at_limit | {"empty": []}) == at_limit
     assert mcp_results.shortened(["x" * 1001] * 9) == ["x" * 1000 + " [truncated]"] * 8 + ["[1 more omitted]"]
+
+
+@pytest.mark.parametrize(
+    ("platform", "code", "is_reported"),
+    [
+        ("linux", errno.EPIPE, False),
+        ("linux", errno.EINVAL, True),
+        ("win32", errno.EINVAL, False),
+        ("win32", errno.ENOSPC, True),
+    ],
+)
+def test_write_error_is_reported_unless_it_is_the_platforms_closed_pipe(
+    monkeypatch, tmp_path, platform, code, is_reported
+):
+    class Failing(io.FileIO):
+        def write(self, data):
+            raise OSError(code, "failed")
+
+    class Stream(streams._FailSafeStream, Failing):
+        pass
+
+    errors = []
+    with Stream(tmp_path / "out", "w") as stream, monkeypatch.context() as patch:
+        stream.on_write_error = errors.append
+        patch.setattr(sys, "platform", platform)
+        assert stream.write(b"abc") == 3
+        assert os.path.samestat(os.fstat(stream.fileno()), os.stat(os.devnull))
+    assert len(errors) == is_reported

@@ -23,6 +23,7 @@ from kschedctl.operations import transaction as documented
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.scheduler.immediate import SinglePassLoop
 from kschedctl.simulation.session import Session
+from kschedctl.whatif.changes.changes import AddNode, Cordon, Delete
 from kschedctl.whatif.transaction.transaction import Transaction
 from tests.support import dra, storage
 from tests.support.builders import ZONE, Data, made, node, pod, session
@@ -479,3 +480,9 @@ def diagnosis_summary(trial: Transaction, data: Data) -> tuple[list[str], dict[s
     result = trial.diagnose(data)
     why = {node: [(s.plugin, s.message) for s in statuses] for node, statuses in result.by_node.items()}
     return sorted(result.fits), why
+
+
+def test_applied_changes_show_before_the_cluster_settles() -> None:
+    with Transaction(shop()) as trial:
+        trial.apply(AddNode(like="n1"), Cordon("n1"), Delete("pod/old"))
+        assert (len(trial.nodes), trial.node("n1").spec.unschedulable, trial.pods_on("n1")) == (3, True, ())

@@ -212,3 +212,16 @@ CASES["workload-unfinished"] = {
         simulate([m.quota({"pods": "9"})], [*running(api(3), "a1"), m.quota({"pods": "9"})]),
     ),
 }
+
+
+def operated(cpu, node=""):
+    return running(q.owned(web(1, cpu), OPERATOR), node)
+
+
+CASES["operator-owned"] = {
+    "unschedulable pod": (NOTE, explain([], operated(4001), "shop/web-5d4f-0")),
+    "pod that fits": (NOTHING, explain([], operated(4000), "shop/web-5d4f-0")),
+    "no operator": (NOTHING, explain([], app("web", "", cpu=4001), "shop/web-5d4f-0")),
+    "replacement": (NOTE, drain(operated(4000, "a1"), nodes=[A1])),
+    "pending before": (NOTHING, simulate([POD], operated(4001))),
+}

@@ -4,6 +4,7 @@ import pytest
 
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.whatif.disruption.scale_down import karpenter_removal
 from kschedctl.whatif.disruption.scale_down.check_nodes import check_all_nodes
 from kschedctl.whatif.disruption.scale_down.release_effects import disrupted_by_release
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
@@ -212,6 +213,31 @@ def test_nodes_that_can_go_alone_but_not_together(cluster, max_simulations, need
 )
 def test_minimum_size_keeps_the_cheapest_nodes(sizes, cost):
     assert ScaleDownRules(state_of(in_group(**sizes))).cost_of_minimums({"n1": 3, "n2": 2}) == cost
+
+
+APART = {"labelSelector": m.selector("web"), "topologyKey": m.HOSTNAME}
+
+
+def apart(kind, term):
+    affinity = {"podAntiAffinity": {f"{kind}DuringSchedulingIgnoredDuringExecution": [term]}}
+    return in_pool(*(replica(name, name, labels={"app": "web"}, affinity=affinity) for name in ("n1", "n2")))
+
+
+@pytest.mark.parametrize(
+    ("cluster", "expected"),
+    [
+        (in_pool(WEB), set()),
+        (in_pool(WEB, consolidationPolicy="Balanced"), {"_NO_PRICES"}),
+        (in_pool(patched(WEB, spec={"nodeSelector": {"disk": "ssd"}})), {"_PARTIAL_TYPES"}),
+        (apart("required", APART), {"_NO_PRICES"}),
+        (apart("preferred", {"weight": 1, "podAffinityTerm": APART}), {"_NO_PRICES", "_RESPECTS_PREFERENCES"}),
+    ],
+)
+def test_consolidation_states_only_the_assumptions_that_it_depends_on(cluster, expected):
+    state = state_of(cluster)
+    (result,) = ScaleDownRules(state).explain_each(state.nodes[:1])
+    names = ("_NO_PRICES", "_PARTIAL_TYPES", "_RESPECTS_PREFERENCES")
+    assert {name for name in names if getattr(karpenter_removal, name) in result.assumptions} == expected
 
 
 def drift_budget(*requirements, labels=None, **budget):

@@ -11,8 +11,8 @@ from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings, upgrad
 from kschedctl.whatif.simulate import SimulationSpec
 from tests.support import manifests as m
 from tests.support.builders import made, node, session
-from tests.support.cases import annotated, parsed
-from tests.support.check_clusters import app
+from tests.support.cases import annotated, labeled, parsed, with_last
+from tests.support.check_clusters import app, running
 from tests.support.karpenter import managed, pool
 
 NODES = [made(node(f"n{index:02}", "ab"[index % 2])) for index in range(20)]
@@ -98,3 +98,32 @@ def test_karpenter_deletes_protected_pods_after_the_grace_period(cluster, disabl
         [each.node for each in result.tasks],
     ) == expected
     assert (surge, [step.removes_surge for step in result.steps]) == (1 if result.succeeds else None, [False])
+
+
+def upgraded(cluster, surge=1):
+    arguments = session(parsed(*cluster)), SchedulingOptions(), SimulationSpec(), ["*"], UpgradeSettings(surge, 1)
+    return simulate_upgrade(*arguments, find_surge=True, drain_options=DrainOptions())
+
+
+def test_percentage_does_not_stand_for_a_count_in_pools_of_different_sizes():
+    """Half is 2 nodes of the large pool, but only 1 of the full one, which needs both of its nodes replaced first."""
+    nodes = [labeled(m.node(name), {"pool": name[0]}) for name in ("a1", "a2", "b1", "b2", "b3", "b4")]
+    result, surge = upgraded([*nodes, *app("web", "a1", "a2", cpu=3000, pod={"nodeSelector": {"pool": "a"}})], "50%")
+    assert (result.succeeds, surge) == (False, 2)
+
+
+STATIC = annotated(m.pod("web", m.pod_spec(1, nodeName="n1")), {"kubernetes.io/config.mirror": "x"})
+
+
+@pytest.mark.parametrize("pods", [running(m.workload("DaemonSet", "web", m.pod_spec(1)), "n1"), [STATIC]])
+def test_pdb_of_pods_that_are_not_evicted_is_not_exhausted(pods):
+    result, _ = upgraded([m.node("n1"), *pods, m.pdb("web", minAvailable=1)])
+    assert (result.succeeds, result.exhausted_pdbs) == (True, [])
+
+
+def test_pdb_blocks_by_overlap_only_if_it_does_for_all_its_pods():
+    pods = with_last(app("web", "n1", "n1"), metadata={"labels": {"role": "leader"}})
+    leader = m.pdb("leader", minAvailable=0, selector={"matchLabels": {"role": "leader"}})
+    result, _ = upgraded([m.node("n1"), *pods, m.pdb("web", minAvailable=2), leader])
+    overlaps = {each.pdb_name: each.overlaps_other_pdbs for each in result.blocking_pdbs}
+    assert overlaps == {"shop/web": False, "shop/leader": True}

@@ -18,6 +18,7 @@ from kschedctl.whatif.node_planning.evolutionary_search import EvolutionarySearc
 from kschedctl.whatif.node_planning.mix_trials import MixSimulator
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
 from kschedctl.whatif.node_planning.packing_problem import SampleCluster
+from kschedctl.whatif.node_planning.pending_forecast import PendingPodForecast, QueuedPods, ScoringPreferences
 from kschedctl.whatif.node_planning.requirements import PlanRequirements
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.simulate import SimulationSpec, simulate
@@ -105,6 +106,34 @@ def test_mixes_that_are_simulated(name, monkeypatch, golden):
     assert plan.trials == len(tried)
     result = f"best {text([plan.mix])}, cost {plan.cost:.2f}, bound {plan.lower_bound or 0:.2f}"
     golden(GOLDEN / f"mixes-{name}.txt", f"{text(tried)}\n{result}, finished {plan.search_finished}\n")
+
+
+def test_search_takes_larger_steps_while_each_node_reveals_only_one_more_pod():
+    """A StatefulSet creates its next pod only once the last one runs."""
+    counts = []
+
+    def run(*arguments):
+        result = simulate(*arguments)
+        counts.append(len(result.api_state.nodes))
+        return result
+
+    spec = SimulationSpec(objects(workload("StatefulSet", "db", 12, cpu="3")))
+    requirements = PlanRequirements(spec, node_types({4: 1}, ("a",)), questions=[Question(run)])
+    plan = cheapest_mix.find_cheapest_mix(session(), OPTIONS, requirements)
+    assert (counts, plan.mix) == ([0, 1, 2, 3, 5, 7, 9, 12, 11], (12,))
+
+
+@pytest.mark.parametrize(("spread_weight", "pending"), [(1, 0), (2, 1)])
+def test_forecast_gives_one_pod_of_skew_the_whole_spread_score(spread_weight, pending):
+    """Packing prefers the used node by 150. If spreading outweighs that, no node stays empty for the large pod."""
+    preferences = ScoringPreferences(fit_weight=-6, spread_weight=spread_weight, preferred_max_skew={m.HOSTNAME: 1})
+    batches = [
+        QueuedPods(count, np.full(3, size), np.ones(1, bool), count, False, preferences)
+        for count, size in ((2, 1.0), (1, 4.0))
+    ]
+    capacity = np.full((1, 3), 4.0)
+    forecast = PendingPodForecast(batches, np.arange(0), np.zeros(1, int), capacity, capacity, 0 * capacity)
+    assert forecast.estimate_pending(np.zeros((2, 1), int), np.random.RandomState(0)).tolist() == [pending]
 
 
 def test_proposals_and_forecasts(golden):

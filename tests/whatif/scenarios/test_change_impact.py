@@ -48,6 +48,8 @@ CHANGES = {
     "same": (web(2), [], False, False),
     "more replicas": (web(3), [(3, 1500)], True, True),
     "fewer replicas": (web(1), [(1, 500)], False, False),
+    "no replicas": (web(0), [(0, 0)], False, False),
+    "new without replicas": (m.deployment("api", 0, m.pod_spec(1)), [(0, 0)], True, True),
     "larger": (web(2, 501), [(2, 1002)], True, True),
     "smaller": (web(2, 499), [(2, 998)], False, True),
     "fewer but larger": (web(1, 501), [(1, 501)], True, True),
@@ -72,7 +74,7 @@ CHANGES = {
 def test_impact(name):
     manifest, *expected = CHANGES[name]
     impact = impact_of([manifest])
-    demands = [(each.after.pods, each.after.requests["cpu"]) for each in impact.workloads]
+    demands = [(each.after.pods, each.after.requests.get("cpu", 0)) for each in impact.workloads]
     assert [demands, impact.may_need_more, bool(impact.retried)] == expected
 
 

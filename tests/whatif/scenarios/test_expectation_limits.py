@@ -66,6 +66,12 @@ LIMITS = {
     "drainable request": (lambda cpu: placed("a1 b1 c1", cpu, drainable="*"), 2000, 2001),
     "drainable PDB": (lambda n: placed("a1 b1", others=[m.pdb("web", minAvailable=n)], drainable="a1"), 1, 2),
     "drainable together": (lambda flag: placed("a1", drainable={"nodes": "*", "together": flag}), False, True),
+    "drainable default": (lambda more: placed("a1", drainable={"nodes": "*", **more}), {}, {"together": True}),
+    "upgradable default": (
+        lambda more: placed("a1 b1 c1", 3000, upgradable={"nodes": "*", **more}),
+        {},
+        {"maxSurge": 0},
+    ),
     "upgradable maxSurge": (lambda n: upgrade(3000, n, 1 - n), 1, 0),
     "upgradable maxUnavailable": (lambda n: upgrade(2000, 0, n), 1, 2),
     "max-new-nodes limit": (lambda n: autoscaled(5, maxNewNodes=n), 2, 1),
