@@ -25,7 +25,8 @@ class Finder:
         files = {files!r}
         return spec_from_file_location(name, files[name]) if name in files else None
 
-sys.meta_path.insert(0, Finder)
+# Last, as in an editable install, because some tests put a changed copy of the program on PYTHONPATH.
+sys.meta_path.append(Finder)
 """
 
 
