@@ -126,7 +126,6 @@ def test_bare_pod_is_reported_by_name_without_workload(asked, verb):
     assert "default/web" in asked(verb, [pod("web")], (), "-q").out
 
 
-@pytest.mark.slow(keep=3)
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize(
     ("beside", "cluster", "told"),
