@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from typing import Annotated
 
 import typer
@@ -140,7 +141,15 @@ def drain(
     upgrade_settings = UpgradeSettings(max_surge, max_unavailable) if replace else None
     change_args = changes.ordered_values(option_order(context))
     with collect_timings(timing) as timings, progress_observer(report) as observer:
-        loaded_cluster = load_cluster(cluster, scheduler, observer, timings=timings, allowed=report.allowed, jobs=jobs)
+        loaded_cluster = load_cluster(
+            cluster,
+            scheduler,
+            observer,
+            other_paths=filename or (),
+            timings=timings,
+            allowed=report.allowed,
+            jobs=jobs,
+        )
         request = DrainQuestion(
             nodes=node_targets,
             **changes.simulation(change_args, mark_recursive(filename or (), recursive=recursive), namespace),
@@ -157,7 +166,7 @@ def drain(
             ignore_daemonsets=ignore_daemonsets,
             delete_emptydir_data=delete_emptydir_data,
         )
-        drain_report = run_request(loaded_cluster, request, observer=observer)
+        drain_report = run_request(loaded_cluster, request, stdin=sys.stdin.buffer, observer=observer)
     save_first_fix(fix_file, drain_report.fixes)
     print_report(WRITERS, drain_report, report)
     return exit_code(drain_report, report)

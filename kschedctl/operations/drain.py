@@ -11,6 +11,7 @@ The result is a `kschedctl.reports.drain.model.Drain`, the model that `-o json` 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import BinaryIO
 
 from msgspec.structs import replace
 
@@ -73,7 +74,9 @@ class DrainQuestion(SimulationOptions, frozen=True, kw_only=True):
     delete_emptydir_data: bool = True
 
 
-def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SILENT) -> Drain:
+def drain(
+    cluster: Cluster, question: DrainQuestion, *, stdin: BinaryIO | None = None, observer: Observer = SILENT
+) -> Drain:
     """Simulate a drain: evict pods in waves as PodDisruptionBudgets allow, and schedule their replacements.
 
     Raises:
@@ -81,7 +84,7 @@ def drain(cluster: Cluster, question: DrainQuestion, *, observer: Observer = SIL
         InputError: The manifests are invalid.
     """
     cluster = cluster.with_autoscaler_changes(question.changes)
-    prepared = PreparedSimulation.read(cluster, question, observer=observer)
+    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
     header = prepared.head
     options = prepared.scheduling
     spec = prepared.plan(record_events=question.timeline, measures_slack=cluster.options.orders != 1)

@@ -119,3 +119,10 @@ def test_unknown_node_name_beside_an_autoscaler_is_a_no(command):
     write("export/pool.yaml", [m.manifest("karpenter.sh/v1", "NodePool", "general", spec={"template": template})])
     write("release/web.yaml", [app("web", nodeName="retired")])
     assert cli.run(*command.split(), "release", "-c", "export", "-ojson").report["verdict"] == "no"
+
+
+@pytest.mark.parametrize("command", ["explain", "preempt", "simulate", "capacity", "gate", "drain b"])
+def test_manifests_can_come_from_stdin(run, command):
+    write("export/b.yaml", [m.node("b")])
+    arguments = [*command.split(), "-c", "export", "-f", "-", "--no-fixes"]
+    assert [run(*arguments, stdin=json.dumps(app("web", 1, cpu)).encode()).code for cpu in (100, 9000)] == [0, 1]
