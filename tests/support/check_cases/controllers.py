@@ -148,7 +148,12 @@ CASES["foreign-pod-group"] = {
 
 RUNNING_JOB, ITS_WORKLOAD, ITS_POD = q.running_job("now", ["a1"])
 COUNTED_QUEUES = [SHOP, q.flavor(), q.cluster_queue() | {"status": {"reservingWorkloads": 1}}, q.local_queue()]
+SNAPSHOT = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "ClusterSnapshot", "takenAt": "2026-03-02T10:00:00Z"}
 CASES["queue-not-evaluated"] = {
+    "snapshot without a LocalQueue": (
+        BLOCKER,
+        simulate([q.job()], [SNAPSHOT | {"podTemplates": [], "pods": [], "items": QUEUES[:-1]}]),
+    ),
     "no queues": (UNKNOWN, simulate([q.job()])),
     "all queues": (NOTHING, simulate([q.job()], QUEUES)),
     "admitted before": (NOTHING, drain([RUNNING_JOB, ITS_POD])),
