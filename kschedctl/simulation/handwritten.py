@@ -23,7 +23,7 @@ from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, P
 from kschedctl.objects.well_known import ARCH, HOSTNAME, NOT_READY_TAINT, OS, UNREACHABLE_TAINT
 from kschedctl.products.add_on_versions import ADD_ONS
 from kschedctl.scheduler.cycle.options import SchedulingOptions
-from kschedctl.scheduler.volumes.claims import is_fully_bound
+from kschedctl.scheduler.volumes.claims import is_fully_bound, requested_storage, volume_capacity
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.sources.snapshot import Header
@@ -172,7 +172,7 @@ class _HandwrittenCluster:
         api_state = ApiState(self.objects)
         for claim in unbound:
             volume = api_state.find(PersistentVolume, claim.spec.volume_name)
-            if volume is not None and _is_meant_for(volume, claim):
+            if volume is not None and _is_meant_for(volume, claim) and _may_satisfy(volume, claim):
                 api_state.put(bind_claim(claim, volume))
             else:
                 api_state.sync_claim(claim)
@@ -269,6 +269,15 @@ def _is_meant_for(volume: PersistentVolume, claim: PersistentVolumeClaim) -> boo
     reference = volume.spec.claim_ref
     is_own = reference is None or (reference.namespace or "default", reference.name) == (claim.namespace, claim.name)
     return is_own and volume.status.phase not in ("Released", "Failed")
+
+
+def _may_satisfy(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+    """Compare the size and access modes that a PV states. A PVC that is already bound may be expanding."""
+    if claim.status.phase == "Bound" or volume.spec.claim_ref is not None:
+        return True
+    is_large_enough = not volume.spec.capacity or volume_capacity(volume).nano >= requested_storage(claim).nano
+    access_modes = set(volume.spec.access_modes)
+    return is_large_enough and (not access_modes or access_modes.issuperset(claim.spec.access_modes))
 
 
 def _missing_pod_counts(candidates: Sequence[TopLevel], objects: Sequence[TopLevel]) -> Iterator[tuple[Workload, int]]:

@@ -143,7 +143,9 @@ class Loader:
             self.problems = [problem for problem in self.problems if problem not in problems]
             text = f"skipped {source.display_name}: it holds no readable objects"
             self._observer.warning(text)
-            if any(map(find_kind, re.findall(r"[a-z]{3,}", os.path.basename(source.name).lower()))):
+            # An error without a line is about the whole file, such as a kubectl table, which does describe objects.
+            is_other_format = any(_problem_line(problem) == math.inf for problem in problems)
+            if is_other_format or any(map(find_kind, re.findall(r"[a-z]{3,}", os.path.basename(source.name).lower()))):
                 self._notes.append(Note(code=COLLECTION_ERROR, text=text))
 
     def finish(self) -> tuple[Header, ...]:

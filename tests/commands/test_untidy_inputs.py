@@ -38,7 +38,8 @@ def test_only_an_editors_lock_may_be_a_broken_link(name, exit_code):
         ("helm.yaml", "- {name: web, chart: web-1.0}", "yes"),
         ("version.json", '{"major": "1"}', "yes"),
         ("masked.yaml", "kind: Secret\ndata: {a: [}", "yes"),
-        ("pods.yaml", "NAME  READY\nweb   1/1", "unknown"),
+        ("pods.yaml", "timed out", "unknown"),
+        ("running.yaml", "NAME  READY\nweb   1/1", "unknown"),
     ],
 )
 def test_stray_file_in_an_export_is_skipped_with_a_warning(name, text, verdict):

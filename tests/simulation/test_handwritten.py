@@ -245,3 +245,18 @@ def test_node_type_without_a_pod_limit_is_named(command, template, is_named):
 def test_applied_node_keeps_what_was_supplied_for_it(command):
     pod = new_pod(nodeSelector={m.HOSTNAME: "a", "kubernetes.io/os": "linux"})
     assert ask(command, [node()], node(), pod)["verdict"] == "yes"
+
+
+@pytest.mark.parametrize(
+    ("fields", "verdict"),
+    [
+        ({}, "yes"),
+        ({"capacity": {"storage": "1Gi"}}, "yes"),
+        ({"capacity": {"storage": "1Mi"}}, "no"),
+        ({"accessModes": ["ReadOnlyMany"]}, "no"),
+    ],
+)
+def test_pvc_does_not_bind_to_a_named_pv_that_contradicts_it(fields, verdict):
+    volume = VOLUME | {"spec": {"hostPath": {"path": "/data"}} | fields}
+    cluster = [node(), volume, claim(volumeName="disk")]
+    assert ask("explain --no-fixes", cluster, new_pod(**USES_CLAIM))["verdict"] == verdict

@@ -116,7 +116,7 @@ def missing_displaced_pods(created: CreatedPods) -> Iterator[Finding]:
     """Move the evidence of missing pods to the evict stage if nodes are emptied. The headline then claims no pass."""
     for finding in missing_pod_findings(created.cluster) if created.effects.empties_nodes else ():
         nodes = (obj.metadata for obj in created.cluster.objects if type(obj) is Node)
-        is_handwritten = not any(node.uid or node.resource_version for node in nodes)
+        is_handwritten = all(node.is_handwritten for node in nodes)
         if finding.check.id != PODS_ON_UNKNOWN_NODES.id and not (finding.check is NO_PODS and is_handwritten):
             check = replace(finding.check, stage=Stage.EVICT, summary="the input may lack pods that have to move")
             step = f"Supply the pods of all namespaces. If no others exist, use --allow-caveat {check.id}"

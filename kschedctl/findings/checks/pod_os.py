@@ -14,6 +14,7 @@ from kschedctl.findings.subjects import CreatedPods
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.well_known import OS
 from kschedctl.scheduler.cache.mutation.existing_pods import owner_chain
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
@@ -36,7 +37,6 @@ NODE_PRESSURE = register(
     "Free disk space or process IDs on the node before the release",
 )
 
-_OS_LABEL: Final = "kubernetes.io/os"
 _PRESSURE_TAINTS: Final = frozenset({"node.kubernetes.io/disk-pressure", "node.kubernetes.io/pid-pressure"})
 _CRITICAL_PRIORITY: Final = 2_000_000_000
 
@@ -61,7 +61,7 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
                     for node in cluster.nodes.objects
                     if node.name not in used_nodes and not node.spec.unschedulable and should_run_on(pod.spec, node)
                 )
-            wrong_names = {node.name for node in nodes if node.metadata.labels.get(_OS_LABEL, os_name) != os_name}
+            wrong_names = {node.name for node in nodes if node.metadata.labels.get(OS, os_name) != os_name}
             if not wrong_names:
                 continue
             is_proven = len(wrong_names) == len(nodes) or not wrong_names.isdisjoint(used_nodes)
@@ -106,8 +106,8 @@ def _requirements(pod: AdmittedPod) -> Iterator[tuple[str, str, str]]:
     """Yield each setting that names an operating system, its value and the kubelet's reason for a rejection."""
     if pod.source is None or not isinstance(pod.source.spec, ManifestPodSpec):
         return
-    if _OS_LABEL in pod.labels:
-        yield f"the label {_OS_LABEL}", pod.labels[_OS_LABEL], "PodOSSelectorNodeLabelDoesNotMatch"
+    if OS in pod.labels:
+        yield f"the label {OS}", pod.labels[OS], "PodOSSelectorNodeLabelDoesNotMatch"
     if os_name := Field("", pod.source.spec.written).at("spec.os.name").text:
         yield "spec.os.name", os_name, "PodOSNotSupported"
 
