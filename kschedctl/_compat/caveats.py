@@ -44,7 +44,7 @@ from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
 from kschedctl.sources.completeness import skipped_directories_note
 from kschedctl.whatif.changes.change_text import describe_change
-from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.workloads.manifest_set import ManifestSet
 
 OTHER_VERSION, REFUSED_BY_QUOTA, NOWHERE, REFUSED = "other-version", "quota-exceeded", "Nowhere", "Refused"
 JUDGED_ALONE = frozenset({"pod-groups-unknown", "pod-groups-dropped", "pod-groups-not-evaluated"})

@@ -8,13 +8,13 @@ from typing import Any
 from kschedctl.errors import Place
 from kschedctl.objects.meta import TopLevel
 from kschedctl.whatif.evaluation.candidates import PodCandidates, candidates_from_manifests
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.manifests import load_manifests as load_release
 from kschedctl.whatif.scenarios import expectations as current
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.scenario import Expectations
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads.manifest_set import ManifestSet
 
 
 def load_manifests(paths: Sequence[str], objects: Sequence[TopLevel], **options: Any) -> PodCandidates:

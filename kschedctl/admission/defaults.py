@@ -68,6 +68,15 @@ def default_namespace(namespace: Namespace) -> Namespace:
     return replace(namespace, metadata=metadata)
 
 
+def applied_namespace(manifest: Namespace, live: Namespace | None) -> Namespace:
+    """Keep what the live Namespace has and its manifest omits, as an apply does with the fields that others set."""
+    if live is None:
+        return manifest
+    labels = live.metadata.labels | manifest.metadata.labels
+    annotations = live.metadata.annotations | manifest.metadata.annotations
+    return replace(manifest, metadata=replace(live.metadata, labels=labels, annotations=annotations))
+
+
 def with_defaults(explicit_values: Mapping[str, T], defaults: Mapping[str, T]) -> dict[str, T]:
     """Return the entries, and the defaults for the keys that are missing."""
     return {**explicit_values, **{key: value for key, value in defaults.items() if key not in explicit_values}}

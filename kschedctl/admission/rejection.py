@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from msgspec import Struct
+from msgspec.structs import asdict
 
 from kschedctl.admission.refused_fields import field_tokens
 from kschedctl.objects.json_patch import pointer
@@ -27,6 +30,28 @@ class FieldProblem(Struct, frozen=True):
 
     def __str__(self) -> str:
         return f"{self.path}: {self.message}" if self.path else self.message
+
+
+class RuleViolation(FieldProblem, frozen=True, kw_only=True):
+    """Why an admission plugin refuses a request, or may. Its `settings` name the fields on both sides."""
+
+    rule: str = "admission-denied"
+    """The id of the finding that reports it. Empty if the pod's own result says all that is known."""
+    culprit: tuple[str, str, str] | None = None
+    """The kind, namespace and name of the object that holds the rule, or that is missing."""
+    required: str = ""
+    """The value that the rule demands, if it is a single one."""
+    is_certain: bool = True
+    """False if it depends on something that the input lacks, which the message then names."""
+    is_invalid: bool = False
+    """Whether the error is in what the scheduler reads of a pod, so that reports call that pod invalid."""
+    next_step: str = ""
+    """What to do, if that is more specific than the step of the finding."""
+
+    @classmethod
+    def of(cls, problem: FieldProblem, **fields: Any) -> RuleViolation:
+        """Add the rule to an error."""
+        return cls(**asdict(problem) | fields)
 
 
 class AdmissionRejection(Struct, frozen=True):

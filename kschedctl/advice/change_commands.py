@@ -23,8 +23,8 @@ from kschedctl.simulation.store import Store
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, Delete, EvictPod, LabelNodes, Scale, TaintNodes
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, manifest_index, reference_key
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
 
 _IMMUTABLE_KINDS: Final = ("PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate", "StorageClass")
 """Kinds that must be recreated to change their spec."""

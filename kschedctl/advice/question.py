@@ -28,13 +28,13 @@ from kschedctl.whatif.changes.changes import Cordon, DrainNodes, FailDomain
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.drain import DrainSimulation
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scenarios.baseline import blocking_reasons
 from kschedctl.whatif.scenarios.headroom import missing_capacity
 from kschedctl.whatif.scenarios.values import PoolHeadroom
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
 
 
 class PodToFix(Struct, frozen=True):

@@ -125,6 +125,7 @@ class Trials:
             spec = replace(
                 question.spec,
                 manifests=list(filter(question.applies, release.objects)),
+                release=release,
                 changes=[*question.spec.changes, *cluster_changes(release.objects, changes)],
             )
             self._inputs[key] = TrialInputs(with_autoscaler_changes(question.session, changes), spec, release)

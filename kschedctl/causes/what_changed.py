@@ -32,8 +32,8 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.whatif.changes.changes import TaintNodes
-from kschedctl.whatif.manifests import ManifestSet, names_of
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet, names_of
 from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.revisions import outdated_pods

@@ -18,14 +18,13 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE, ObjectNames, stored_form
 from kschedctl.products.deploy_tools import Option, Phase
 from kschedctl.products.generated_secrets import secret_generator
-from kschedctl.simulation.records import is_status_outdated
 from kschedctl.sources.completeness import PARTIAL_INPUT
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.sources.stored_kinds import unstored_kinds
-from kschedctl.whatif.manifests import names_of
 from kschedctl.workloads import WORKLOAD_TYPES, Ownership, Workload, workload_key
+from kschedctl.workloads.manifest_set import names_of
 from kschedctl.workloads.release import Release, ignored_hooks
-from kschedctl.workloads.workload import pod_template
+from kschedctl.workloads.workload import is_status_outdated, pod_template
 
 PRUNED: Final = "the release deletes {}, which pods still need"
 _EXPIRED: Final = "Helm deletes {} before pods need it, as its delete policy is hook-succeeded"

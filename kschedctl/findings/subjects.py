@@ -20,9 +20,9 @@ from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.handwritten import Omissions
 from kschedctl.simulation.replacement import is_guessed, replacement_pod, running_pod
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.workloads.manifest_set import ManifestSet
 
 if TYPE_CHECKING:
     from kschedctl.advice.change_step import Fix

@@ -17,8 +17,8 @@ from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Prioritize
 from kschedctl.whatif.changes.object_changes import JsonPatch, cluster_changes
 from kschedctl.whatif.changes.targets import object_exists
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.simulate import SimulationResult, start_simulator
+from kschedctl.workloads.manifest_set import ManifestSet
 
 
 def with_change_groups_applied(
@@ -100,5 +100,6 @@ def with_changes_applied(
     new_session.autoscaling = simulator.api_state.autoscaling
     newly_closed = newly_unschedulable_nodes(cluster.session.cluster, new_session.cluster)
     changed_cluster = replace(changed_cluster, closed=cluster.closed | newly_closed)
+    new_session.admission_inputs = changed_cluster.admission_inputs
     changed_cluster.__dict__["session"] = new_session
     return changed_cluster

@@ -46,10 +46,10 @@ from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.whatif.changes.object_changes import cluster_changes
 from kschedctl.whatif.changes.replicas import ReplicaSource
 from kschedctl.whatif.changes.targets import find_object
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, replica_count, workload_key
+from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.release import ignored_hooks
 from kschedctl.workloads.replica_bounds import Autoscaler, scale_target_key
 from kschedctl.workloads.workload import groups_named_by
@@ -114,6 +114,7 @@ def capacity(
         changes=cluster_changes(manifest_set.objects, changes),
         other_objects=[obj for obj in long_running.objects if id(obj) not in counted_ids],
         target_sets=target_sets,
+        release=manifest_set,
     )
     explain_decision, change_caveats = make_explainer(header, every_failure=True), list[Caveat]()
 

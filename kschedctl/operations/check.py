@@ -43,13 +43,13 @@ from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.whatif.changes.targets import parse_selector
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
 from kschedctl.whatif.risks.pool_headroom import pool_usages
 from kschedctl.whatif.risks.search import RiskImpact
 from kschedctl.whatif.simulate import simulate
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
 
 if TYPE_CHECKING:
     from kschedctl.operations.fix_reports import ReportedFix

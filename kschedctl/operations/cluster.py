@@ -20,6 +20,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.inferred_gates import infer_gates
+from kschedctl.apiserver.state import AdmissionInputs, KnownCluster
 from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster, read_instance_types, read_node_groups
 from kschedctl.errors import InputError, KschedError, Place, UsageError, printable_path
 from kschedctl.findings.registry import check_caveat_id, run_checks
@@ -40,12 +41,13 @@ from kschedctl.scheduler.extenders.transport import Transport
 from kschedctl.scheduler.framework.configuration import Profile, SchedulerConfiguration
 from kschedctl.scheduler.framework.configuration.platforms import with_platform_profiles
 from kschedctl.simulation.handwritten import Omissions, complete_cluster
-from kschedctl.simulation.session import Session
+from kschedctl.simulation.session import Session, admission_inputs_for
 from kschedctl.sources.completeness import OBJECT_MALFORMED
 from kschedctl.sources.input_time import input_time
 from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.sources.snapshot import Header, Note
 from kschedctl.workloads import WORKLOAD_TYPES
+from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import pod_template
 
 if TYPE_CHECKING:
@@ -97,6 +99,8 @@ class Cluster(Struct, frozen=True, dict=True):
         deletions: The deletions among `changes`. The API server still has those objects.
         patches: The JSON Patches among `changes`, which also apply to manifests loaded later.
         omissions: What handwritten objects leave out, and what was filled in.
+        release: The manifests that `objects` already include, if single pods of them are evaluated.
+        before_release: The cluster without those, and without what controllers create for such pods.
     """
 
     objects: Sequence[TopLevel]
@@ -125,6 +129,8 @@ class Cluster(Struct, frozen=True, dict=True):
     deletions: tuple[Delete, ...] = ()
     patches: tuple[Change, ...] = ()
     omissions: Omissions = Omissions()
+    release: ManifestSet = ManifestSet()
+    before_release: KnownCluster | None = None
 
     @classmethod
     def load(
@@ -236,7 +242,15 @@ class Cluster(Struct, frozen=True, dict=True):
             transport=self.transport,
             mutator=self.mutator,
             autoscaling=self.autoscaling,
+            admission_inputs=self.admission_inputs,
         )
+
+    @cached_property
+    def admission_inputs(self) -> AdmissionInputs:
+        """What admission knows about this cluster."""
+        known = self.before_release or KnownCluster(self.objects, self.headers, self.absent, self.gaps, self.unstored)
+        inputs = admission_inputs_for(known, self.scheduler, self.mutator)
+        return replace(inputs, accepted=self.allowed_caveats, release=self.release)
 
     @property
     def taken_at(self) -> str | None:
@@ -267,6 +281,15 @@ class Cluster(Struct, frozen=True, dict=True):
             return self
         cluster_copy = replace(self, objects=objects)
         vars(cluster_copy)["_similar_session"] = vars(self).get("session")
+        return cluster_copy
+
+    def with_release(self, objects: Sequence[TopLevel], release: ManifestSet) -> Cluster:
+        """Like `with_objects`, for those that result from applying a release without its pods."""
+        cluster_copy = replace(self, objects=objects, release=release, before_release=self.admission_inputs.cluster)
+        if objects is self.objects:
+            vars(cluster_copy)["session"] = self.session.with_admission_inputs(cluster_copy.admission_inputs)
+        else:
+            vars(cluster_copy)["_similar_session"] = vars(self).get("session")
         return cluster_copy
 
     def require_nodes(self) -> None:
@@ -395,7 +418,7 @@ class Cluster(Struct, frozen=True, dict=True):
             check_caveat_id(caveat_id)
         cluster_copy = replace(self, allowed_caveats=self.allowed_caveats.union(ids))
         if "session" in self.__dict__:
-            cluster_copy.__dict__["session"] = self.session
+            cluster_copy.__dict__["session"] = self.session.with_admission_inputs(cluster_copy.admission_inputs)
         return cluster_copy
 
     @cached_property

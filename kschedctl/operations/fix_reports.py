@@ -29,8 +29,8 @@ from kschedctl.whatif.changes.autoscaler_changes import SetPoolLimit
 from kschedctl.whatif.changes.change_entries import change_entry
 from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.changes.object_changes import JsonPatch
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
 
 _MAX_SHARED_SETTINGS: Final = 6
 

@@ -29,11 +29,11 @@ from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
 
 ReportT = TypeVar("ReportT", "Simulation", "Drain")
 Reviewer = Callable[[SimulationResult, TrialInputs], Review]

@@ -28,7 +28,6 @@ from kschedctl.parallel import Workers
 from kschedctl.reports.model import Caveat
 from kschedctl.whatif.base_revision import change_alone, unchanged_keys
 from kschedctl.whatif.changes.object_changes import cluster_changes
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scenarios.baseline import compare
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult
 from kschedctl.whatif.scenarios.context import CheckContext, ScenarioInputs
@@ -39,6 +38,7 @@ from kschedctl.whatif.scenarios.release_scope import ReleaseScope, as_upgrade
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import user_facing_key
 
 _DISRUPTION_RULES: Final = ("survives", "drainable", "upgradable")

@@ -24,8 +24,8 @@ from kschedctl.sources.misplaced_inputs import RENDER_HINTS
 from kschedctl.sources.paths import ResolvedPath, is_empty_directory, resolve
 from kschedctl.sources.yaml import read_yaml, split_parts
 from kschedctl.whatif.changes.changes import Change
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scenarios.scenario import Scenario
+from kschedctl.workloads.manifest_set import ManifestSet
 
 _OpenStdin = Callable[[], BinaryIO | None]
 

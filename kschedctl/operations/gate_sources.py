@@ -13,8 +13,8 @@ from kschedctl.reports.gate.model import GateFinding, Margin, RepositorySource, 
 from kschedctl.reports.model import Caveat, SourcePlace
 from kschedctl.sources.content import STDIN, Input, RenderedManifests
 from kschedctl.sources.repository import Repository
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scenarios.scenario import Scenario
+from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import user_facing_key
 
 

@@ -24,9 +24,9 @@ from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
 
 _MAX_TRACED: Final = 50
 _MAX_SEARCHES: Final = 5

@@ -19,8 +19,9 @@ from kschedctl.simulation.session import admission_context
 from kschedctl.sources.document import raise_all
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.whatif.evaluation.candidates import api_version_errors
-from kschedctl.whatif.manifests import ManifestSet, load_manifests, with_referenced_templates
+from kschedctl.whatif.manifests import load_manifests, with_referenced_templates
 from kschedctl.workloads import WORKLOAD_TYPES
+from kschedctl.workloads.manifest_set import ManifestSet
 
 if TYPE_CHECKING:
     from kschedctl.whatif.changes.changes import Change

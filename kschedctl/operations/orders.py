@@ -17,9 +17,9 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import FailDomain
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.orders import OrderComparison, Question, attempts, can_repeat, compare_orders
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.workloads.manifest_set import ManifestSet
 
 if TYPE_CHECKING:
     from kschedctl.advice.change_step import Fix

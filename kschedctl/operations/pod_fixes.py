@@ -43,13 +43,13 @@ from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change, Delete, Scale
 from kschedctl.whatif.evaluation.candidates import template_pod
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.whatif.stalled_rollouts import ResumeRollouts
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.controllers import is_recreated
+from kschedctl.workloads.manifest_set import ManifestSet
 
 _ROLLOUT_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet")
 _SCALABLE: Final = (Deployment, StatefulSet, ReplicaSet, ReplicationController)
@@ -122,6 +122,7 @@ class _Asked(Struct, frozen=True, dict=True):
             count_excess_pods=True,
             measures_slack=self.cluster.options.orders != 1,
             pending_of=self.workloads,
+            release=self.release,
         )
 
     def review(self, result: SimulationResult, inputs: TrialInputs) -> Review:

@@ -43,8 +43,8 @@ from kschedctl.whatif.evaluation.candidates import build_candidates, candidates_
 from kschedctl.whatif.evaluation.equivalent_pods import group_equivalent_pods
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.evaluation.references import find_candidate, resolve_reference
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WORKLOAD_TYPES, workload_key
+from kschedctl.workloads.manifest_set import ManifestSet
 
 if TYPE_CHECKING:
     from kschedctl.operations.scale_up import PodScaleUp
@@ -196,7 +196,7 @@ def requests_from_manifests(
     manifest_set = read_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
     pod_candidates = candidates_from_manifests(manifest_set, objects, paths)
     session = cluster.session  # first, so that the updated cluster reuses its pods
-    updated_cluster = cluster.with_objects(pod_candidates.apply_to_cluster(objects, lambda: session))
+    updated_cluster = cluster.with_release(pod_candidates.apply_to_cluster(objects, lambda: session), manifest_set)
     pod_candidates = one_per_daemon_set(pod_candidates, updated_cluster.session)
     pods = [pod for candidate in pod_candidates.candidates for pod in (candidate.pod, *candidate.gang_members)]
     applied_objects = AppliedObjects(cluster.input, manifest_set, pod_candidates)
@@ -266,7 +266,7 @@ def request_for_existing(
     if isinstance(pod_or_workload, PodRecord):
         return PodEvaluationRequest(cluster, pod_or_workload, cluster.place)
     pod_candidates = build_candidates([(pod_or_workload, cluster.place)], cluster.objects, is_additional=True)
-    updated_cluster = cluster.with_objects(pod_candidates.apply_to_cluster(cluster.objects))
+    updated_cluster = cluster.with_release(pod_candidates.apply_to_cluster(cluster.objects), ManifestSet())
     pod_candidates = one_per_daemon_set(pod_candidates, updated_cluster.session)
     if not pod_candidates.candidates:
         hint = None

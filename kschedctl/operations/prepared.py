@@ -21,9 +21,9 @@ from kschedctl.reports.scale_up.build import with_scale_up
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.change_text import describe_change
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.workloads.manifest_set import ManifestSet
 
 
 class PreparedSimulation(Struct, frozen=True, dict=True):
@@ -44,7 +44,7 @@ class PreparedSimulation(Struct, frozen=True, dict=True):
 
     def plan(self, **spec_overrides: Any) -> SimulationSpec:
         """Return what to simulate. `spec_overrides` override those of the `SimulationSpec`."""
-        return replace(self.options.plan(self.release.objects), **spec_overrides)
+        return replace(self.options.plan(self.release.objects, release=self.release), **spec_overrides)
 
     @property
     def scheduling(self) -> SchedulingOptions:

@@ -26,7 +26,6 @@ from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.operations.risk_causes import Diagnoser
 from kschedctl.operations.risks import ClusterRisks, FoundRisk, Selects
 from kschedctl.whatif.changes.object_changes import JsonPatch
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import RiskEvent
@@ -34,6 +33,7 @@ from kschedctl.whatif.risks.search import affected_workloads
 from kschedctl.whatif.scenarios.baseline import by_workload
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
 from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.replica_sets import HASH_LABEL
 
 _MAX_PARTS: Final = 3

@@ -23,7 +23,6 @@ from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockReason, Stage
 from kschedctl.whatif.changes.targets import ALL_NODES
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.risks.disruption import has_rollouts
 from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
 from kschedctl.whatif.risks.search import RiskImpact, RiskSearch, pods_by_workload
@@ -31,6 +30,7 @@ from kschedctl.whatif.scenarios.values import DrainableExpectation
 from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import Workload, WorkloadKey, workload_key
+from kschedctl.workloads.manifest_set import ManifestSet
 
 Selects = Callable[[WorkloadKey, Sequence[TopLevel]], bool]
 """Is given a workload, and its object and first pod, as far as the input has them."""

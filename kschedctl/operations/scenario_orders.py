@@ -8,13 +8,13 @@ from msgspec.structs import replace
 
 from kschedctl.findings.subjects import RepeatedQuestion
 from kschedctl.operations.orders import repeat_question
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads.manifest_set import ManifestSet
 
 
 def repeat_scenario(

@@ -33,8 +33,8 @@ from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.recreation import deleted_manifests
 from kschedctl.whatif.evaluation.candidates import template_pod
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WORKLOAD_TYPES, workload_key
+from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.release import Release
 from kschedctl.workloads.workload import pod_template

@@ -34,12 +34,12 @@ from kschedctl.reports.simulate.model import Simulation
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.scheduler.arrivals import load_arrivals
 from kschedctl.simulation.scheduler.replay import ReplaySettings
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.whatif.simulate import simulate as run_plan
 from kschedctl.whatif.stalled_rollouts import ResumeRollouts, unblocked_rollouts
+from kschedctl.workloads.manifest_set import ManifestSet
 
 
 class SimulationQuestion(SimulationOptions, frozen=True, kw_only=True):
@@ -179,6 +179,7 @@ def simulation_spec(
     """
     return question.plan(
         (*manifest_set.objects, *manifest_set.restarted),
+        release=manifest_set,
         pruned=question.pruned,
         retries_refused=question.retries_refused,
         replay=_replay_settings(question, stdin),

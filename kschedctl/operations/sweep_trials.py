@@ -35,11 +35,11 @@ from kschedctl.scheduler.extenders.transport import ExtenderCall, ExtenderVerb, 
 from kschedctl.scheduler.framework.configuration import Extender
 from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.changes.object_changes import with_patches
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scenarios.context import ScenarioInputs
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.scenario import Expectations
 from kschedctl.whatif.simulate import SimulationResult, start_simulator
+from kschedctl.workloads.manifest_set import ManifestSet
 
 _MAX_FINDINGS: Final = 5
 _encode: Final = msgspec.json.Encoder(order="deterministic", enc_hook=repr).encode

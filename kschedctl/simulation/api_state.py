@@ -12,6 +12,9 @@ import numpy as np
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from kschedctl.apiserver.control import AdmissionControl
+from kschedctl.apiserver.request import AdmissionRequest, AdmissionResponse, Admitted
+from kschedctl.apiserver.state import AdmissionInputs
 from kschedctl.autoscaling.results import ScaleUp
 from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster
 from kschedctl.objects.dra import DeviceClass, ResourceClaim
@@ -36,6 +39,7 @@ from kschedctl.simulation.volume_topology import ImmediateVolumes
 from kschedctl.workloads import Workload, WorkloadKey, with_generated_claims
 from kschedctl.workloads.claim_cleanup import owned_generated_claims, released_claims
 from kschedctl.workloads.limits import check_generated_pod_count
+from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.readiness import is_ready, is_starting, revision_of, unready_revisions
 from kschedctl.workloads.release import ReleaseStep
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
@@ -103,6 +107,8 @@ class ApiState(Store):
         session: The scheduler and its cache. None until the simulation starts.
         autoscaling: Whether and how node autoscalers act. The simulator sets it from the session.
         snapshot_time: When the cluster was read, in seconds since 1970, if the input says.
+        admission_inputs: What admission knows. None in a scratch copy of the objects, which admits every write.
+        objections: The answers to the writes that admission refuses, or may. Those for new pods are with the pods.
         order: Decides the races and random choices of controllers.
         immediate_volumes: Chooses the zones of volumes that are provisioned without a pod.
         scale_up: The nodes that autoscalers added, and why other pods got none.
@@ -136,6 +142,7 @@ class ApiState(Store):
         self.order = EventOrder()
         self.snapshot_time: float | None = None
         self._gates: FeatureGates | None = None
+        self.admission_inputs: AdmissionInputs | None = None
         self.uncreated_pods: dict[Key, bool] = {}
         self.max_equivalent_pods: int | None = None
         self.recreated: list[TopLevel] = []  # the manifests whose live objects were deleted first
@@ -148,10 +155,20 @@ class ApiState(Store):
         """Return the objects of a scheduler's cache, without its pending pods. Bound pods are read on demand."""
         return cls([*cluster.nodes_by_addition(), *cluster.objects], partial(_bound_pods, cluster))
 
-    def configure(self, session: Session) -> None:
-        """Take the time and the feature gates from a session. Controllers need them before the scheduler starts."""
+    def configure(self, session: Session, release: ManifestSet | None = None) -> None:
+        """Take the time, the feature gates and admission from a session. Writes need them before it starts."""
         looked_at, self._gates = session.cluster.looked_at, session.scheduler.configuration.gates
         self.snapshot_time = None if looked_at is None else looked_at / 1e9
+        self.admission_inputs = self.admission_inputs or session.admission_inputs.with_release(release)
+
+    def submit(self, request: AdmissionRequest) -> AdmissionResponse:
+        """Pass a write through admission, and record any objection."""
+        if self.admission_inputs is None:
+            return Admitted(request)
+        response = AdmissionControl.of(self.admission_inputs, self._objects_by_kind.__getitem__).admit(request)
+        if response.request.violations:
+            self.objections.append(response)
+        return response
 
     def is_gate_enabled(self, name: str) -> bool:
         """Return whether a feature gate is on."""
@@ -175,6 +192,7 @@ class ApiState(Store):
         self.failed_pods: list[Pod] = []
         self.lost_pods: list[Pod] = []
         self.notes: list[str] = []
+        self.objections: list[AdmissionResponse] = []
         self.maybe_changed_workloads: list[WorkloadKey] = []
         self.bypassed_pdbs: dict[str, bool] = {}
         self._deletions: dict[Key, Deletion] = {}

@@ -6,9 +6,9 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import default_node, default_pod_spec
+from kschedctl.admission.defaults import applied_namespace, default_node, default_pod_spec
 from kschedctl.objects.apps import Deployment, Job, StatefulSet
-from kschedctl.objects.core import PodDisruptionBudget, ResourceQuota
+from kschedctl.objects.core import Namespace, PodDisruptionBudget, ResourceQuota
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -40,6 +40,8 @@ def apply_object(world: ApiState, obj: TopLevel, rollout: RolloutMode = RolloutM
             _apply_pod(world, obj)
         case Node():
             put_node(world, default_node(obj))
+        case Namespace():
+            world.put(applied_namespace(obj, world.find(Namespace, obj.name)))
         case PersistentVolume() if (old_volume := world.find(PersistentVolume, obj.name)) is not None:
             world.put(sync_volume(world, obj if obj.status.phase else _updated_volume(world, obj, old_volume)))
         case PersistentVolume() if not obj.status.phase:

@@ -14,10 +14,11 @@ from kschedctl.objects.leases import CONTROLLER_MANAGER_LEASE, SCHEDULER_LEASE, 
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
-from kschedctl.simulation.records import RETRY_GRACE, SILENT_GRACE, Records, created_after, is_status_outdated, key_of
+from kschedctl.simulation.records import RETRY_GRACE, SILENT_GRACE, Records, created_after
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey
 from kschedctl.workloads.controllers import is_static_pod
 from kschedctl.workloads.replacement_pods import template_node_name
+from kschedctl.workloads.workload import is_status_outdated, key_of
 
 _BUILT_IN_CONTROLLERS: Final = frozenset(kind.__name__ for kind in WORKLOAD_TYPES)
 _LAST_WORK: Final = 30

@@ -15,7 +15,6 @@ from msgspec.structs import replace
 
 from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.objects.events import CoreEvent
-from kschedctl.objects.kinds import KIND_BY_TYPE, object_key
 from kschedctl.objects.meta import TimedCondition, TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
@@ -27,6 +26,7 @@ from kschedctl.sources.input_time import InputTime, input_time
 from kschedctl.sources.snapshot import Header
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey
 from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.workload import is_status_outdated, key_of
 
 MAX_AGE: Final = 3_600
 """The default lifetime of an Event in seconds. A failure that persists is recorded again sooner."""
@@ -86,19 +86,9 @@ class Record(Struct, frozen=True):
         return f"{self.reason}: {self.message}" if self.message else self.reason
 
 
-def key_of(obj: TopLevel) -> WorkloadKey:
-    """Identify any object. The namespace is empty if it is cluster-scoped."""
-    return WorkloadKey(KIND_BY_TYPE[type(obj)].kind, *object_key(obj))
-
-
 def created_after(objects: Iterable[TopLevel], time: float | None) -> bool:
     """Return whether any of the objects is known to be newer than a time."""
     return time is not None and any((epoch_seconds(obj.metadata.creation_timestamp) or 0) > time for obj in objects)
-
-
-def is_status_outdated(workload: TopLevel) -> bool:
-    """Return whether the controller has not yet seen the workload's latest spec."""
-    return 0 < getattr(getattr(workload, "status", None), "observed_generation", 0) < workload.metadata.generation
 
 
 class Records:

@@ -15,6 +15,8 @@ from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.context import AdmissionContext
 from kschedctl.admission.feature_gates import AdmissionGates, GroupGates
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.apiserver.control import AdmissionControl
+from kschedctl.apiserver.state import AdmissionInputs, KnownCluster
 from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
 from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster
 from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
@@ -59,12 +61,13 @@ class Session:
         transport: Sends requests to extenders. If None, no extender is called.
         mutator: Predicts webhooks and platform admission. If None, new pods get only built-in admission.
         autoscaling: Whether and how node autoscalers act. By default, they do not.
+        admission_inputs: What admission knows beyond `objects`. By default, they are the whole cluster.
 
     Attributes:
         objects: The objects as loaded.
         cluster: The scheduler's cache.
         scheduler: The scheduler.
-        admission: Admits new pods.
+        admission: Completes existing pods.
         loaded_pods: The pods as loaded.
         quotas: The ResourceQuota usage.
         kubelet: Admits pods that set `spec.nodeName`.
@@ -83,6 +86,7 @@ class Session:
         transport: Transport | None = None,
         mutator: PodMutator | None = None,
         autoscaling: AutoscalingSettings | None = None,
+        admission_inputs: AdmissionInputs | None = None,
     ) -> None:
         self.objects, self.mutator = objects, mutator
         self.autoscaling = autoscaling or AutoscalingSettings(LoadedCluster(objects))
@@ -99,6 +103,10 @@ class Session:
             self.admission, reused_records, similar_nodes = AdmissionChain(context), None, None
             pod_classes = PodClasses(resize_rules(gates))
         self.scheduler_names = frozenset(profile.scheduler_name for profile in configuration.profiles)
+        self.admission_inputs = admission_inputs or replace(
+            admission_inputs_for(KnownCluster(objects), configuration, mutator),
+            missing_classes_refuse=reject_missing_classes,
+        )
         self.cluster = build_cluster(
             objects,
             self.admission,
@@ -140,7 +148,19 @@ class Session:
             transport=self.scheduler.transport,
             mutator=self.mutator,
             autoscaling=self.autoscaling,
+            admission_inputs=self.admission_inputs,
         )
+
+    def with_admission_inputs(self, inputs: AdmissionInputs) -> Session:
+        """Return a view of the same cache in which admission knows something else."""
+        session_copy = copy(self)
+        session_copy.admission_inputs = inputs
+        return session_copy
+
+    @property
+    def admission_control(self) -> AdmissionControl:
+        """Admits requests, given the objects in the cache now."""
+        return AdmissionControl.of(self.admission_inputs, self.cluster.objects.all)
 
     def scheduler_for(self, *, every_failure: bool) -> Scheduler:
         """Return a scheduler that runs every filter on every node, or one that stops at a node's first failure."""
@@ -326,12 +346,25 @@ def admission_context(
     """Collect the cluster objects and feature gates that admission reads."""
     objects = [obj for obj in objects if type(obj) in _READ_BY_ADMISSION]
     return AdmissionContext.of(
-        AdmissionGates.from_gates(gates.enabled, gates.version.facts.admission, _group_gates(gates)),
+        _admission_gates(gates),
         priority_classes=[o for o in objects if isinstance(o, PriorityClass)],
         runtime_classes=[o for o in objects if isinstance(o, RuntimeClass)],
         limit_ranges=[o for o in objects if isinstance(o, LimitRange)],
         missing_classes_refuse=reject_missing_classes,
     )
+
+
+def admission_inputs_for(
+    cluster: KnownCluster, configuration: SchedulerConfiguration, mutator: PodMutator | None
+) -> AdmissionInputs:
+    """Return what admission knows about a cluster whose API server has the scheduler's version and gates."""
+    scheduler_names = frozenset(profile.scheduler_name for profile in configuration.profiles)
+    gates = _admission_gates(configuration.gates)
+    return AdmissionInputs(cluster, gates, configuration.version.minor, mutator, scheduler_names)
+
+
+def _admission_gates(gates: FeatureGates) -> AdmissionGates:
+    return AdmissionGates.from_gates(gates.enabled, gates.version.facts.admission, _group_gates(gates))
 
 
 def _group_gates(gates: FeatureGates) -> GroupGates:

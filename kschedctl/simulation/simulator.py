@@ -86,6 +86,7 @@ class Simulator:
         terminating_pods = {key: pod for key, (pod, _) in api_state.watch.terminating.items()}
         objects = [*api_state.objects_except(api_state.uncreated_pods | terminating_pods), *terminating_pods.values()]
         session = loaded_session.with_objects(objects, options)
+        session.admission_inputs = api_state.admission_inputs or session.admission_inputs
         session.quotas = QuotaLedger(session.cluster, loaded_session.loaded_pods, loaded_session.quotas.objects.loaded)
         simulator = cls(api_state, session, controllers)
         session.autoscaling = api_state.autoscaling

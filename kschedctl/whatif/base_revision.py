@@ -15,9 +15,9 @@ from kschedctl.objects.pod import Pod
 from kschedctl.sources.provenance import ManifestDocument
 from kschedctl.sources.removed_api_versions import REMOVED_VERSIONS
 from kschedctl.sources.untyped_data import mapping_at
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.resource_edits import changes_only_settings, restarted_workloads
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
+from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import user_facing_key
 
 _VERSION_LABELS: Final = ("helm.sh/chart", "chart", "app.kubernetes.io/version")

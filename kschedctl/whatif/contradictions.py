@@ -35,7 +35,6 @@ from kschedctl.simulation.records import (
     Records,
     created_after,
     is_from_scheduler,
-    key_of,
     pvc_names,
 )
 from kschedctl.simulation.session import Session
@@ -44,7 +43,7 @@ from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
 from kschedctl.whatif.shortfalls import missing_count, model_refusal, root_key
 from kschedctl.workloads import Workload, WorkloadKey
 from kschedctl.workloads.readiness import is_ready
-from kschedctl.workloads.workload import pod_template
+from kschedctl.workloads.workload import key_of, pod_template
 
 Scope = WorkloadKey
 """An object, or the pseudo-kind `Image`, `Pool` or `Binding`. A class with a namespace covers only that namespace."""

@@ -31,8 +31,6 @@ from kschedctl.simulation.records import (
     Record,
     Records,
     created_after,
-    is_status_outdated,
-    key_of,
 )
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
@@ -43,7 +41,7 @@ from kschedctl.workloads.job import concurrent_pods
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import expand_replicas
 from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, expand_stateful_set, pod_ordinal
-from kschedctl.workloads.workload import pod_template
+from kschedctl.workloads.workload import is_status_outdated, key_of, pod_template
 
 CONTROLLER_STALLED: Final = "control-plane-stalled"
 _NAMED_CONTAINERS: Final = re.compile(r'(?:cpu|memory) for: ([-a-z0-9,]+)(?=;|$)|\bcontainers? "([-a-z0-9]+)"')

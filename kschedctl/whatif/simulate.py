@@ -35,6 +35,7 @@ from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.changes.recreation import check_claims_unused, delete_before_apply
 from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.workloads import Workload, WorkloadKey, workload_key
+from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import pod_template
 
 _POLICY_KINDS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
@@ -60,6 +61,7 @@ class SimulationSpec(Struct, frozen=True):
         order: Decides the races and random choices.
         measures_slack: Measure how close the pods come to not fitting.
         pending_of: The only workloads whose pending pods are scheduled, or None for all.
+        release: The files that `manifests` are from. Admission also reads their kinds that are not simulated.
     """
 
     manifests: Sequence[TopLevel] = ()
@@ -77,6 +79,7 @@ class SimulationSpec(Struct, frozen=True):
     measures_slack: bool = False
     retries_refused: bool = False
     pending_of: frozenset[WorkloadKey] | None = None
+    release: ManifestSet | None = None
 
     @property
     def model(self) -> EffectsModel:
@@ -264,7 +267,7 @@ def build_api_state(
     api_state = ApiState(objects)
     api_state.order = spec.order
     if session is not None:
-        api_state.configure(session)
+        api_state.configure(session, spec.release)
     later_changes = delete_before_apply(api_state, spec.manifests, spec.changes)
     # A replay is not idle until its end, so it cannot wait for hooks.
     install_release(

@@ -10,9 +10,11 @@ from uuid import NAMESPACE_URL, uuid5
 from msgspec import Struct, field
 
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
-from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group
+from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group, object_key
 from kschedctl.objects.meta import OwnerReference, TopLevel
 from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
+from kschedctl.objects.report_object import NamedObject, Setting
 
 Workload = Deployment | ReplicaSet | StatefulSet | DaemonSet | Job | CronJob | ReplicationController
 ReplicatedWorkload = Deployment | ReplicaSet | StatefulSet | ReplicationController
@@ -106,3 +108,19 @@ def groups_named_by(obj: TopLevel) -> Iterator[tuple[str, str]]:
             spec = None
     if spec is not None and spec.scheduling_group is not None:
         yield obj.namespace, spec.scheduling_group.pod_group_name
+
+
+def key_of(obj: TopLevel) -> WorkloadKey:
+    """Identify any object. The namespace is empty if it is cluster-scoped."""
+    return WorkloadKey(KIND_BY_TYPE[type(obj)].kind, *object_key(obj))
+
+
+def is_status_outdated(workload: TopLevel) -> bool:
+    """Return whether the controller has not yet seen the workload's latest spec."""
+    return 0 < getattr(getattr(workload, "status", None), "observed_generation", 0) < workload.metadata.generation
+
+
+def setting_of(key: WorkloadKey, *path: str | int) -> Setting:
+    """Name a field of an object."""
+    owner = NamedObject(kind=key.kind, namespace=key.namespace or None, name=key.name)
+    return Setting(object=owner, path=pointer(*path))

@@ -10,7 +10,8 @@ from kschedctl.advice.change_commands import Definitions
 from kschedctl.simulation.store import Store
 from kschedctl.sources.custom_workloads import built_in_rules, pod_templates_schema
 from kschedctl.whatif.changes.object_changes import JsonPatch
-from kschedctl.whatif.manifests import ManifestSet, load_manifests
+from kschedctl.whatif.manifests import load_manifests
+from kschedctl.workloads.manifest_set import ManifestSet
 
 NODE = {
     "apiVersion": "v1",

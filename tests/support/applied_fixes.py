@@ -33,7 +33,7 @@ from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
-from kschedctl.whatif.manifests import ManifestSet
+from kschedctl.workloads.manifest_set import ManifestSet
 
 Data = dict[str, Any]
 

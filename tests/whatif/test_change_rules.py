@@ -11,8 +11,8 @@ from kschedctl.whatif.changes.change_parsers import MAX_ADDED_NODES, MAX_REPLICA
 from kschedctl.whatif.changes.changes import AddNode, Delete, DrainNodes, Scale
 from kschedctl.whatif.changes.object_changes import JsonPatch, with_patches
 from kschedctl.whatif.changes.replicas import ReplicaSource, create_extra_replicas
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.simulate import SimulationSpec, build_api_state
+from kschedctl.workloads.manifest_set import ManifestSet
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.builders import session

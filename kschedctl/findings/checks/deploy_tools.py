@@ -22,8 +22,8 @@ from kschedctl.products.deploy_tools import CHART_LABEL, FLUX, HELM, Option
 from kschedctl.simulation.controllers.release import ReleaseController, waits_for_consumer
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.untyped_data import mapping_at
-from kschedctl.whatif.manifests import ManifestSet, names_of
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
+from kschedctl.workloads.manifest_set import ManifestSet, names_of
 from kschedctl.workloads.release import Release, is_hook
 from kschedctl.workloads.workload import pod_template, user_facing_key
 

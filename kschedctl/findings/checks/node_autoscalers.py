@@ -120,7 +120,9 @@ def disruptions_by_new_settings(settled_cluster: SettledCluster) -> Iterator[Fin
     from kschedctl.whatif.disruption.scale_down.release_effects import disrupted_by_release
     from kschedctl.whatif.simulate import SimulationSpec
 
-    release = SimulationSpec(manifests=spec.manifests, pruned=spec.pruned, count_excess_pods=True)
+    release = SimulationSpec(
+        manifests=spec.manifests, pruned=spec.pruned, release=spec.release, count_excess_pods=True
+    )
     for group in disrupted_by_release(cluster.session, cluster.options, release):
         nodes = format_names(group.nodes, 4)
         if group.needed_count:

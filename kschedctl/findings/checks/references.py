@@ -20,8 +20,8 @@ from kschedctl.objects.references import AUTOMATIC_NAMES, required_references, s
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.simulation.stages import Stage
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WORKLOAD_TYPES, Ownership, Workload, WorkloadKey, workload_key
+from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import pod_template, user_facing_key
 
 SERVICE_ACCOUNT_MISSING = register(

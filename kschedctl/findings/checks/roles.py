@@ -44,7 +44,8 @@ def _pod_counts(manifests: AppliedObjects) -> dict[WorkloadKey, tuple[int, int]]
         return {}
     from kschedctl.whatif.simulate import SimulationSpec, simulate
 
-    cluster, spec = manifests.cluster, SimulationSpec(manifests=manifests.release.objects, count_excess_pods=True)
+    cluster = manifests.cluster
+    spec = SimulationSpec(manifests=manifests.release.objects, release=manifests.release, count_excess_pods=True)
     tasks = simulate(cluster.session, cluster.options, spec).tasks
     placed = Counter(task.workload for task in tasks if task.placed)
     unschedulable = Counter(task.workload for task in tasks if task.outcome is Outcome.UNSCHEDULABLE)

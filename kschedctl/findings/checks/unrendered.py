@@ -18,8 +18,8 @@ from kschedctl.simulation.stages import Stage
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.sources.untyped_data import mapping_at
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
 
 NOT_RENDERED = register(
     "not-rendered",

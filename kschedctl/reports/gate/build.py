@@ -34,12 +34,12 @@ from kschedctl.reports.simulate.pending_inspection import cause_of_pod
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.impact import Demand, Impact, PoolTotals, WorkloadChange
 from kschedctl.whatif.scenarios.margins import LostMargin, is_too_large
 from kschedctl.whatif.scenarios.scenario import Scenario
 from kschedctl.workloads import workload_key
+from kschedctl.workloads.manifest_set import ManifestSet
 
 _FAILED_TOPOLOGY_KEYS: Final[Mapping[tuple[str | int, ...], tuple[str, ...]]] = {
     ("survives", "nodes"): (HOSTNAME,),

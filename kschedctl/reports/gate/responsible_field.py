@@ -19,8 +19,8 @@ from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.sources.line_map import FieldPath
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.pod_template import template_path
 
 _PATH_SEGMENT: Final = re.compile(r"\.(\w+)|\[(\d+)\]")

@@ -39,6 +39,7 @@ from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.limits import SUPPORTED_PODS
+from kschedctl.workloads.manifest_set import ManifestSet
 
 DEFAULT_MAX_SETS: Final = 100_000
 """The default limit for counting."""
@@ -59,6 +60,7 @@ class FillRequest(Struct, frozen=True):
         changes: Changes to apply first, in order.
         other_objects: The other objects of the manifests. Their DaemonSet pods are scheduled first.
         target_sets: The number of sets beyond which autoscalers add no nodes.
+        release: The manifests, for admission.
     """
 
     wanted: Sequence[ReplicaSource]
@@ -69,6 +71,7 @@ class FillRequest(Struct, frozen=True):
     changes: Sequence[Change] = ()
     other_objects: Sequence[TopLevel] = ()
     target_sets: int | None = None
+    release: ManifestSet | None = None
 
 
 class CapacityResult(Struct, frozen=True):
@@ -178,6 +181,7 @@ class CapacityCounter:
         self, request: FillRequest, batch_size: int, on_settled: Callable[[SimulationResult], None] | None
     ) -> CapacityResult:
         api_state = ApiState(self._base_session.objects)
+        api_state.configure(self._base_session, request.release)
         for api_object in request.other_objects:
             if isinstance(api_object, DaemonSet):
                 apply_object(api_state, api_object, RolloutMode.RECREATE)

@@ -17,7 +17,7 @@ from kschedctl.admission.defaults import default_node
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.errors import Place, UsageError
 from kschedctl.objects.apps import Deployment
-from kschedctl.objects.core import PodDisruptionBudget, PriorityClass, ResourceQuota
+from kschedctl.objects.core import Namespace, PodDisruptionBudget, PriorityClass, ResourceQuota
 from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.merge_patch import merge_patch
 from kschedctl.objects.node import Node, Taint
@@ -361,7 +361,7 @@ class Patch(Change):
         if isinstance(patched, Deployment) and "containers" in mapping_at(self.patch, "spec", "template", "spec"):
             patched = with_autoscaler_command(msgspec.structs.replace(patched, kschedctl_autoscaler=None), self.patch)
         is_bound_pod = isinstance(patched, Pod) and patched.spec.node_name
-        if is_bound_pod or isinstance(patched, PodDisruptionBudget | ResourceQuota):
+        if is_bound_pod or isinstance(patched, Namespace | PodDisruptionBudget | ResourceQuota):
             world.put(patched)
         elif isinstance(patched, PersistentVolumeClaim) and not patched.spec.volume_name:
             world.sync_claim(patched)  # unlike an apply, a patch can remove what controllers wrote

@@ -26,8 +26,8 @@ from kschedctl.sources.namespacing import with_default_namespace
 from kschedctl.whatif.changes.autoscaler_changes import AutoscalerChange
 from kschedctl.whatif.changes.changes import Change, Patch
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_object
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import user_facing_key
 
 if TYPE_CHECKING:

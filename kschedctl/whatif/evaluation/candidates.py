@@ -31,9 +31,9 @@ from kschedctl.simulation.store import Store
 from kschedctl.sources.document import raise_all
 from kschedctl.sources.older_api_versions import OLDER_VERSIONS
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.workloads import WORKLOAD_TYPES, Expansion, Workload, expand, with_generated_claims
 from kschedctl.workloads.daemon_set import pinned_node
+from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.release import ignored_hooks
 from kschedctl.workloads.replica_sets import expand_deployment, expand_replicas
 from kschedctl.workloads.stateful_set import desired_ordinals, expand_stateful_set

@@ -107,6 +107,7 @@ class SampleCluster:
         for final_change in final_changes:
             final_change.apply(api_state)
             final_change.apply(template_state)
+        api_state.configure(base_session, spec.release)
         self._session = Simulator.start(api_state, base_session, options, pending=False).session
         self._terminating_pods.update(api_state.watch.terminating)
         self._cluster = cluster = self._session.cluster

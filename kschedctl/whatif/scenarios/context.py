@@ -17,12 +17,12 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.whatif.changes.targets import find_object
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scenarios.baseline import unscheduled_amounts
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, Violation
 from kschedctl.whatif.scenarios.values import ALL, MANIFEST_PODS, Expectations
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads import WorkloadKey, replica_count, workload_key
+from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.ownership import would_adopt
 from kschedctl.workloads.pod_template import template_path
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import IN_PROCESS, Workers
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult
 from kschedctl.whatif.scenarios.context import CheckContext, ScenarioInputs
 from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.values import Expectations
 from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads.manifest_set import ManifestSet
 
 NO_MANIFESTS = ManifestSet()
 

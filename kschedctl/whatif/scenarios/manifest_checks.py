@@ -8,12 +8,12 @@ from typing import Final
 from kschedctl.objects.kinds import is_upstream_group, kind_of
 from kschedctl.objects.phrases import join_with_or
 from kschedctl.sources.removed_api_versions import REMOVED_VERSIONS
-from kschedctl.whatif.manifests import ManifestSet
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.context import CheckContext
 from kschedctl.whatif.scenarios.registry import ExpectationType
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.workloads import WORKLOAD_TYPES, workload_key
+from kschedctl.workloads.manifest_set import ManifestSet
 
 
 def check_unknown_fields(manifest_set: ManifestSet) -> ExpectationResult:

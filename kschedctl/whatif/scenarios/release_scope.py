@@ -14,8 +14,8 @@ from kschedctl.objects.references import ObjectNames, required_references
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.products.deploy_tools import ASSUMED_UPGRADE, CHART_LABEL, FLUX, HELM, RELEASE_LABEL
 from kschedctl.sources.untyped_data import mapping_at
-from kschedctl.whatif.manifests import ManifestSet, names_of
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet, names_of
 from kschedctl.workloads.release import Release
 from kschedctl.workloads.workload import pod_template, user_facing_key
 

@@ -1,0 +1,110 @@
+"""What admission plugins read: the input with its gaps, and the objects at the time of a request."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from functools import cached_property
+from typing import Any, TypeVar, cast
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.admission.context import AdmissionContext
+from kschedctl.admission.feature_gates import AdmissionGates
+from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.cache.mutation.mutator import PodMutator
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.sources.snapshot import Header
+from kschedctl.workloads.manifest_set import ManifestSet
+
+T = TypeVar("T")
+
+
+class Memoizing(Struct, frozen=True, dict=True, eq=False):
+    """Keeps the values that are derived from it. A copy, pickled or not, starts without them."""
+
+    def cached(self, compute: Callable[[Any], T]) -> T:
+        """Return `compute(self)`, which is evaluated only once."""
+        if compute not in self._results:
+            self._results[compute] = compute(self)
+        return cast("T", self._results[compute])
+
+    @cached_property
+    def _results(self) -> dict[object, object]:
+        return {}
+
+
+class KnownCluster(Memoizing, frozen=True):
+    """A cluster before a question's manifests and changes, and what its input is known to lack.
+
+    Attributes:
+        objects: All its objects.
+        headers: The origin of the inputs.
+        absent: Kinds with no objects in plain files, which cannot say whether the cluster has any.
+        unread: Kinds that could not be read.
+        unstored: Kinds that the release which wrote the snapshot did not store.
+    """
+
+    objects: Sequence[TopLevel]
+    headers: Sequence[Header] = ()
+    absent: Collection[type[TopLevel]] = ()
+    unread: Collection[type[TopLevel]] = ()
+    unstored: Collection[type[TopLevel]] = ()
+
+    @cached_property
+    def store(self) -> ObjectStore:
+        """Its objects other than pods."""
+        return ObjectStore([obj for obj in self.objects if type(obj) is not Pod])
+
+
+class AdmissionInputs(Memoizing, frozen=True):
+    """What stays the same for all requests of a simulation.
+
+    Attributes:
+        cluster: The cluster at its start.
+        gates: The API server's feature gates.
+        minor_version: Its version, such as 1.34.
+        mutator: The platform, and what existing pods show about webhooks. None for plain Kubernetes.
+        scheduler_names: The configured profiles.
+        missing_classes_refuse: See `AdmissionContext`.
+        accepted: The ids of the findings that the user accepts. Their violations refuse nothing.
+        release: The manifests that the question applies.
+    """
+
+    cluster: KnownCluster
+    gates: AdmissionGates
+    minor_version: str = ""
+    mutator: PodMutator | None = None
+    scheduler_names: frozenset[str] = frozenset()
+    missing_classes_refuse: bool = True
+    accepted: frozenset[str] = frozenset()
+    release: ManifestSet = ManifestSet()
+
+    def with_release(self, release: ManifestSet | None) -> AdmissionInputs:
+        """Return the inputs for a release. Repeated simulations of one release share their cached answers."""
+        if release is None or release is self.release:
+            return self
+        latest: AdmissionInputs | None = vars(self).get("_latest")
+        if latest is None or latest.release is not release:
+            latest = vars(self)["_latest"] = replace(self, release=release)
+        return latest
+
+
+class AdmissionState(Struct, frozen=True, dict=True, eq=False):
+    """The inputs, and the current objects of the kinds that plugins read."""
+
+    inputs: AdmissionInputs
+    objects: ObjectStore
+
+    @cached_property
+    def context(self) -> AdmissionContext:
+        """The classes and LimitRanges."""
+        return AdmissionContext.of(
+            self.inputs.gates,
+            priority_classes=self.objects.all(PriorityClass).values(),
+            runtime_classes=self.objects.all(RuntimeClass).values(),
+            limit_ranges=self.objects.all(LimitRange).values(),
+            missing_classes_refuse=self.inputs.missing_classes_refuse,
+        )

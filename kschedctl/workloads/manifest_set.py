@@ -1,0 +1,118 @@
+"""The manifests of a release, with their source locations."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+from msgspec import Struct
+
+from kschedctl.admission.validation.field import Field
+from kschedctl.errors import Place
+from kschedctl.objects.kinds import object_key
+from kschedctl.objects.meta import ObjectMeta, TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.references import ObjectNames
+from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.line_map import FieldPath
+from kschedctl.sources.load import LoadedObjects
+from kschedctl.sources.provenance import SkippedObject
+from kschedctl.workloads.workload import WORKLOAD_TYPES, WorkloadKey, user_facing_key, workload_key
+
+if TYPE_CHECKING:
+    from kschedctl.admission.dry_run import DryRunResults
+    from kschedctl.sources.unknown_fields import UnknownField
+
+
+class ManifestSet(Struct, frozen=True):
+    """Loaded manifests.
+
+    Attributes:
+        objects: The objects, in input order.
+        source_locations: The source location of each object.
+        skipped_counts: Counts of ignored objects by `(apiVersion, kind)`.
+        unknown_fields: Fields that the Kubernetes API does not define.
+        skipped_objects: The ignored objects, with their locations.
+        raw_input: The raw input, for locating fields. None if there are no manifests.
+        dry_run: The API server's answers, if it was asked.
+        base_objects: The ignored objects of the base revision, which a deploy tool prunes if this one lacks them.
+            None if there is no base revision.
+        namespace: The namespace of the ignored objects that name none.
+        edited: The custom resources in which only application settings differ from the base revision.
+        restarted: Their live workloads, as a restart leaves them.
+    """
+
+    objects: tuple[TopLevel, ...] = ()
+    source_locations: tuple[Place, ...] = ()
+    skipped_counts: Mapping[tuple[str, str], int] = msgspec.field(default_factory=dict)
+    unknown_fields: Sequence[UnknownField] = ()
+    skipped_objects: Sequence[SkippedObject] = ()
+    raw_input: LoadedObjects | None = None
+    dry_run: DryRunResults | None = None
+    base_objects: Sequence[SkippedObject] | None = None
+    namespace: str = "default"
+    edited: Sequence[WorkloadKey] = ()
+    restarted: Sequence[TopLevel] = ()
+
+    def locate_field(self, target_key: WorkloadKey, field_path: FieldPath = ()) -> Place | None:
+        """Locate an object's field, or its nearest existing parent. Return None if the object is not here."""
+        for object_index, manifest_object in enumerate(self.objects):
+            if target_key in (workload_key(manifest_object), user_facing_key(manifest_object)):
+                return None if self.raw_input is None else self.raw_input.place_of(object_index, field_path)
+        return None
+
+    def documents_by_id(self) -> dict[int, Mapping[str, Any]]:
+        """Return each object's manifest as written, by `id()` of the object."""
+        documents = () if self.raw_input is None else self.raw_input.documents
+        return {
+            id(self.objects[index]): document.data
+            for document in documents
+            for index in document.object_indexes
+            if document.data.get("kind") == self.objects[index].kind
+        }
+
+    @property
+    def skipped_directories(self) -> Sequence[str]:
+        """Subdirectories that hold manifests but were not read."""
+        return () if self.raw_input is None else self.raw_input.skipped_directories
+
+    @property
+    def workload_locations(self) -> Mapping[WorkloadKey, Place]:
+        """The source location of each workload and bare pod."""
+        located_objects = zip(self.objects, self.source_locations, strict=True)
+        return {
+            user_facing_key(manifest_object): source_location
+            for manifest_object, source_location in located_objects
+            if isinstance(manifest_object, (Pod, *WORKLOAD_TYPES))
+        }
+
+    @property
+    def embedded_templates(self) -> list[TopLevel]:
+        """The stand-in objects for the pod templates of custom resources."""
+        return [
+            manifest_object for manifest_object in self.objects if embedded_template_path(manifest_object) is not None
+        ]
+
+    def embedded_template_for(self, pod: Pod) -> TopLevel | None:
+        """Return the stand-in for a pod's template, if the pod comes from a custom resource."""
+        if (owner := pod.metadata.controller) is None:
+            return None
+        template_key = (pod.namespace, owner.name)
+        return next((template for template in self.embedded_templates if object_key(template) == template_key), None)
+
+
+def names_of(skipped_objects: Sequence[SkippedObject]) -> list[ObjectNames]:
+    """Return a record for each ServiceAccount, ConfigMap and Secret, with the metadata that orders a release."""
+    records = []
+    for each in skipped_objects:
+        if each.api_version == "v1" and each.kind in ("ServiceAccount", "ConfigMap", "Secret"):
+            fields = Field("", each.data.get("metadata"))
+            labels, annotations = (
+                {key: str(value) for key, value in fields[part].mapping.items() if value is not None}
+                for part in ("labels", "annotations")
+            )
+            name, namespace = fields["name"].text, fields["namespace"].text
+            metadata = ObjectMeta(name=name, namespace=namespace, labels=labels, annotations=annotations)
+            records.append(ObjectNames(metadata=metadata, names=(f"{each.kind}/{metadata.name}",)))
+    return records
