@@ -9,6 +9,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.apiserver.plugins.pod_node_selector import PodNodeSelector
+from kschedctl.apiserver.request import AdmissionRequest
+from kschedctl.apiserver.state import AdmissionState, KnownCluster
 from kschedctl.findings import unread_kinds
 from kschedctl.findings.checks import (
     cluster_input,
@@ -16,11 +19,11 @@ from kschedctl.findings.checks import (
     decisions,
     kinds,
     manifests,
-    mutations,
     pod_groups,
     quotas,
     volumes,
 )
+from kschedctl.findings.checks.admission import NAMESPACE_NODE_SELECTOR
 from kschedctl.findings.finding import Finding
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import (
@@ -37,6 +40,7 @@ from kschedctl.operations import prepared
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.scheduler import scheduler_of
+from kschedctl.products.platforms import UNDETECTED
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.explain.node_reports import node_reports
 from kschedctl.reports.model import Caveat
@@ -202,7 +206,11 @@ def unknown_fields_caveat(fields: Any) -> Caveat | None:
 
 
 def namespace_selector_caveats(pods: Any, cluster: Any) -> list[Caveat]:
-    return _all(mutations.namespace_selectors(_part(pods=pods, session=_part(cluster=cluster))))
+    inputs = _part(platform=UNDETECTED, cluster=KnownCluster(cluster.nodes.objects))
+    plugin = PodNodeSelector(AdmissionState(inputs, cluster.objects))
+    requests = (AdmissionRequest.write(Pod(metadata=record.pod.metadata, spec=record.pod.spec)) for record in pods)
+    messages = dict.fromkeys(violation.message for request in requests for violation in plugin.validate(request))
+    return _all(map(NAMESPACE_NODE_SELECTOR.finding, messages))
 
 
 def empty_cluster_caveat(cluster: Any, *, pods_absent: bool) -> Caveat | None:

@@ -21,6 +21,7 @@ from kschedctl.admission.validation.document import pod_document
 from kschedctl.admission.validation.field import Field, Problems
 from kschedctl.admission.validation.metadata import validate_object_name, validate_shared_metadata
 from kschedctl.admission.validation.pod_spec import validate_pod
+from kschedctl.apiserver.pod_requests import admit_in_context
 from kschedctl.objects.constraints import Affinity, Toleration, TopologySpreadConstraint
 from kschedctl.objects.containers import ResourceRequirements
 from kschedctl.objects.meta import KubeObject, LabelSelector, ObjectMeta, ResourceList
@@ -191,3 +192,6 @@ def validate_volumes(path: str, volumes: Sequence[Volume]) -> Problems:
     for problem in validate_pod_spec(PodSpec(volumes=tuple(volumes)), _GATES):
         if problem.path.startswith("spec.volumes"):
             yield replace(problem, path=path + problem.path.removeprefix("spec.volumes"))
+
+
+admit_candidate = admit_in_context

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from kschedctl.admission.rejection import RuleViolation
 from kschedctl.objects.manifest_spec import dry_run_of
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import Pod, PodSpec, PodStatus
@@ -34,6 +35,8 @@ class AdmittedPod(Struct, frozen=True, eq=False):
     source: Pod | None = None
     """The pod before admission, used to locate it in the input."""
     mutations: tuple[MutationNote, ...] = ()
+    violations: tuple[RuleViolation, ...] = ()
+    """Why admission may refuse it, or would if the user had not accepted that."""
 
     @property
     def name(self) -> str:

@@ -5,7 +5,7 @@ Defaulting is idempotent, so objects read from an API server are unchanged.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import TypeVar
 
@@ -26,8 +26,10 @@ from kschedctl.objects.pod_requests import (
     is_pod_level_resource,
     parse_quantities,
 )
+from kschedctl.objects.storage import StorageClass
 
 DEFAULT_SCHEDULER = "default-scheduler"
+DEFAULT_CLASS_ANNOTATION = "storageclass.kubernetes.io/is-default-class"
 NAMESPACE_NAME_LABEL = "kubernetes.io/metadata.name"
 
 T = TypeVar("T")
@@ -75,6 +77,13 @@ def applied_namespace(manifest: Namespace, live: Namespace | None) -> Namespace:
     labels = live.metadata.labels | manifest.metadata.labels
     annotations = live.metadata.annotations | manifest.metadata.annotations
     return replace(manifest, metadata=replace(live.metadata, labels=labels, annotations=annotations))
+
+
+def default_storage_class(classes: Iterable[StorageClass]) -> StorageClass | None:
+    """Like upstream GetDefaultClass, prefer the newest default class, then the first by name."""
+    defaults = [obj for obj in classes if obj.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) == "true"]
+    defaults.sort(key=lambda obj: obj.name)
+    return max(defaults, key=lambda obj: obj.metadata.creation_timestamp or "", default=None)
 
 
 def with_defaults(explicit_values: Mapping[str, T], defaults: Mapping[str, T]) -> dict[str, T]:

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from kschedctl.admission.defaults import with_defaults
 from kschedctl.admission.refused_fields import containers_by_path, field_tokens, resource_setting
 from kschedctl.admission.rejection import FieldProblem
+from kschedctl.admission.validation.field import Field
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, LimitRangeItem
 from kschedctl.objects.json_patch import pointer
@@ -185,3 +186,14 @@ def _violations(
         elif limit * 10**9 > request * parse_quantity(bound).nano:
             ratio = Decimal(limit) / request
             yield kind, name, "limits", parse_quantity(ceil(ratio)), f"{text}, but provided ratio is {ratio:.6f}"
+
+
+def requests_above_limits(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> Iterator[FieldProblem]:
+    """Blame the defaults for any limit below its request, in a pod that was valid before it got them."""
+    for list_name, index, container in spec.indexed_containers():
+        limits = parse_quantities(container.resources.limits)
+        for name, request in parse_quantities(container.resources.requests).items():
+            if name in limits and request > limits[name]:
+                field = Field(f"spec.{list_name}[{index}].resources.requests", str(request))
+                problem = field.invalid(f"must be less than or equal to {name} limit of {limits[name]}")
+                yield default_limit_problem(problem, container.name, name, str(request), limit_ranges)

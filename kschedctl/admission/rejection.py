@@ -45,6 +45,12 @@ class RuleViolation(FieldProblem, frozen=True, kw_only=True):
     """False if it depends on something that the input lacks, which the message then names."""
     is_invalid: bool = False
     """Whether the error is in what the scheduler reads of a pod, so that reports call that pod invalid."""
+    is_immutable: bool = False
+    """Whether it would pass if the live object were deleted first."""
+    kind: str = ""
+    """The kind of the refused object, if that is one which a controller must create before a pod."""
+    closest_name: str = ""
+    """The name that a missing culprit may be a misspelling of."""
     next_step: str = ""
     """What to do, if that is more specific than the step of the finding."""
 
@@ -58,6 +64,10 @@ class AdmissionRejection(Struct, frozen=True):
     """All the reasons why the API server would reject a new pod."""
 
     errors: tuple[FieldProblem, ...]
+    violations: tuple[RuleViolation, ...] = ()
+    """All that the plugins found, with what is in doubt or accepted."""
+    pod: Any = None
+    """The `AdmittedPod` that it would be, unless it is invalid."""
 
     @property
     def hint(self) -> str | None:

@@ -46,10 +46,12 @@ class AdmissionControl:
     def admit(self, request: AdmissionRequest) -> AdmissionResponse:
         """Mutate and validate a request. Unlike kube-apiserver, go on after an error, so that all are reported."""
         for plugin in self._mutators:
-            if plugin.handles(request):
+            if plugin.handles(request) and not request.is_final:
                 request = plugin.mutate(request)
         for plugin in self._validators:
             if plugin.handles(request) and (violations := tuple(plugin.validate(request))):
+                if request.is_final:
+                    violations = tuple(violation for violation in violations if not violation.is_invalid)
                 request = replace(request, violations=request.violations + violations)
         accepted = self.state.inputs.accepted
         counted = [violation for violation in request.violations if violation.rule not in accepted]

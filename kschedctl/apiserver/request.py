@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from enum import StrEnum
 from typing import Any
 
@@ -10,6 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import MutationNote
+from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.admission.rejection import RuleViolation
 from kschedctl.errors import Place
 from kschedctl.objects.meta import TopLevel
@@ -43,6 +44,9 @@ class AdmissionRequest(Struct, frozen=True, eq=False):
         controller: The workload whose template it is made from, if the input has it.
         predecessor: The admitted pod that a new pod replaces or copies. It shows what webhooks do.
         is_answered: Whether the real API server has decided about it in a dry run.
+        may_recreate: Whether the deploy tool deletes `old_object` first if it has to.
+        usage: Returns the quota usage of a namespace's objects. The requests of one sender add up in it.
+        is_final: Whether `object` is as the real API server returned it, so that it is valid and fully mutated.
         submitted: `object` before any mutation.
         notes: What webhooks and the platform have changed so far.
         violations: What earlier plugins have found.
@@ -60,6 +64,9 @@ class AdmissionRequest(Struct, frozen=True, eq=False):
     controller: Workload | None = None
     predecessor: Pod | None = None
     is_answered: bool = False
+    may_recreate: bool = False
+    usage: Callable[[str], ObjectUsage] | None = None
+    is_final: bool = False
     submitted: TopLevel | None = None
     notes: tuple[MutationNote, ...] = ()
     violations: tuple[RuleViolation, ...] = ()

@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import cached_property
 from typing import Any, TypeVar, cast
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.context import AdmissionContext
+from kschedctl.admission.context import SYSTEM_PRIORITY_CLASSES, AdmissionContext
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
+from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.products.platforms import UNDETECTED, Platform
 from kschedctl.scheduler.cache.mutation.mutator import PodMutator
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.sources.snapshot import Header
+from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.workload import key_of
 
 T = TypeVar("T")
 
@@ -58,6 +62,11 @@ class KnownCluster(Memoizing, frozen=True):
         """Its objects other than pods."""
         return ObjectStore([obj for obj in self.objects if type(obj) is not Pod])
 
+    @property
+    def is_old_snapshot(self) -> bool:
+        """Whether a release before 0.4.0 wrote it. A field that its objects lack may well be set."""
+        return CoreEvent in self.unstored
+
 
 class AdmissionInputs(Memoizing, frozen=True):
     """What stays the same for all requests of a simulation.
@@ -82,6 +91,24 @@ class AdmissionInputs(Memoizing, frozen=True):
     accepted: frozenset[str] = frozenset()
     release: ManifestSet = ManifestSet()
 
+    @property
+    def platform(self) -> Platform:
+        """The managed platform, whose rows say which optional plugins are on."""
+        return UNDETECTED if self.mutator is None else self.mutator.platform
+
+    @cached_property
+    def original(self) -> AdmissionState:
+        """The state as it was first loaded, which comes closest to the one that admitted the existing pods."""
+        return AdmissionState(self, self.cluster.store if self.mutator is None else self.mutator.loaded_objects)
+
+    def manifest_of(self, keys: Iterable[WorkloadKey]) -> TopLevel | None:
+        """Return the release's manifest for the first of some objects that has one."""
+        return next(filter(None, map(self._manifest_by_key.get, keys)), None)
+
+    @cached_property
+    def _manifest_by_key(self) -> dict[WorkloadKey, TopLevel]:
+        return {key_of(obj): obj for obj in self.release.objects}
+
     def with_release(self, release: ManifestSet | None) -> AdmissionInputs:
         """Return the inputs for a release. Repeated simulations of one release share their cached answers."""
         if release is None or release is self.release:
@@ -92,7 +119,7 @@ class AdmissionInputs(Memoizing, frozen=True):
         return latest
 
 
-class AdmissionState(Struct, frozen=True, dict=True, eq=False):
+class AdmissionState(Memoizing, frozen=True):
     """The inputs, and the current objects of the kinds that plugins read."""
 
     inputs: AdmissionInputs
@@ -108,3 +135,10 @@ class AdmissionState(Struct, frozen=True, dict=True, eq=False):
             limit_ranges=self.objects.all(LimitRange).values(),
             missing_classes_refuse=self.inputs.missing_classes_refuse,
         )
+
+    def knows_priority_class(self, name: str) -> bool:
+        """Return whether the objects are right about a PriorityClass: the list is whole, or a change wrote it."""
+        is_changed = self.objects.find(PriorityClass, name) != self.inputs.original.objects.find(PriorityClass, name)
+        # Every cluster has the system classes, so an input without them is not the whole list.
+        is_whole = any(self.objects.find(PriorityClass, system_class.name) for system_class in SYSTEM_PRIORITY_CLASSES)
+        return is_changed or (is_whole and PriorityClass not in self.inputs.cluster.unread)

@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.admission.defaults import DEFAULT_CLASS_ANNOTATION
 from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import Origin
 from kschedctl.objects.grouping import group_pairs
@@ -23,7 +24,6 @@ from kschedctl.scheduler.volumes.claims import (
     volume_class_name,
 )
 from kschedctl.scheduler.volumes.near_misses import NearMiss, near_misses, static_volumes
-from kschedctl.simulation.pvc_binding import DEFAULT_CLASS_ANNOTATION
 
 _MAX_CHECKED: Final = 200
 _MAX_CLAUSES: Final = 3

@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.admission.defaults import DEFAULT_CLASS_ANNOTATION
 from kschedctl.admission.quota import missing_required_resources
 from kschedctl.causes.reasons import STATUS_TAINTS
 from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField
@@ -26,7 +27,6 @@ from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass, Topol
 from kschedctl.objects.tolerations import is_tolerated, tolerates
 from kschedctl.objects.well_known import INSTANCE_TYPE
 from kschedctl.scheduler.volumes.claims import claim_class_name
-from kschedctl.simulation.pvc_binding import DEFAULT_CLASS_ANNOTATION
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import LabelNodes, TaintNodes

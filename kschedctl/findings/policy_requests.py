@@ -18,6 +18,7 @@ from kschedctl.admission.policies import PolicyRequest
 from kschedctl.admission.stored_form import open_fields, server_fields, stored_form
 from kschedctl.admission.validation.document import pod_document
 from kschedctl.admission.validation.field import Field
+from kschedctl.apiserver.pod_requests import admit_in_context
 from kschedctl.findings.subjects import AppliedObjects
 from kschedctl.objects.apps import Job
 from kschedctl.objects.containers import Container
@@ -145,7 +146,7 @@ class ReleaseRequests:
 
     def _admitted_pod(self, pod: Pod) -> Document:
         """Apply the built-in mutating plugins. The ServiceAccount is assumed to leave the token mounted."""
-        admitted, spec = self._admission.admit_candidate(pod), pod.spec
+        admitted, spec = admit_in_context(self._admission, pod), pod.spec
         if isinstance(admitted, AdmittedPod):
             typed = replace(admitted.spec, volumes=spec.volumes, hostname=spec.hostname, node_name=spec.node_name)
             spec = replace(spec, **asdict(typed))

@@ -87,6 +87,11 @@ def all_checks() -> Mapping[str, CheckResult]:
     return _CHECKS
 
 
+def registered_check(check_id: str) -> CheckResult:
+    """Return a check by its id, without importing others if it is known."""
+    return _CHECKS.get(check_id) or all_checks()[check_id]
+
+
 def run_checks(*subjects: Subject) -> list[Finding]:
     """Return the findings about the subjects and their parts."""
     return [finding for subject in subjects for finding in _run_checks_on(subject)]

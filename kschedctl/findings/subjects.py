@@ -12,14 +12,16 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec import Struct
 
-from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
+from kschedctl.apiserver.release_requests import ReleaseAdmission
+from kschedctl.apiserver.request import AdmissionResponse
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.unread_kinds import Gaps, NodeResult, unevaluated_pods, why_rejected, why_unschedulable
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.handwritten import Omissions
-from kschedctl.simulation.replacement import is_guessed, replacement_pod, running_pod
+from kschedctl.simulation.replacement import is_guessed, rebuild_from_template, replacement_pod, running_pod
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -118,13 +120,23 @@ class ClusterInput(Subject, frozen=True, kw_only=True):
 class AppliedObjects(Subject, frozen=True):
     """Manifests as a whole. `candidates` is set if only one pod of each workload is evaluated.
 
-    `recreated` are the manifests whose live objects are deleted first.
+    `recreated` are the manifests whose live objects are deleted first, and `pruned` those of the base revision.
     """
 
     cluster: ClusterInput
     release: ManifestSet
     candidates: PodCandidates | None = None
     recreated: Sequence[TopLevel] = ()
+    pruned: Sequence[TopLevel] = ()
+
+    @cached_property
+    def objections(self) -> list[AdmissionResponse]:
+        """The answers to the deploy tool's requests that admission refuses, or may."""
+        if not (self.release.objects or self.release.skipped_objects or self.pruned):
+            return []
+        inputs = self.cluster.session.admission_inputs.with_release(self.release)
+        admission = ReleaseAdmission(inputs, self.recreated, updates_pods=self.candidates is None)
+        return admission.objections(self.candidates.generated_objects if self.candidates else (), self.pruned)
 
 
 class AppliedWorkloads(Subject, frozen=True):
@@ -150,10 +162,11 @@ class AppliedRelease(Subject, frozen=True):
     release: ManifestSet
     with_new_pods: Collection[WorkloadKey] | None = None
     recreated: Sequence[TopLevel] = ()
+    pruned: Sequence[TopLevel] = ()
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
-        yield (manifests := AppliedObjects(self.cluster, self.release, recreated=self.recreated))
+        yield (manifests := AppliedObjects(self.cluster, self.release, recreated=self.recreated, pruned=self.pruned))
         workloads = [
             api_object for api_object in self.release.objects if isinstance(api_object, (Pod, *WORKLOAD_TYPES))
         ]
@@ -168,14 +181,15 @@ class CreatedPods(Subject, frozen=True):
         session: The cluster that holds the pods.
         pods: The admitted pods.
         effects: What else happened, which determines the kinds that matter.
-        rejected: The pods that admission rejected.
+        rejected: The pods that admission found invalid.
         unevaluated: For each pod whose result depends on kinds that could not be read, the cause.
         manifests: The applied objects.
         simulator: The simulation that scheduled all replicas, if there was one.
         with_groups: Whether pod groups were scheduled as units.
         with_resizes: Whether the result includes the preemptions of deferred resizes.
         is_trial: Whether the pods belong to a trial that the report does not show.
-        release: The manifests with their ignored objects, possibly none. If it is None, references are not checked.
+        release: The manifests with their ignored objects, possibly none.
+        refused: The pods that got no further than admission, with what it has found.
     """
 
     cluster: ClusterInput
@@ -190,6 +204,7 @@ class CreatedPods(Subject, frozen=True):
     with_resizes: bool = False
     is_trial: bool = False
     release: ManifestSet | None = None
+    refused: Sequence[tuple[Pod, tuple[RuleViolation, ...]]] = ()
 
     @property
     def has_notes(self) -> bool:
@@ -245,6 +260,9 @@ class SinglePod(Subject, frozen=True):
             with_groups=self.with_groups,
             with_resizes=self.is_resize,
             release=None if self.may_replace_pods else ManifestSet(),
+            refused=[
+                (pod, self.result.violations) for pod in rejected_pods if isinstance(self.result, AdmissionRejection)
+            ],
         )
 
 
@@ -288,7 +306,7 @@ class SettledCluster(Subject, frozen=True):
         result, spec, extra_scope = self.result, self.result.spec, self.further
         if self.release is not None:
             with_new_pods = {task.workload for task in result.tasks}
-            yield AppliedRelease(self.cluster, self.release, with_new_pods, result.api_state.recreated)
+            yield AppliedRelease(self.cluster, self.release, with_new_pods, result.api_state.recreated, spec.pruned)
         from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, RemoveNode
         from kschedctl.whatif.disruption.drain import DrainSimulation
 
@@ -313,7 +331,12 @@ class SettledCluster(Subject, frozen=True):
             with_groups=result.group_messages is not None,
             with_resizes=self.is_preparation or is_resizing or not result.session.deferred_resizes,
             release=self.release,
+            refused=_refused_pods(result.tasks),
         )
+
+
+def _refused_pods(tasks: Iterable[TrackedPod]) -> list[tuple[Pod, tuple[RuleViolation, ...]]]:
+    return [(task.pod, task.violations) for task in tasks if task.record is None and task.violations]
 
 
 class DrainedNodes(Subject, frozen=True):
@@ -401,9 +424,16 @@ class Disruptions(Subject, frozen=True):
         records = self.displaced if self.restarted is None else self._affected_pods
         samples = {record.pod_class.index: record.pod for record in records if record.pod_class.controller}
         with session.cluster.fork():
-            replacements = (replacement_pod(running_pod(pod, "")) for pod in samples.values())
-            admitted_pods = (session.admit(pod, existing=True) for pod in replacements)
-            pods = [session.cluster.add_pod(pod) for pod in admitted_pods if not isinstance(pod, AdmissionRejection)]
+            pods = []
+            refused = []
+            for sample in samples.values():
+                copied = replacement_pod(running_pod(sample, ""))
+                rebuilt = rebuild_from_template(self.result.api_state, self.result.api_state.loaded, copied)
+                admitted = session.admit(rebuilt or copied, existing=rebuilt is None)
+                if isinstance(admitted, AdmissionRejection):
+                    refused.append((copied, admitted.violations))
+                else:
+                    pods.append(session.cluster.add_pod(admitted))
             scope = Effects(changes=True, empties_nodes=True)
             yield CreatedPods(
                 self.cluster,
@@ -414,6 +444,7 @@ class Disruptions(Subject, frozen=True):
                 with_resizes=True,
                 is_trial=True,
                 release=self.release,
+                refused=refused,
             )
 
 
@@ -450,6 +481,7 @@ class CheckedScenario(Subject, frozen=True):
                     with_resizes=True,
                     is_trial=True,
                     release=self.release,
+                    refused=_refused_pods(task for task in upgrade.tasks if is_daemon_set_pod(task.pod)),
                 )
             if outcome.with_new_nodes is not None:
                 yield PlannedNodes(self.cluster, outcome.with_new_nodes)

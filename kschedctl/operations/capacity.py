@@ -16,9 +16,18 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.apiserver.request import Refused
 from kschedctl.errors import UsageError
 from kschedctl.findings.required_kinds import Effects
-from kschedctl.findings.subjects import AppliedRelease, CreatedPods, NodeAutoscaling, SettledCluster, adds_nodes
+from kschedctl.findings.subjects import (
+    AppliedObjects,
+    AppliedRelease,
+    CreatedPods,
+    NodeAutoscaling,
+    SettledCluster,
+    adds_nodes,
+)
 from kschedctl.findings.unread_kinds import why_inspected
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.kind_names import find_kind
@@ -48,7 +57,7 @@ from kschedctl.whatif.changes.replicas import ReplicaSource
 from kschedctl.whatif.changes.targets import find_object
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WORKLOAD_TYPES, Workload, replica_count, workload_key
+from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.release import ignored_hooks
 from kschedctl.workloads.replica_bounds import Autoscaler, scale_target_key
@@ -115,6 +124,7 @@ def capacity(
         other_objects=[obj for obj in long_running.objects if id(obj) not in counted_ids],
         target_sets=target_sets,
         release=manifest_set,
+        refused=_refused_workloads(cluster, manifest_set),
     )
     explain_decision, change_caveats = make_explainer(header, every_failure=True), list[Caveat]()
 
@@ -152,6 +162,7 @@ def capacity(
         unevaluated=_unevaluated_workloads(cluster, request, filled),
         manifests=long_running.objects,
         release=manifest_set,
+        refused=filled.refused_pods,
         with_groups=schedules_groups(cluster.session) and not any(map(_is_nested, pod_groups.values())),
     )
     summary = cluster.checked(
@@ -176,6 +187,15 @@ def capacity(
     )
     fixes = node_fixes(additions, (each.key for each in sources), summary.caveats, Store(()))
     return replace(result, autoscalers=reaches, fixes=fixes)
+
+
+def _refused_workloads(cluster: Cluster, release: ManifestSet) -> dict[WorkloadKey, AdmissionRejection]:
+    responses = AppliedObjects(cluster.input, release).objections
+    return {
+        response.request.key: AdmissionRejection(response.reasons)
+        for response in responses
+        if isinstance(response, Refused) and not response.request.creates_pod
+    }
 
 
 def _is_autoscaler(reference: str) -> bool:

@@ -52,7 +52,7 @@ class WaitingWorkload(Struct, frozen=True):
 def decision_for_pod(cluster: Cluster, pod: Pod | PodRecord) -> KueueDecision | None:
     """Return Kueue's decision for the workload of a pod, or None if it has none."""
     session = cluster.session
-    admitted_pod = session.admit(pod) if isinstance(pod, Pod) else pod.pod
+    admitted_pod = session.admit_for_evaluation(pod) if isinstance(pod, Pod) else pod.pod
     if isinstance(admitted_pod, AdmissionRejection):
         return None
     admission = try_admission(session, [api_pod := to_api_pod(admitted_pod)])

@@ -202,7 +202,7 @@ def extender_request_estimates(
     spec = simulation_spec(trial.question, manifest_set)
     api_state = start_simulator(cluster.session, cluster.options, spec).api_state
     pending_pods = [pod for pod in api_state.all(Pod) if not pod.spec.node_name and not pod.is_terminating]
-    admission_results = map(cluster.session.admission.admit_candidate, pending_pods)
+    admission_results = map(cluster.session.admit_for_evaluation, pending_pods)
     pods = [pod for pod in admission_results if not isinstance(pod, AdmissionRejection)]
     for extender in cluster.scheduler.extenders:
         client = ExtenderClient(extender, cluster.transport)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from kschedctl.apiserver.plugins.pod_security import host_access_step
 from kschedctl.causes.refusals import find_refusal
-from kschedctl.findings.checks.rejections import host_access_step
 from kschedctl.products.sidecar_injectors import injector_of
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.quota_increases import QuotaIncrease, quota_advice, unset_fields_advice

@@ -8,11 +8,8 @@ from itertools import chain
 from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.context import AdmissionContext
-from kschedctl.admission.readmission import readmit
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.apps import StatefulSet
-from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_group_members import GroupMembers
@@ -23,11 +20,10 @@ from kschedctl.simulation.kubelet import is_retried_after_rejection
 from kschedctl.simulation.pod_hooks import PodHooks
 from kschedctl.simulation.quota import stops_slowly
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
 from kschedctl.simulation.store import Key, pod_key
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.workloads import WorkloadKey, workload_key
-from kschedctl.workloads.replacement_pods import controller_template_spec
 from kschedctl.workloads.stateful_set import creates_in_order, desired_ordinals, pod_ordinal
 
 _UNCAPPED_BACKOFF_KINDS: Final = ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet")
@@ -114,10 +110,11 @@ class PodCreation:
         pod = api_state.pod(tracked_pod.key)
         assert pod is not None
         if pod_record is None:
-            admitted_pod = self._admit_pod(pod, is_copy=api_state.uncreated_pods[tracked_pod.key])
+            admitted_pod = session.admit(pod, existing=api_state.uncreated_pods[tracked_pod.key])
             if isinstance(admitted_pod, AdmissionRejection):
                 self._reject_pod(tracked_pod, pod, admitted_pod)
                 return
+            tracked_pod.violations = admitted_pod.violations
             if (pod_after_hooks := self._run_hooks(tracked_pod, pod, admitted_pod)) is None:
                 return
             pod_record = tracked_pod.record = session.cluster.add_pending(pod_after_hooks)
@@ -175,38 +172,18 @@ class PodCreation:
 
     def _reject_pod(self, tracked_pod: TrackedPod, pod: Pod, admission_rejection: AdmissionRejection) -> None:
         """Record that the API server rejects a pod. It is not retried."""
-        rejecting_object, settings = _rejecting_object(pod, admission_rejection), admission_rejection.settings
-        if self._api_state.uncreated_pods[tracked_pod.key]:  # a copy, so the input itself is valid
-            text = f"admission, which now rejects its spec ({admission_rejection.explained})"
-            tracked_pod.blocked = BlockReason(Stage.CREATE, BlockCode.ADMISSION, rejecting_object, text, (), settings)
+        reason = refusal_reason(admission_rejection)
+        tracked_pod.violations = admission_rejection.violations
+        is_replacement = self._api_state.uncreated_pods[tracked_pod.key]
+        if is_replacement or admission_rejection.pod is not None:  # the input itself is valid
+            tracked_pod.blocked = reason
             return
         tracked_pod.outcome = Outcome.INVALID
         tracked_pod.message = admission_rejection.explained
         tracked_pod.invalid_field = admission_rejection.errors[0].path
-        stage = Stage.APPLY if rejecting_object is None else Stage.CREATE
+        stage = Stage.APPLY if reason.blocker is None else Stage.CREATE
         tracked_pod.blocked = self._earlier_replica_block(pod) or BlockReason(
-            stage, BlockCode.INVALID, rejecting_object or tracked_pod.workload, tracked_pod.message, (), settings
-        )
-
-    def _admit_pod(self, pod: Pod, *, is_copy: bool) -> AdmittedPod | AdmissionRejection:
-        session = self._session
-        if not is_copy or _is_put_back(pod):
-            return session.admit(pod, existing=is_copy)
-        template_spec = controller_template_spec(pod, self._api_state.find)
-        new_pod = readmit(pod, template_spec, session.admission.context, self._former_context())
-        return new_pod if isinstance(new_pod, AdmissionRejection) else session.admit(new_pod, existing=True)
-
-    def _former_context(self) -> AdmissionContext:
-        """Return what admission read when the cluster was loaded."""
-        loaded = self._api_state.autoscaling.loaded
-        return loaded.cached(
-            AdmissionContext,
-            lambda: AdmissionContext.of(
-                self._session.admission.context.gates,
-                priority_classes=(obj for obj in loaded.objects if type(obj) is PriorityClass),
-                runtime_classes=(obj for obj in loaded.objects if type(obj) is RuntimeClass),
-                limit_ranges=(obj for obj in loaded.objects if type(obj) is LimitRange),
-            ),
+            stage, BlockCode.INVALID, reason.blocker or tracked_pod.workload, tracked_pod.message, (), reason.settings
         )
 
     def on_idle(self) -> bool:
@@ -300,16 +277,6 @@ class PodCreation:
 def _is_put_back(pod_copy: Pod) -> bool:
     """Return whether a copy is the same pod, put back by a transaction. Only those have a creation time."""
     return bool(pod_copy.metadata.creation_timestamp)
-
-
-def _rejecting_object(pod: Pod, admission_rejection: AdmissionRejection) -> WorkloadKey | None:
-    """Return the class or LimitRange because of which admission rejects a pod, or None if validation does."""
-    field_path, limit_range = admission_rejection.errors[0].path, admission_rejection.errors[0].limit_range
-    if field_path == "spec.priorityClassName":
-        return WorkloadKey("PriorityClass", "", pod.spec.priority_class_name)
-    if field_path == "spec.runtimeClassName":
-        return WorkloadKey("RuntimeClass", "", pod.spec.runtime_class_name or "")
-    return WorkloadKey("LimitRange", pod.namespace, limit_range) if limit_range else None
 
 
 def uses_quota(pod: Pod) -> bool:

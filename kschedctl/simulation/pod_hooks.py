@@ -63,7 +63,12 @@ class PodHooks:
             current_pod = hook_result
         if current_pod is original_pod:
             return pod
-        return replace(session.admission.admit_existing(current_pod), source=pod.source, mutations=pod.mutations)
+        return replace(
+            session.admission.admit_existing(current_pod),
+            source=pod.source,
+            mutations=pod.mutations,
+            violations=pod.violations,
+        )
 
     def run_until_idle(self) -> None:
         """Let the hooks' controllers act without the scheduler, so that they can release the pods that they hold.

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.admission.defaults import default_storage_class
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta, TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.selectors import lenient_selector
@@ -35,7 +36,6 @@ from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
 from kschedctl.simulation.store import Store
 
-DEFAULT_CLASS_ANNOTATION: Final = "storageclass.kubernetes.io/is-default-class"
 BIND_COMPLETED_ANNOTATION: Final = "pv.kubernetes.io/bind-completed"
 _BY_PHASE: Final = attrgetter("status.phase")
 
@@ -131,10 +131,7 @@ def resolve_storage_class(store: Store, claim: PersistentVolumeClaim) -> Storage
     class_name = claim.metadata.annotations.get(CLASS_ANNOTATION, claim.spec.storage_class_name)
     if class_name is not None:
         return store.find(StorageClass, class_name)
-    classes = sorted(store.all(StorageClass), key=lambda each: each.name)
-    default_classes = [each for each in classes if each.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) == "true"]
-    # Like upstream GetDefaultClass, prefer the newest default class, then the first by name.
-    return max(default_classes, key=lambda each: each.metadata.creation_timestamp or "", default=None)
+    return default_storage_class(store.all(StorageClass))
 
 
 def _topology_keys(store: Store, node: Node, driver: str) -> Sequence[str]:

@@ -137,6 +137,7 @@ def replacement_pod(pod: Pod, name: str | None = None, node: str = "") -> Pod:
         labels=old_metadata.labels,
         annotations=old_metadata.annotations,
         owner_references=old_metadata.owner_references,
+        generation=old_metadata.generation,  # it shows whether the spec was edited
     )
     return Pod(api_version="v1", kind="Pod", metadata=metadata, spec=replace(pod.spec, node_name=node))
 

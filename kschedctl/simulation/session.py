@@ -16,6 +16,7 @@ from kschedctl.admission.context import AdmissionContext
 from kschedctl.admission.feature_gates import AdmissionGates, GroupGates
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.control import AdmissionControl
+from kschedctl.apiserver.pod_requests import PodAdmission
 from kschedctl.apiserver.state import AdmissionInputs, KnownCluster
 from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
 from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster
@@ -107,6 +108,7 @@ class Session:
             admission_inputs_for(KnownCluster(objects), configuration, mutator),
             missing_classes_refuse=reject_missing_classes,
         )
+        self._pod_admission: tuple[object, PodAdmission] | None = None
         self.cluster = build_cluster(
             objects,
             self.admission,
@@ -132,8 +134,8 @@ class Session:
         self.kubelet = Kubelet(configuration)
 
     def __getstate__(self) -> dict[str, object]:
-        """Return the state to pickle. Omit `_records`, whose `id()` keys are process-specific."""
-        return {name: attribute_value for name, attribute_value in vars(self).items() if name != "_records"}
+        """Return the state to pickle. Omit the caches whose `id()` keys are process-specific."""
+        return {name: value for name, value in vars(self).items() if name != "_records"} | {"_pod_admission": None}
 
     def with_objects(self, objects: Sequence[TopLevel], options: SchedulingOptions) -> Session:
         """Return a session for other objects with the same configuration, reusing the records of unchanged pods."""
@@ -217,11 +219,19 @@ class Session:
         self.cluster.on_removal(group_members.remove_pod)
 
     def admit(self, pod: Pod, *, existing: bool = False) -> AdmittedPod | AdmissionRejection:
-        """Run admission on a new pod. `existing` means that its spec comes from a pod that was admitted before."""
-        if self.mutator is not None:
-            objects = self.cluster.objects
-            return self.mutator.admit(pod, self.admission, objects, self.scheduler_names, existing=existing)
-        return self.admission.admit_existing(pod) if existing else self.admission.admit_candidate(pod)
+        """Run admission on a new pod. `existing` means that its spec is that of the pod which it replaces."""
+        if existing and pod.metadata.creation_timestamp:  # the same pod, and so not a request
+            return self.admission.admit_existing(pod)
+        objects = self.cluster.objects
+        if self._pod_admission is None or self._pod_admission[0] != (objects, self.admission_inputs):
+            pod_admission = PodAdmission.of(self.admission_control, self.admission)
+            self._pod_admission = (objects, self.admission_inputs), pod_admission
+        return self._pod_admission[1].admit(pod, objects, is_replacement=existing)
+
+    def admit_for_evaluation(self, pod: Pod, *, existing: bool = False) -> AdmittedPod | AdmissionRejection:
+        """Like `admit`, but return a valid pod with its violations, so that a report can show the scheduler's view."""
+        result = self.admit(pod, existing=existing)
+        return (result.pod or result) if isinstance(result, AdmissionRejection) else result
 
     def runs_on_fargate(self, pod: AdmittedPod) -> bool:
         """Return whether a pod gets its own Fargate node instead of going through kube-scheduler."""
@@ -230,12 +240,12 @@ class Session:
 
     def add_candidate(self, pod: Pod) -> PodRecord | AdmissionRejection:
         """Admit a hypothetical pod and add it to the pod table, unbound."""
-        admitted_pod = self.admit(pod)
+        admitted_pod = self.admit_for_evaluation(pod)
         return admitted_pod if isinstance(admitted_pod, AdmissionRejection) else self.cluster.add_pod(admitted_pod)
 
     def add_pending_candidate(self, pod: Pod) -> PodRecord | AdmissionRejection:
         """Like `add_candidate`, but make the pod's nominated node, if any, visible to other pods."""
-        admitted_pod = self.admit(pod)
+        admitted_pod = self.admit_for_evaluation(pod)
         return admitted_pod if isinstance(admitted_pod, AdmissionRejection) else self.cluster.add_pending(admitted_pod)
 
     def find(self, namespace: str, name: str) -> PodRecord | None:

@@ -7,6 +7,7 @@ from typing import ClassVar
 
 from msgspec import Struct
 
+from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
 from kschedctl.objects.report_object import Setting
 from kschedctl.workloads import WorkloadKey
 
@@ -99,3 +100,13 @@ class BlockReason(Struct, frozen=True):
     def message(self) -> str:
         """The reason as reports print it."""
         return f"not created: waits for {self.text}" if self.is_waiting else self.text
+
+
+def refusal_reason(rejection: AdmissionRejection) -> BlockReason:
+    """Return the reason for a pod that admission refuses, with the object behind the first error."""
+    error = rejection.errors[0]
+    blocker = WorkloadKey(*error.culprit) if isinstance(error, RuleViolation) and error.culprit else None
+    text = f"admission, which rejects it ({rejection.explained})"
+    if isinstance(error, RuleViolation) and error.kind:
+        text = f"a {error.kind} that admission rejects ({rejection.explained})"
+    return BlockReason(Stage.CREATE, BlockCode.ADMISSION, blocker, text, (), rejection.settings)

@@ -9,6 +9,7 @@ from typing import Any
 from msgspec import Struct, field
 
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.rejection import RuleViolation
 from kschedctl.autoscaling.results import NoScaleUpReason
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -56,6 +57,7 @@ class TrackedPod(Struct, eq=False):
         withdrawn: Whether its controller deleted it without a replacement.
         invalid_field: The path of the first field that the API server rejects.
         no_scale_up_reasons: Why each NodePool or node group adds no node for it.
+        violations: What admission has found.
     """
 
     pod: Pod
@@ -77,6 +79,7 @@ class TrackedPod(Struct, eq=False):
     withdrawn: bool = False
     invalid_field: str = ""
     no_scale_up_reasons: tuple[NoScaleUpReason, ...] = ()
+    violations: tuple[RuleViolation, ...] = ()
 
     @property
     def name(self) -> str:
@@ -122,7 +125,7 @@ class TrackedPod(Struct, eq=False):
 
     @property
     def blocked_by_admission(self) -> bool:
-        """Whether a LimitRange or a deleted PriorityClass keeps the pod from being created."""
+        """Whether an admission plugin other than ResourceQuota keeps the pod from being created."""
         return self.blocked is not None and self.blocked.code == BlockCode.ADMISSION
 
     @property

@@ -33,7 +33,7 @@ from kschedctl.simulation.records import (
     created_after,
 )
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
 from kschedctl.workloads import Workload, WorkloadKey, expand, replica_count
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.daemon_set import pinned_node
@@ -156,11 +156,7 @@ def model_refusal(records: Records, session: Session, controller: Workload) -> B
         return None
     admitted_pod = session.admit(pod)
     if isinstance(admitted_pod, AdmissionRejection):
-        error = admitted_pod.limit_range_error
-        limit_range = WorkloadKey("LimitRange", pod.namespace, error.limit_range) if error else None
-        return BlockReason(
-            Stage.CREATE, BlockCode.ADMISSION, limit_range, admitted_pod.explained, (), admitted_pod.settings
-        )
+        return replace(refusal_reason(admitted_pod), text=admitted_pod.explained)
     reason = session.quotas.block_reason(admitted_pod)
     if reason is None and isinstance(controller, StatefulSet):
         claims = expand_stateful_set(controller, ordinals=[_first_missing_ordinal(records, controller)]).others
@@ -413,7 +409,7 @@ def _with_settings(shortfall: Shortfall, session: Session, pod: Pod | None, cont
     """Name the fields behind a recorded refusal, and its LimitRange if the simulation gives the same message."""
     if pod is None:
         return shortfall
-    admitted, reason = session.admit(pod), shortfall.reason
+    admitted, reason = session.admit_for_evaluation(pod), shortfall.reason
     error = admitted.limit_range_error if isinstance(admitted, AdmissionRejection) else None
     if error is None or error.message.rpartition(": ")[2] not in reason.text:
         spec = pod.spec if isinstance(admitted, AdmissionRejection) else admitted.spec

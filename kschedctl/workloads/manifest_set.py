@@ -62,6 +62,13 @@ class ManifestSet(Struct, frozen=True):
                 return None if self.raw_input is None else self.raw_input.place_of(object_index, field_path)
         return None
 
+    def locate_in_document(self, place: Place | None, field_path: FieldPath) -> Place | None:
+        """Locate a field of the manifest of any kind that starts at `place`. Any other place stays as it is."""
+        for document in self.raw_input.documents if self.raw_input and place else ():
+            if document.place == place:
+                return document.position.place_of_object((*document.path, *field_path))
+        return place
+
     def documents_by_id(self) -> dict[int, Mapping[str, Any]]:
         """Return each object's manifest as written, by `id()` of the object."""
         documents = () if self.raw_input is None else self.raw_input.documents

@@ -10,6 +10,7 @@ from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.admission.validation.document import name_document
 from kschedctl.admission.validation.metadata import validate_object_name
+from kschedctl.apiserver.pod_requests import admit_in_context
 from kschedctl.objects.pod import Pod
 from tests.support.admission import container, existing, limit_range, pod, priority_class
 from tests.support.builders import admission_context
@@ -30,7 +31,7 @@ def test_identical_pod_specs_are_shared_across_nodes() -> None:
 
 def test_new_pod_shares_the_spec_of_an_identical_existing_pod() -> None:
     admission = AdmissionChain(admission_context())
-    candidate = admission.admit_candidate(pod("a"))
+    candidate = admit_in_context(admission, pod("a"))
     assert isinstance(candidate, AdmittedPod)
     assert candidate.spec is admission.admit_existing(pod("b", nodeName="n1")).spec
 
@@ -47,20 +48,22 @@ def test_new_pod_shares_the_spec_of_an_identical_existing_pod() -> None:
 def test_pods_differing_only_in_ignored_volume_names_share_a_spec(source: dict[str, Any]) -> None:
     admission = AdmissionChain(admission_context())
     first, second = (pod(name, volumes=[{"name": f"token-{name}", **source}]) for name in "ab")
-    candidate = admission.admit_candidate(first)
+    candidate = admit_in_context(admission, first)
     assert isinstance(candidate, AdmittedPod)
     assert candidate.spec is admission.admit_existing(second).spec
 
 
 def test_pods_differing_only_in_hostname_share_a_spec() -> None:
     admission = AdmissionChain(admission_context())
-    candidate = admission.admit_candidate(pod("web-0", hostname="web-0", subdomain="web"))
+    candidate = admit_in_context(admission, pod("web-0", hostname="web-0", subdomain="web"))
     assert isinstance(candidate, AdmittedPod)
     assert candidate.spec is admission.admit_existing(pod("web-1", hostname="web-1", subdomain="web")).spec
 
 
 def test_new_pod_with_invalid_hostname_is_rejected() -> None:
-    assert isinstance(AdmissionChain(admission_context()).admit_candidate(pod(hostname="no_name")), AdmissionRejection)
+    assert isinstance(
+        admit_in_context(AdmissionChain(admission_context()), pod(hostname="no_name")), AdmissionRejection
+    )
 
 
 def test_admission_keeps_pvc_volumes_and_drops_secret_volumes() -> None:
@@ -71,18 +74,18 @@ def test_admission_keeps_pvc_volumes_and_drops_secret_volumes() -> None:
 
 def test_new_pod_with_duplicate_volume_names_is_rejected() -> None:
     volumes = [{"name": "same", "secret": {}}, {"name": "same", "emptyDir": {}}]
-    assert isinstance(AdmissionChain(admission_context()).admit_candidate(pod(volumes=volumes)), AdmissionRejection)
+    assert isinstance(admit_in_context(AdmissionChain(admission_context()), pod(volumes=volumes)), AdmissionRejection)
 
 
 def test_new_pod_keeps_its_node_name() -> None:
-    candidate = AdmissionChain(CONTEXT).admit_candidate(pod("a", nodeName="n1"))
+    candidate = admit_in_context(AdmissionChain(CONTEXT), pod("a", nodeName="n1"))
     assert isinstance(candidate, AdmittedPod)
     assert (candidate.node_name, candidate.spec.node_name) == ("n1", "")
 
 
 def test_limit_range_defaults_do_not_leak_to_other_namespaces() -> None:
     admission = AdmissionChain(CONTEXT)
-    admitted_pod = [admission.admit_candidate(pod(namespace=namespace)) for namespace in ("default", "prod")]
+    admitted_pod = [admit_in_context(admission, pod(namespace=namespace)) for namespace in ("default", "prod")]
     requests = [m.spec.containers[0].resources.requests for m in admitted_pod if isinstance(m, AdmittedPod)]
     assert requests == [{"cpu": "1"}, {}]
 
@@ -152,7 +155,7 @@ def test_admitting_an_admitted_pod_changes_nothing(spec: dict[str, Any]) -> None
 @pytest.mark.parametrize("name", ["", "web.1", "Web", "web\n", pytest.param("a" * 254, id="long")])
 def test_admission_reports_the_same_name_errors_as_the_validator(name: str, prefix: str) -> None:
     metadata = msgspec.structs.replace(pod("a").metadata, name=name, generate_name=prefix)
-    result = AdmissionChain(CONTEXT).admit_candidate(msgspec.structs.replace(pod("a"), metadata=metadata))
+    result = admit_in_context(AdmissionChain(CONTEXT), msgspec.structs.replace(pod("a"), metadata=metadata))
     problems = tuple(validate_object_name(name_document(metadata)))
     assert result == AdmissionRejection(problems) if problems else isinstance(result, AdmittedPod)
 
@@ -166,8 +169,8 @@ def test_pinned_pods_keep_their_own_node_and_problems() -> None:
         return pod("a", affinity={"nodeAffinity": node_affinity}, **spec)
 
     for node in ("n1", "n2"):
-        candidate = admission.admit_candidate(pinned(node))
+        candidate = admit_in_context(admission, pinned(node))
         assert isinstance(candidate, AdmittedPod)
         assert (candidate.spec.affinity, candidate.priority) == (pinned(node).spec.affinity, 50)
-    assert isinstance(admission.admit_candidate(pinned("Not_a_name")), AdmissionRejection)
-    assert isinstance(admission.admit_candidate(pinned("n1", priorityClassName="missing")), AdmissionRejection)
+    assert isinstance(admit_in_context(admission, pinned("Not_a_name")), AdmissionRejection)
+    assert isinstance(admit_in_context(admission, pinned("n1", priorityClassName="missing")), AdmissionRejection)

@@ -13,6 +13,7 @@ from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.context import AdmissionContext
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.apiserver.pod_requests import admit_in_context
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.pod import Pod
@@ -68,7 +69,7 @@ def candidates(file: Path) -> Iterator[tuple[str, dict[str, Any], Any]]:
             admission = admission_of(scenario)
             for pod, result in zip(without_nulls(scenario["pods"]), expected["results"], strict=True):
                 candidate = with_manifest(msgspec.convert(pod, Pod), pod)
-                yield scenario["name"], result, admission.admit_candidate(candidate)
+                yield scenario["name"], result, admit_in_context(admission, candidate)
 
 
 @pytest.mark.slow(keep=2)

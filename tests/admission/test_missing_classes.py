@@ -4,6 +4,7 @@ import pytest
 
 from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.apiserver.pod_requests import admit_in_context
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.explain import explain_pod
 from kschedctl.operations.scheduler import scheduler_of
@@ -19,7 +20,7 @@ from tests.support.builders import pod as plain
 def test_missing_priority_or_runtime_class_hint_names_the_class(spec: dict[str, str], kind: str) -> None:
     hint = f"{kind} gone is not in the input; add its manifest, or take the snapshot with that kind"
 
-    refused = AdmissionChain(admission_context()).admit_candidate(pod(**spec))
+    refused = admit_in_context(AdmissionChain(admission_context()), pod(**spec))
     assert isinstance(refused, AdmissionRejection)
     assert refused.hint == hint
 
@@ -28,6 +29,6 @@ def test_missing_priority_or_runtime_class_hint_names_the_class(spec: dict[str, 
 
 
 def test_other_validation_errors_have_no_missing_class_hint() -> None:
-    refused = AdmissionChain(admission_context()).admit_candidate(pod(restartPolicy="Sometimes"))
+    refused = admit_in_context(AdmissionChain(admission_context()), pod(restartPolicy="Sometimes"))
     assert isinstance(refused, AdmissionRejection)
     assert refused.hint is None

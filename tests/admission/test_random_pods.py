@@ -9,6 +9,7 @@ import pytest
 
 from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.apiserver.pod_requests import admit_in_context
 from kschedctl.objects.pod import Pod
 from tests.support.builders import admission_context
 
@@ -75,7 +76,7 @@ def test_admission_never_crashes_on_random_pods(seed: int) -> None:
         pod = msgspec.convert(random_value(kind, rng), Pod)
         there = admission.admit_existing(pod)
         assert admission.admit_existing(Pod(metadata=there.metadata, spec=there.spec)).spec == there.spec
-        result = admission.admit_candidate(pod)
+        result = admit_in_context(admission, pod)
         if isinstance(result, AdmissionRejection):
             assert all(error.path and error.message for error in result.errors)
             assert result.errors

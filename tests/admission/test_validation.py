@@ -9,6 +9,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.apiserver.pod_requests import admit_in_context
 from kschedctl.objects.pod import Pod
 from tests.support.admission import (
     CONTAINER,
@@ -760,8 +761,8 @@ def test_pod_with_only_generate_name_is_accepted() -> None:
 )
 def test_feature_gate_decides_whether_a_gated_field_is_valid(spec: Spec, gates: AdmissionGates) -> None:
     candidate = pod(**spec)
-    assert isinstance(AdmissionChain(admission_context()).admit_candidate(candidate), AdmissionRejection)
-    assert isinstance(AdmissionChain(admission_context(gates=gates)).admit_candidate(candidate), AdmittedPod)
+    assert isinstance(admit_in_context(AdmissionChain(admission_context()), candidate), AdmissionRejection)
+    assert isinstance(admit_in_context(AdmissionChain(admission_context(gates=gates)), candidate), AdmittedPod)
 
 
 @pytest.mark.parametrize(

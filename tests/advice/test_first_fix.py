@@ -4,8 +4,8 @@ import msgspec
 import pytest
 
 from kschedctl.admission.pod_security_standards import security_violations
+from kschedctl.apiserver.plugins.pod_security import host_access_step
 from kschedctl.causes.lost_groups import lasting_node_types
-from kschedctl.findings.checks.rejections import host_access_step
 from kschedctl.objects.node import Node
 from tests.support import manifests as m
 from tests.support.builders import node

@@ -8,6 +8,7 @@ from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.chain import AdmissionChain
 from kschedctl.admission.context import AdmissionContext
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.apiserver.pod_requests import admit_in_context
 from kschedctl.objects.core import LimitRange, PriorityClass, RuntimeClass
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.pod import Pod
@@ -57,14 +58,14 @@ def limit_range(name: str, *limits: dict[str, Any], namespace: str = "default") 
 
 def admitted(candidate: Pod, context: AdmissionContext | None = None) -> AdmittedPod:
     """Admit a new pod and assert that it is accepted."""
-    result = AdmissionChain(context or admission_context()).admit_candidate(candidate)
+    result = admit_in_context(AdmissionChain(context or admission_context()), candidate)
     assert isinstance(result, AdmittedPod), str(result)
     return result
 
 
 def rejection_errors(candidate: Pod, context: AdmissionContext | None = None) -> list[str]:
     """Assert that admission rejects a new pod, and return the errors."""
-    result = AdmissionChain(context or admission_context()).admit_candidate(candidate)
+    result = admit_in_context(AdmissionChain(context or admission_context()), candidate)
     assert isinstance(result, AdmissionRejection)
     return [str(error) for error in result.errors]
 

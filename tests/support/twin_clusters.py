@@ -90,7 +90,7 @@ def from_scratch(cluster: ClusterState) -> ClusterState:
 
 def enter_alone(rebuilt: ClusterState, session: Session, data: Data) -> Any:
     """Add a pending pod to a cluster that has no session of its own."""
-    return rebuilt.add_pod(session.admission.admit_candidate(made(data)))  # type: ignore[arg-type]
+    return rebuilt.add_pod(session.admit(made(data)))  # type: ignore[arg-type]
 
 
 def decision_summary(decision: Decision) -> Summary:

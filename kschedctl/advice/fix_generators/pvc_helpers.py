@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.admission.defaults import DEFAULT_CLASS_ANNOTATION
 from kschedctl.advice.fix_context import FixContext
 from kschedctl.advice.fix_step import ControllerEffect, FixStep, ObjectCreation, PodPatch, Reference
 from kschedctl.objects.json_patch import add_op
@@ -21,7 +22,7 @@ from kschedctl.scheduler.volumes.catalog import StorageCatalog
 from kschedctl.scheduler.volumes.claims import ClaimUse
 from kschedctl.scheduler.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
 from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
-from kschedctl.simulation.pvc_binding import DEFAULT_CLASS_ANNOTATION, sync_unbound_claim
+from kschedctl.simulation.pvc_binding import sync_unbound_claim
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Delete
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kschedctl.admission.object_quota import ObjectUsage
-from kschedctl.findings.checks.rejections import APPLY_REJECTED
+from kschedctl.apiserver.object_names import ClusterNames
+from kschedctl.findings.checks.admission import APPLY_REJECTED
 from kschedctl.findings.finding import Finding, Weight, blocker_if
-from kschedctl.findings.missing_references import ClusterNames
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.apps import Deployment, Job
@@ -226,7 +226,11 @@ def helm_resources(settled: SettledCluster) -> Iterator[Finding]:
     step = "Give it another name. If you deploy with --take-ownership, accept this finding"
     for record in names_of(_manifests(settled).skipped_objects):
         namespace, reference = record.metadata.namespace or _manifests(settled).namespace, record.names[0]
-        is_managed = settled.cluster.cached(ClusterNames).managed_by_helm.get(namespace, {}).get(reference, True)
+        is_managed = (
+            settled.cluster.session.admission_inputs.cluster.cached(ClusterNames)
+            .managed_by_helm.get(namespace, {})
+            .get(reference, True)
+        )
         if not (is_managed or is_hook(record)) and CHART_LABEL in record.metadata.labels.items():
             key = WorkloadKey(reference.partition("/")[0], namespace, record.name)
             yield OBJECT_EXISTS.finding(f"{key} exists, and lacks {'='.join(CHART_LABEL)}", [key], next_step=step)
@@ -258,7 +262,7 @@ def helm_hooks(settled: SettledCluster) -> Iterator[Finding]:
         if isinstance(hook, ObjectNames):
             namespace = hook.metadata.namespace or manifests.namespace
             key = WorkloadKey(hook.names[0].partition("/")[0], namespace, hook.name)
-            exists = hook.names[0] in cluster.cached(ClusterNames).listed(namespace)
+            exists = hook.names[0] in cluster.session.admission_inputs.cluster.cached(ClusterNames).listed(namespace)
             if key.kind == "Secret" and not release.has_option(hook, Option.DELETE_SUCCEEDED):  # they are never listed
                 earlier = records if manifests.base_objects is None else names_of(manifests.base_objects)
                 has_run = any(map(release.live_object, manifests.objects))

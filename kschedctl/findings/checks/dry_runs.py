@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 
 from kschedctl.admission.dry_run import DryRunAnswer, DryRunOutcome, ObjectName
+from kschedctl.findings.checks.admission import NAMESPACE_MISSING
 from kschedctl.findings.checks.manifests import UNKNOWN_FIELDS
-from kschedctl.findings.checks.rejections import NAMESPACE_MISSING
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads

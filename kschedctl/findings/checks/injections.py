@@ -40,7 +40,7 @@ def possible_injections(created: CreatedPods) -> Iterator[Finding]:
     session, store = created.session, created.session.cluster.objects
     if not (created.pods and store.all(MutatingWebhookConfiguration)):
         return
-    from kschedctl.scheduler.cache.mutation.injected_containers import selecting_webhooks
+    from kschedctl.scheduler.cache.mutation.workload_sample import selecting_webhooks
 
     counts = Counter(record.pod_class.index for record in created.pods)
     for record in {record.pod_class.index: record for record in created.pods}.values():
@@ -92,7 +92,7 @@ def _obstacle(session: Session, pod: AdmittedPod, source: Pod, injection: Inject
         spec = replace(spec, init_containers=(*spec.init_containers, container))
     else:
         spec = replace(spec, containers=(*spec.containers, container))
-    injected = session.admit(replace(source, spec=spec))
+    injected = session.admit_for_evaluation(replace(source, spec=spec))
     if not isinstance(injected, AdmittedPod):
         return f"admission rejects them: {injected}"
     for quota in session.quotas.quotas_in(pod.namespace):

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
-from kschedctl.findings.checks.platforms import selects_priority
+from kschedctl.apiserver.plugins.resource_quota import selects_priority
 from kschedctl.objects.core import Namespace, ResourceQuota
 from kschedctl.objects.extensions import MutatingWebhookConfiguration, ValidatingWebhookConfiguration, Webhook
 from kschedctl.objects.quantity import parse_quantity

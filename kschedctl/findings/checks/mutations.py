@@ -3,24 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from types import MappingProxyType
 from typing import Final
 
 from kschedctl.admission.validation.field import Field
 from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
-from kschedctl.objects.core import Namespace
-from kschedctl.objects.manifest_spec import dry_run_of
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.platforms import selector_labels
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
 from kschedctl.products.podless_kinds import podless_kind
 from kschedctl.scheduler.cache.mutation.vertical_autoscaler import pending_increases
-from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import Stage
-from kschedctl.workloads import WorkloadKey
 
 PODS_MUTATED = register(
     "pods-mutated",
@@ -42,25 +36,8 @@ VPA_UPDATE_PENDING = register(
     "A VPA may evict or resize running pods to raise their requests.",
     "a VPA may raise requests",
 )
-NAMESPACE_NODE_SELECTOR = register(
-    "namespace-node-selector",
-    Stage.CREATE,
-    Weight.UNKNOWN,
-    "A namespace annotation may add a node selector to new pods.",
-    "the cluster may enforce the namespace's node selector",
-    "Run kubectl create --dry-run=server -o yaml -f FILE on the pod. If spec.nodeSelector "
-    "in the output lacks the namespace's labels, this result holds. If it has them, the pod runs only on nodes "
-    "with those labels, so ask the cluster's administrator for such a node",
-)
 
 _MAX_LINES: Final = 8
-_SELECTORS: Final = MappingProxyType(
-    {
-        "scheduler.alpha.kubernetes.io/node-selector": "if the PodNodeSelector admission plugin is enabled",
-        "openshift.io/node-selector": "on OpenShift",
-    }
-)
-"""Namespace annotations that admission merges into a pod's nodeSelector, and when each applies."""
 
 
 @runs_on(CreatedPods)
@@ -132,39 +109,3 @@ def _vpa_updates(session: Session) -> list[Finding]:
     names = format_names(sorted(is_due_by_vpa, key=lambda name: (not is_due_by_vpa[name], name)))
     message = f"VerticalPodAutoscaler {names} may raise the requests of running pods; the increase is not counted"
     return [VPA_UPDATE_PENDING.finding(message, weight=unknown_if(any(is_due_by_vpa.values())))]
-
-
-@runs_on(CreatedPods)
-def namespace_selectors(created: CreatedPods) -> Iterator[Finding]:
-    """Report each namespace whose annotation may add a node selector to new pods."""
-    cluster_state, reported_namespaces = created.session.cluster, set[str]()
-    for pod_record in created.pods:
-        namespace = cluster_state.objects.find(Namespace, pod_record.namespace)
-        if (
-            namespace is None
-            or pod_record.namespace in reported_namespaces
-            or pod_record.pod.metadata.creation_timestamp
-            or (pod_record.pod.source is not None and dry_run_of(pod_record.pod.source.spec))
-        ):
-            continue
-        for annotation_key, condition in _SELECTORS.items():
-            selector = namespace.metadata.annotations.get(annotation_key)
-            if selector and not selector_labels(selector).items() <= (pod_record.pod.spec.node_selector or {}).items():
-                reported_namespaces.add(pod_record.namespace)
-                yield NAMESPACE_NODE_SELECTOR.finding(
-                    f"namespace {pod_record.namespace} has the annotation {annotation_key}={selector}, which applies "
-                    f"only {condition}. This result ignores it. If it applies, "
-                    f"{_matching_nodes_text(selector, cluster_state)}",
-                    [WorkloadKey("Namespace", "", namespace.name)],
-                )
-
-
-def _matching_nodes_text(selector: str, cluster_state: ClusterState) -> str:
-    """Describe how many nodes match a selector such as `a=b,c=d`."""
-    matching_node_count = int(cluster_state.nodes.match_labels(selector_labels(selector)).sum())
-    if not matching_node_count:
-        return "the pod is unschedulable, as no node has these labels"
-    return (
-        f"{matching_node_count} of {cluster_state.nodes.count} nodes "
-        f"{'has' if matching_node_count == 1 else 'have'} these labels"
-    )

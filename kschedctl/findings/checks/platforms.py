@@ -3,19 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from fnmatch import fnmatchcase
 
 from kschedctl.admission.admitted_pod import AdmittedPod, awaits_admission
-from kschedctl.admission.quota import matches_scopes
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods
-from kschedctl.objects.core import ResourceQuota
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
-from kschedctl.products.platforms import EKS_FARGATE, LIMITED_PRIORITIES
+from kschedctl.products.platforms import EKS_FARGATE
 from kschedctl.products.service_load_balancers import HOST_PORT_BALANCERS
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.mutation.fargate import is_pinned_to_fargate, unmet_needs
@@ -29,14 +26,6 @@ from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
 from kschedctl.workloads.daemon_set import pinned_node
 from kschedctl.workloads.workload import pod_template
 
-PRIORITY_NEEDS_QUOTA = register(
-    "priority-needs-quota",
-    Stage.CREATE,
-    Weight.BLOCKER,
-    "The platform admits a PriorityClass only under a ResourceQuota. Uncertain if the input may lack the quotas.",
-    "the PriorityClass of {} needs a ResourceQuota",
-    "Use another PriorityClass, or add a ResourceQuota with a scopeSelector for this one to the namespace",
-)
 PLATFORM_UNSUPPORTED = register(
     "platform-unsupported",
     Stage.SCHEDULE,
@@ -53,48 +42,6 @@ LOAD_BALANCER_PORT = register(
     "{} gets no load balancer",
     "Choose another port in the Service, or use type ClusterIP and an Ingress",
 )
-
-
-@runs_on(CreatedPods)
-def limited_priorities(created: CreatedPods) -> Iterator[Finding]:
-    """Report the new pods whose PriorityClass no ResourceQuota covers, on a platform that requires one."""
-    session = created.session
-    for row in LIMITED_PRIORITIES:
-        has_own_quota = session.cluster.objects.find(ResourceQuota, row.own_quota, "kube-system") is not None
-        if not has_own_quota and (session.mutator is None or session.mutator.platform != row.platform):
-            continue
-        workloads_by_use: dict[tuple[str, str], dict[WorkloadKey, None]] = {}
-        for pod in filter(awaits_admission, (record.pod for record in created.pods)):
-            if (
-                pod.spec.priority_class_name in row.classes
-                and not any(fnmatchcase(pod.namespace, pattern) for pattern in row.own_namespaces)
-                and not any(selects_priority(quota, pod) for quota in session.quotas.quotas_in(pod.namespace))
-            ):
-                use = pod.namespace, pod.spec.priority_class_name
-                workloads_by_use.setdefault(use, {})[root_owner(pod, created.session.cluster.objects)] = None
-        for (namespace, class_name), workloads in workloads_by_use.items():
-            # An existing pod with the class was admitted, so the input probably lacks its quota.
-            is_in_use = any(
-                (record.namespace, record.pod.spec.priority_class_name) == (namespace, class_name)
-                for record in created.cluster.session.loaded_pods
-            )
-            if has_own_quota or not is_in_use:
-                yield PRIORITY_NEEDS_QUOTA.finding(
-                    f"{format_names(list(map(str, workloads)))}: {row.platform.name} admits pods with PriorityClass "
-                    f"{class_name} only under a ResourceQuota that selects it, and the input has none in {namespace}"
-                    + ". The existing pods keep running, but new ones would be refused"
-                    * is_in_use,
-                    workloads,
-                    weight=blocker_if(has_own_quota and not is_in_use),
-                    blocks=workloads,
-                )
-
-
-def selects_priority(quota: ResourceQuota, pod: AdmittedPod) -> bool:
-    """Follow UncoveredQuotaScopes: the quota must match the pod, and have a PriorityClass scope."""
-    expressions = quota.spec.scope_selector.get("matchExpressions")
-    selected_scopes = [each.get("scopeName") for each in expressions] if isinstance(expressions, list) else []
-    return "PriorityClass" in (*quota.spec.scopes, *selected_scopes) and matches_scopes(quota, pod)
 
 
 @runs_on(CreatedPods)

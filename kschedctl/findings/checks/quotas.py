@@ -1,4 +1,4 @@
-"""Check for a single pod that a ResourceQuota or a LimitRange would reject. A simulation does not create such pods."""
+"""Check for a single pod that a ResourceQuota would reject. A simulation does not create such pods."""
 
 from __future__ import annotations
 
@@ -13,8 +13,6 @@ from kschedctl.admission.quota import (
     usage_outside_input,
 )
 from kschedctl.admission.refused_fields import quota_settings
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.findings.checks.rejections import LIMIT_RANGE_REJECTED
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import SinglePod
@@ -23,7 +21,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.stages import Stage
-from kschedctl.workloads import WorkloadKey, workload_key
+from kschedctl.workloads import workload_key
 
 QUOTA_EXCEEDED = register(
     "quota-exceeded",
@@ -42,16 +40,6 @@ def quota_of_pod(single_pod: SinglePod) -> Iterable[Finding]:
     """Check a pod that the scheduler evaluated."""
     decision = single_pod.decision
     return () if decision is None else exceeded_quotas([decision.pod], decision.cluster)
-
-
-@runs_on(SinglePod)
-def limit_range_of_pod(single_pod: SinglePod) -> Iterator[Finding]:
-    """Report a valid pod that a LimitRange rejects."""
-    if isinstance(rejection := single_pod.result, AdmissionRejection) and (error := rejection.limit_range_error):
-        key = WorkloadKey("LimitRange", single_pod.pod.namespace, error.limit_range)
-        yield LIMIT_RANGE_REJECTED.finding(
-            rejection.explained, [key], next_step=rejection.hint or "", settings=rejection.settings
-        )
 
 
 def exceeded_quotas(pods: Iterable[PodRecord], cluster: ClusterState) -> Iterator[Finding]:

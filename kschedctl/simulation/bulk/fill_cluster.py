@@ -76,7 +76,7 @@ class PodSupply(Struct):
         assert self.template_pod is not None
         self.issued_count += 1
         metadata = replace(pod.metadata, name=f"{self.template_pod.name}-{self.issued_count}", uid="")
-        return AdmittedPod(metadata, pod.spec, pod.status, "", pod.source, pod.mutations)
+        return AdmittedPod(metadata, pod.spec, pod.status, "", pod.source, pod.mutations, pod.violations)
 
 
 class FillResult(Struct):

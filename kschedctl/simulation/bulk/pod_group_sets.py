@@ -34,7 +34,7 @@ def with_own_pod_group(session: Session, pod: AdmittedPod, set_number: int) -> A
         group_copy = replace(pod_group, metadata=metadata, status=type(pod_group.status)())
         cluster.set_objects(cluster.objects.with_object(group_copy), keep_derived=True)
     spec = replace(pod.spec, scheduling_group=replace(group_ref, pod_group_name=copy_name))
-    return AdmittedPod(pod.metadata, spec, pod.status, pod.node_name, pod.source, pod.mutations)
+    return AdmittedPod(pod.metadata, spec, pod.status, pod.node_name, pod.source, pod.mutations, pod.violations)
 
 
 class PlacedGroup(Struct, frozen=True):

@@ -10,7 +10,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
 from kschedctl.errors import UsageError
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.kueue import LocalQueue, is_queued
@@ -29,6 +29,7 @@ from kschedctl.simulation.quota import ExceededLimit
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.stages import refusal_reason
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.capacity.autoscaler_growth import ClusterGrowth
 from kschedctl.whatif.capacity.headroom import Headroom, reserve_headroom, without_headroom
@@ -61,6 +62,7 @@ class FillRequest(Struct, frozen=True):
         other_objects: The other objects of the manifests. Their DaemonSet pods are scheduled first.
         target_sets: The number of sets beyond which autoscalers add no nodes.
         release: The manifests, for admission.
+        refused: The workloads whose own manifests admission refuses.
     """
 
     wanted: Sequence[ReplicaSource]
@@ -72,6 +74,7 @@ class FillRequest(Struct, frozen=True):
     other_objects: Sequence[TopLevel] = ()
     target_sets: int | None = None
     release: ManifestSet | None = None
+    refused: Mapping[WorkloadKey, AdmissionRejection] = {}
 
 
 class CapacityResult(Struct, frozen=True):
@@ -100,6 +103,8 @@ class CapacityResult(Struct, frozen=True):
     """The next pod, if no autoscaler adds a node for it."""
     exceeded_quotas: Sequence[ExceededLimit] = ()
     """The quota limits that are too low for the target, or for one set if there is no target."""
+    refused_pods: Sequence[tuple[Pod, tuple[RuleViolation, ...]]] = ()
+    """The counted pods that admission refuses, with what it has found."""
 
 
 class MissingNodes(Struct, frozen=True):
@@ -213,10 +218,16 @@ class CapacityCounter:
                 source_pods[i] = create_extra_replicas(api_state, replicas, batch_size * replicas.pods_per_set)
         simulator.sync()
         utilization_before = Utilization.from_cluster(session.cluster)
-        supplies = [
+        built_supplies = [
             _build_pod_supply(session, replicas, pods, has_own_claims)
             for replicas, pods, has_own_claims in zip(request.wanted, source_pods, own_claims, strict=True)
         ]
+        supplies = [supply for supply in built_supplies if isinstance(supply, PodSupply)]
+        rejections = {i: supply for i, supply in enumerate(built_supplies) if isinstance(supply, AdmissionRejection)}
+        refused_pods = [(source_pods[i][0], rejection.violations) for i, rejection in rejections.items()]
+        rejections |= {
+            i: request.refused[source.key] for i, source in enumerate(request.wanted) if source.key in request.refused
+        }
         inspector = self._make_inspector(session) if self._make_inspector else None
         can_autoscale = session.autoscaling.enabled and session.has_autoscaler
         growth = ClusterGrowth(api_state, session, supplies, request.headroom, request.target_sets)
@@ -227,7 +238,11 @@ class CapacityCounter:
         ]
         # One pod stands for all its copies, but has only its own PVCs.
         exceeded_quotas = session.quotas.exceeded_limits(required_pods, counts_objects=False)
-        fill_result = fill_cluster(session, supplies, set_limit, inspector, growth.grow if can_autoscale else None)
+        if rejections:
+            fill_result = FillResult()
+            fill_result.block(min(rejections), refusal_reason(rejections[min(rejections)]))
+        else:
+            fill_result = fill_cluster(session, supplies, set_limit, inspector, growth.grow if can_autoscale else None)
         if can_autoscale and fill_result.blocking_supply is None:
             set_limit = fill_result.sets
         daemon_set_keys = [workload_key(obj) for obj in request.other_objects if isinstance(obj, DaemonSet)]
@@ -246,6 +261,7 @@ class CapacityCounter:
             api_state,
             growth.pods_without_new_node,
             exceeded_quotas,
+            refused_pods,
         )
 
 
@@ -258,12 +274,14 @@ def _max_sets(session: Session, fill_request: FillRequest) -> int:
 
 def _build_pod_supply(
     session: Session, replicas: ReplicaSource, pods: Sequence[Pod], needs_own_claims: bool
-) -> PodSupply:
+) -> PodSupply | AdmissionRejection:
     admitted_pods = []
     for pod in pods:
         admitted = session.admit(without_foreign_gates(pod), existing=replicas.is_admitted)
         if isinstance(admitted, AdmissionRejection):
-            raise UsageError(f"the API server would reject {replicas.key}: {admitted}", hint=admitted.hint)
+            if not any(isinstance(error, RuleViolation) and error.rule for error in admitted.errors):
+                raise UsageError(f"the API server would reject {replicas.key}: {admitted}", hint=admitted.hint)
+            return admitted
         admitted_pods.append(admitted)
     if session.runs_on_fargate(admitted_pods[0]):
         raise UsageError(f"cannot count replicas of {replicas.key}: Fargate starts a node for each pod")

@@ -6,14 +6,14 @@ pod and what built-in admission makes of the sent one.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from kschedctl.admission.chain import AdmissionChain
-from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.manifest_spec import DryRunPod
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.quantity import QuantityError, parse_quantity
@@ -31,15 +31,23 @@ _NOTED_FIELDS: Final = (
 
 
 class DryRunChanges:
-    """The changes that the API server made to one template's pod."""
+    """The changes that the API server made to one template's pod.
 
-    def __init__(self, dry_run: DryRunPod, admission: AdmissionChain) -> None:
-        self.dry_run, self.admission = dry_run, admission
-        expected = admission.admit_candidate(dry_run.sent)
-        self._overrules_admission = isinstance(expected, AdmissionRejection)
-        before = (
-            admission.admit_existing(dry_run.sent) if isinstance(expected, AdmissionRejection) else expected
-        ).spec
+    Args:
+        dry_run: The pod that was sent, and the one that came back.
+        admission: Completes pods.
+        built_in_spec: Returns what the built-in plugins make of a pod, or None if they find it invalid.
+    """
+
+    def __init__(
+        self, dry_run: DryRunPod, admission: AdmissionChain, built_in_spec: Callable[[Pod], PodSpec | None]
+    ) -> None:
+        self.dry_run = dry_run
+        self._admission = admission
+        self._built_in_spec = built_in_spec
+        expected = built_in_spec(dry_run.sent)
+        self._overrules_admission = expected is None
+        before = admission.shared_spec(expected or admission.admit_existing(dry_run.sent).spec)
         after = admission.admit_existing(dry_run.returned).spec
         self._before, self._after = _document(before), _document(after)
         sent_labels = dry_run.sent.metadata.labels
@@ -57,17 +65,18 @@ class DryRunChanges:
         )
         self._note = f"the API server {', '.join(changes)} in a dry run" if changes else ""
 
-    def draft(self, pod: Pod, workload: str) -> PodDraft | AdmissionRejection:
-        """Return a pod as the server would admit it."""
-        admit = self.admission.admit_existing if self._overrules_admission else self.admission.admit_candidate
-        if isinstance(admitted := admit(pod), AdmissionRejection):
-            return admitted
-        if self._last_merge is None or self._last_merge[0] is not admitted.spec:  # replicas share their spec
-            merged = _merge(self._before, self._after, _document(admitted.spec))
-            self._last_merge = admitted.spec, msgspec.convert(merged, PodSpec)
+    def draft(self, pod: Pod, workload: str) -> PodDraft:
+        """Return a pod as the server would admit it, or as it is if an edit has made it invalid."""
+        spec = self._admission.admit_existing(pod).spec if self._overrules_admission else self._built_in_spec(pod)
+        if spec is None:
+            return PodDraft(pod, workload, pod.spec)
+        spec = self._admission.shared_spec(spec)
+        if self._last_merge is None or self._last_merge[0] is not spec:  # replicas share their spec
+            merged = _merge(self._before, self._after, _document(spec))
+            self._last_merge = spec, msgspec.convert(merged, PodSpec)
         metadata = replace(pod.metadata, labels=self._labels | pod.metadata.labels)
-        spec = replace(self._last_merge[1], node_name=pod.spec.node_name)
-        draft = PodDraft(replace(pod, metadata=metadata), workload, spec)
+        spec = replace(pod.spec, **asdict(self._last_merge[1]) | {"node_name": pod.spec.node_name})
+        draft = PodDraft(replace(pod, metadata=metadata), workload, spec, is_final=True)
         if self._note:
             draft.note(self._note)
         return draft

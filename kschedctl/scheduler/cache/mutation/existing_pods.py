@@ -13,7 +13,7 @@ from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
-from kschedctl.products.platforms import PLATFORM_BY_SCHEDULER
+from kschedctl.products.platforms import PLATFORM_BY_SCHEDULER, UNDETECTED, Platform
 from kschedctl.scheduler.cache.mutation.pod_draft import containers_by_name
 from kschedctl.scheduler.cache.mutation.workload_sample import WorkloadSample
 from kschedctl.scheduler.cache.object_store import ObjectStore
@@ -26,7 +26,8 @@ _WORKLOAD_TYPES: Final[dict[str, Any]] = {KIND_BY_TYPE[type_].kind: type_ for ty
 class ExistingPodIndex:
     """The cluster as it was loaded, before manifests replace its templates and pods."""
 
-    def __init__(self, objects: Sequence[TopLevel]) -> None:
+    def __init__(self, objects: Sequence[TopLevel], platform: Platform = UNDETECTED) -> None:
+        self._platform = platform
         self._objects = objects
         self._pods_by_controller: dict[str, dict[WorkloadKey, list[list[Pod]]]] = {}
         self._sample_by_workload: dict[WorkloadKey, WorkloadSample] = {}
@@ -80,19 +81,19 @@ class ExistingPodIndex:
             sorted_groups = (sorted(pods, key=_recency_key, reverse=True) for pods in pod_groups)
             pods = max(sorted_groups, key=lambda group: _recency_key(group[0]))
             owners = owner_chain(pods[0], self.store)
-            workload = next(filter(None, (_find_workload(owner, self.store) for owner in owners)), None)
+            workload = next(filter(None, (find_workload(owner, self.store) for owner in owners)), None)
             template = None
             current_pods = _pods_of_current_template(workload, pods) if workload else []
             if current_pods and workload and not isinstance(workload, CronJob):
                 pods, template = current_pods, workload.spec.template.spec
-            self._sample_by_workload[key] = WorkloadSample(pods, template, owners, self.store)
+            self._sample_by_workload[key] = WorkloadSample(pods, template, owners, self.store, self._platform)
         return self._sample_by_workload[key]
 
 
 def owner_chain(pod: Pod, store: ObjectStore) -> tuple[WorkloadKey, ...]:
     """Return a pod's controller and that controller's own, or the pod's key if it has none."""
     owner = pod.metadata.controller
-    workload = owner and _find_workload(WorkloadKey(owner.kind, pod.namespace, owner.name), store)
+    workload = owner and find_workload(WorkloadKey(owner.kind, pod.namespace, owner.name), store)
     return Ownership([workload] if workload else ()).owner_chain(pod)
 
 
@@ -101,7 +102,8 @@ def root_owner(pod: AdmittedPod | Pod, store: ObjectStore) -> WorkloadKey:
     return owner_chain(Pod(metadata=pod.metadata), store)[-1]
 
 
-def _find_workload(key: WorkloadKey, store: ObjectStore) -> Workload | None:
+def find_workload(key: WorkloadKey, store: ObjectStore) -> Workload | None:
+    """Return a workload of any kind, or None."""
     kind = _WORKLOAD_TYPES.get(key.kind)
     return store.find(kind, key.name, key.namespace) if kind else None
 

@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from msgspec import Struct
 
-from kschedctl.admission.webhook_rules import intercepts_pod_create, may_select
 from kschedctl.objects.containers import Container
-from kschedctl.objects.core import Namespace
-from kschedctl.objects.extensions import MutatingWebhookConfiguration
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.mutation.existing_pods import ExistingPodIndex
 from kschedctl.scheduler.cache.mutation.pod_draft import containers_by_name
+from kschedctl.scheduler.cache.mutation.workload_sample import selecting_webhooks
 from kschedctl.scheduler.cache.object_store import ObjectStore
 
 _COMMON_WORDS: Final = frozenset({"pod", "pods", "com", "k8s", "init", "sidecar", "agent", "proxy"})
@@ -48,14 +46,6 @@ def observed_injections(objects: Sequence[TopLevel]) -> list[Injection]:
                     webhooks = likely_injectors(index.store, namespace, pod.metadata.labels, container.name)
                     injections.setdefault((container.name, webhooks), Injection(container, pod, webhooks))
     return [injection for injection in injections.values() if injection.webhooks]
-
-
-def selecting_webhooks(store: ObjectStore, namespace: str, labels: Mapping[str, str]) -> Iterator[tuple[str, str]]:
-    """Yield the configuration and the name of each mutating webhook that receives a new pod."""
-    for configuration in store.all(MutatingWebhookConfiguration).values():
-        for hook in configuration.webhooks:
-            if intercepts_pod_create(hook) and may_select(hook, namespace, store.find(Namespace, namespace), labels):
-                yield configuration.name, hook.name
 
 
 def likely_injectors(store: ObjectStore, namespace: str, labels: Mapping[str, str], container: str) -> tuple[str, ...]:

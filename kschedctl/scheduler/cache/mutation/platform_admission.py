@@ -1,13 +1,9 @@
-"""Detect a managed platform, and run the admission plugins that it enables."""
+"""Detect a managed platform, and read the node selectors that it enforces."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from msgspec.structs import replace
-
-from kschedctl.admission.rejection import AdmissionRejection, FieldProblem
-from kschedctl.admission.tolerations import extended_resource_tolerations
 from kschedctl.errors import UsageError
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.meta import TopLevel
@@ -15,8 +11,6 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.platforms import AksScheduler, OpenShiftScheduler, selector_labels
 from kschedctl.objects.pod import Pod
 from kschedctl.products.platforms import AKS, OPENSHIFT, PLATFORM_BY_SCHEDULER, PLATFORMS, UNDETECTED, Platform
-from kschedctl.scheduler.cache.mutation.pod_draft import PodDraft
-from kschedctl.scheduler.cache.mutation.workload_sample import applied_namespace
 from kschedctl.scheduler.cache.object_store import ObjectStore
 
 
@@ -58,33 +52,12 @@ def _platform_from_version(version: str) -> Platform | None:
     return next((p for p in PLATFORMS.values() if p.version_marker and p.version_marker in version), None)
 
 
-def tolerate_extended_resources(draft: PodDraft, platform: Platform) -> None:
-    """Follow the ExtendedResourceToleration admission plugin."""
-    tolerations = draft.spec.tolerations
-    if added_tolerations := [each for each in extended_resource_tolerations(draft.spec) if each not in tolerations]:
-        draft.spec = replace(draft.spec, tolerations=(*tolerations, *added_tolerations))
-        toleration_keys = ", ".join(toleration.key for toleration in added_tolerations)
-        draft.note(f"added a toleration for {toleration_keys} (ExtendedResourceToleration on {platform.name})")
-
-
-def merge_namespace_selector(
-    draft: PodDraft, platform: Platform, store: ObjectStore, loaded_store: ObjectStore
-) -> AdmissionRejection | None:
-    """Follow PodNodeSelector or OpenShift's project node selector. Return the rejection if they conflict."""
-    annotations = applied_namespace(draft.pod, store, loaded_store).annotations
-    selector_text = annotations.get(platform.selector_annotation, _default_selector(platform, store))
-    namespace_selector, pod_selector = selector_labels(selector_text), draft.spec.node_selector or {}
-    if any(pod_selector.get(key, value) != value for key, value in namespace_selector.items()):
-        scope_noun = "project" if platform == OPENSHIFT else "namespace"
-        message = f"pod node label selector conflicts with its {scope_noun} node label selector"
-        hint = f"The {scope_noun} requires {selector_text}."
-        return AdmissionRejection((FieldProblem("spec.nodeSelector", message, hint),))
-    if not namespace_selector.keys() <= pod_selector.keys():
-        draft.spec = replace(draft.spec, node_selector=pod_selector | namespace_selector)
-        is_own = platform.selector_annotation in annotations
-        source = f"for namespace {draft.pod.namespace}" if is_own else f"by {platform.default_selector_setting}"
-        draft.note(f"added nodeSelector {selector_text} (set {source} on {platform.name})")
-    return None
+def namespace_selector(namespace: str, platform: Platform, store: ObjectStore) -> str:
+    """Return the node selector that a platform merges into the pods of a namespace, such as `a=b,c=d`."""
+    if not platform.selector_annotation:
+        return ""
+    annotations = (store.find(Namespace, namespace) or Namespace()).metadata.annotations
+    return annotations.get(platform.selector_annotation, _default_selector(platform, store))
 
 
 def platform_with_default_label(key: str, value: str, store: ObjectStore) -> Platform | None:

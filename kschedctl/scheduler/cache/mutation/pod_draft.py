@@ -24,12 +24,14 @@ class PodDraft(Struct):
         workload: Its top-level owner, as reports name it.
         spec: The spec so far.
         notes: What was changed and what is unknown.
+        is_final: Whether a dry run has shown all mutations.
     """
 
     pod: Pod
     workload: str
     spec: PodSpec
     notes: list[MutationNote] = field(default_factory=list)
+    is_final: bool = False
 
     def note(self, message: str) -> None:
         """Record a change."""

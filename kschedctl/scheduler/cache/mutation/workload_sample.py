@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Final
 
@@ -12,21 +12,26 @@ from msgspec.structs import replace
 from kschedctl.admission.defaults import DEFAULT_SCHEDULER
 from kschedctl.admission.limit_range import apply_limit_ranges
 from kschedctl.admission.tolerations import extended_resource_tolerations
+from kschedctl.admission.webhook_rules import intercepts_pod_create, may_select
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, Namespace, PriorityClass, RuntimeClass, RuntimeClassScheduling
+from kschedctl.objects.extensions import MutatingWebhookConfiguration
 from kschedctl.objects.meta import ObjectMeta, RawQuantity
+from kschedctl.objects.platforms import selector_labels
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
-from kschedctl.products.platforms import FARGATE_SCHEDULER, PLATFORM_BY_SCHEDULER
+from kschedctl.products.platforms import FARGATE_SCHEDULER, PLATFORM_BY_SCHEDULER, Platform
 from kschedctl.products.sidecar_injectors import INJECTED_CONTAINERS
 from kschedctl.scheduler.cache.mutation.hard_constraints import HardConstraint, hard_constraints
+from kschedctl.scheduler.cache.mutation.platform_admission import namespace_selector
 from kschedctl.scheduler.cache.mutation.pod_draft import container_requests, containers_by_name
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
+NODE_SELECTOR_ANNOTATION: Final = "scheduler.alpha.kubernetes.io/node-selector"
 _BUILT_IN_TAINTS: Final = "node.kubernetes.io/"
 """The API server and the DaemonSet controller add tolerations for these."""
 
@@ -84,10 +89,16 @@ class WorkloadSample:
     """
 
     def __init__(
-        self, replicas: Sequence[Pod], template: PodSpec | None, owners: Sequence[WorkloadKey], store: ObjectStore
+        self,
+        replicas: Sequence[Pod],
+        template: PodSpec | None,
+        owners: Sequence[WorkloadKey],
+        store: ObjectStore,
+        platform: Platform,
     ) -> None:
         self.replicas, self.pod, self.template, self.owners = replicas, replicas[0], template, owners
         self._store = store
+        self._platform = platform
 
     @property
     def namespace(self) -> ObjectMeta:
@@ -104,21 +115,20 @@ class WorkloadSample:
 
     @cached_property
     def additions(self) -> AdmissionAdditions:
-        """What the newest pod has beyond its template and RuntimeClass."""
+        """What the newest pod has beyond its template, unless a built-in plugin explains it."""
         spec, template = self.pod.spec, self.template
         container_names = frozenset(containers_by_name(spec))
         if template is None:
             return AdmissionAdditions(container_names & INJECTED_CONTAINERS, scheduler_name=self.scheduler_name)
-        runtime_class = self._store.find(RuntimeClass, template.runtime_class_name or "")
-        runtime_scheduling = (runtime_class.scheduling if runtime_class else None) or RuntimeClassScheduling()
-        declared_tolerations = (*template.tolerations, *runtime_scheduling.tolerations)
+        built_in_keys, built_in_tolerations = built_in_constraints(self.pod, template, self._store, self._platform)
+        declared_tolerations = (*template.tolerations, *built_in_tolerations)
         added_tolerations = frozenset(
             toleration
             for toleration in spec.tolerations
             if toleration not in declared_tolerations and not toleration.key.startswith(_BUILT_IN_TAINTS)
         )
         extended_tolerations = added_tolerations.intersection(extended_resource_tolerations(spec))
-        declared_keys = {*(template.node_selector or ()), *runtime_scheduling.node_selector}
+        declared_keys = {*(template.node_selector or ()), *built_in_keys}
         return AdmissionAdditions(
             container_names.difference(containers_by_name(template)),
             added_tolerations - extended_tolerations,
@@ -190,10 +200,34 @@ def namespace_metadata(pod: Pod, store: ObjectStore) -> ObjectMeta:
     return (store.find(Namespace, pod.namespace) or Namespace()).metadata
 
 
-def applied_namespace(pod: Pod, store: ObjectStore, loaded_store: ObjectStore) -> ObjectMeta:
-    """Like `namespace_metadata`, but keep the live labels and annotations that a manifest omits, as an apply does."""
-    live, applied = namespace_metadata(pod, loaded_store), namespace_metadata(pod, store)
-    return replace(applied, labels=live.labels | applied.labels, annotations=live.annotations | applied.annotations)
+def built_in_constraints(
+    pod: Pod, template: PodSpec, store: ObjectStore, platform: Platform
+) -> tuple[set[str], set[Toleration]]:
+    """Return the nodeSelector keys and the tolerations that a pod got from its RuntimeClass or its namespace.
+
+    A class can be edited, so it explains whatever the template lacks, unless a webhook receives the pod.
+    """
+    keys = set(selector_labels(namespace_selector(pod.namespace, platform, store)))
+    tolerations = set[Toleration]()
+    if (runtime_class := store.find(RuntimeClass, pod.spec.runtime_class_name or "")) is not None:
+        scheduling = runtime_class.scheduling or RuntimeClassScheduling()
+        keys.update(scheduling.node_selector)
+        tolerations.update(scheduling.tolerations)
+        if not any(selecting_webhooks(store, pod.namespace, pod.metadata.labels)):
+            annotations = namespace_metadata(pod, store).annotations
+            annotated = selector_labels(annotations.get(NODE_SELECTOR_ANNOTATION, ""))
+            keys.update((pod.spec.node_selector or {}).keys() - annotated.keys())
+            others = set(pod.spec.tolerations).difference(extended_resource_tolerations(pod.spec))
+            tolerations.update(other for other in others if not other.key.startswith(_BUILT_IN_TAINTS))
+    return keys.difference(template.node_selector or ()), tolerations.difference(template.tolerations)
+
+
+def selecting_webhooks(store: ObjectStore, namespace: str, labels: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Yield the configuration and the name of each mutating webhook that receives a new pod."""
+    for configuration in store.all(MutatingWebhookConfiguration).values():
+        for hook in configuration.webhooks:
+            if intercepts_pod_create(hook) and may_select(hook, namespace, store.find(Namespace, namespace), labels):
+                yield configuration.name, hook.name
 
 
 def uses_default_scheduler(spec: PodSpec) -> bool:

@@ -5,14 +5,15 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from functools import cached_property
-from typing import Final
+from typing import Final, NamedTuple
 
 from kschedctl.admission.validation.field import Field
-from kschedctl.findings.finding import Weight, blocker_if
-from kschedctl.findings.subjects import AppliedObjects, ClusterInput
+from kschedctl.apiserver.request import AdmissionRequest
+from kschedctl.apiserver.state import AdmissionInputs, AdmissionState, KnownCluster
 from kschedctl.objects.apps import CronJob
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.kinds import is_upstream_group
+from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE, ObjectNames, stored_form
@@ -21,7 +22,7 @@ from kschedctl.products.generated_secrets import secret_generator
 from kschedctl.sources.completeness import PARTIAL_INPUT
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.sources.stored_kinds import unstored_kinds
-from kschedctl.workloads import WORKLOAD_TYPES, Ownership, Workload, workload_key
+from kschedctl.workloads import WORKLOAD_TYPES, Ownership, Workload, WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import names_of
 from kschedctl.workloads.release import Release, ignored_hooks
 from kschedctl.workloads.workload import is_status_outdated, pod_template
@@ -29,6 +30,48 @@ from kschedctl.workloads.workload import is_status_outdated, pod_template
 PRUNED: Final = "the release deletes {}, which pods still need"
 _EXPIRED: Final = "Helm deletes {} before pods need it, as its delete policy is hook-succeeded"
 _AFTER_WAIT: Final = "a post hook creates {}, but helm --wait first waits for pods that need it"
+
+
+class MissingName(NamedTuple):
+    """Why an object may not exist.
+
+    Attributes:
+        text: The reason, with `{}` for the object.
+        is_certain: Whether the input proves it.
+        has_evidence: False if the input says nothing about such objects.
+    """
+
+    text: str
+    is_certain: bool = False
+    has_evidence: bool = True
+
+    def next_step(self, key: WorkloadKey, workload: WorkloadKey) -> str:
+        """Return the advice if the release deletes it for certain. Otherwise, a custom resource may replace it."""
+        is_deleted = self.text == PRUNED and self.is_certain
+        return f"Restore {key.kind}/{key.name}, or remove it from {workload}" if is_deleted else ""
+
+
+def find_missing(state: AdmissionState, request: AdmissionRequest, reference: str) -> MissingName | None:
+    """Return why an object that a new pod names, as `Kind/name`, may not exist by then."""
+    inputs = state.inputs
+    namespace = request.key.namespace
+    if reference in AUTOMATIC_NAMES or (namespace, reference) in state.cached(_added_names):
+        return None
+    is_written = isinstance(request.pod.spec, ManifestPodSpec)
+    manifest = inputs.manifest_of(request.owners or [request.key]) or (request.pod if is_written else None)
+    return inputs.cached(Suppliers).problem(namespace, reference, manifest)
+
+
+def _added_names(state: AdmissionState) -> set[tuple[str, str]]:
+    """Return the objects that changes have created, each with its namespace."""
+    loaded = state.inputs.cluster.store.all(ObjectNames)
+    return {
+        (record.namespace, name)
+        for key, record in state.objects.all(ObjectNames).items()
+        if record is not loaded.get(key)
+        for name in record.names
+        if key not in loaded or name not in loaded[key].names
+    }
 
 
 def template_references(pod: Pod, ownership: Ownership) -> tuple[str, ...]:
@@ -48,8 +91,8 @@ def _stands_for_pods(workload: Workload, has_pods: bool) -> bool:
 class ClusterNames:
     """What the input shows about the names in a cluster."""
 
-    def __init__(self, cluster: ClusterInput) -> None:
-        self._cluster, records = cluster, cluster.session.cluster.objects.all(ObjectNames).values()
+    def __init__(self, cluster: KnownCluster) -> None:
+        self._cluster, records = cluster, cluster.store.all(ObjectNames).values()
         self._listed = {each.namespace: set(each.names) for each in records}
         self.managed_by_helm = {each.namespace: each.managed_by_helm for each in records}
         self.is_redacted = any(header.redacted for header in cluster.headers)
@@ -90,8 +133,8 @@ class ClusterNames:
 class Suppliers:
     """The cluster and a release together. A manifest without a namespace counts for any, as its tool sets one."""
 
-    def __init__(self, applied: AppliedObjects) -> None:
-        cluster, manifests = self._cluster, self._manifests = applied.cluster, applied.release
+    def __init__(self, inputs: AdmissionInputs) -> None:
+        cluster, manifests = self._cluster, self._manifests = inputs.cluster, inputs.release
         self._ignored_ids = ignored_hooks(manifests.objects, cluster.objects)
         records = names_of(manifests.skipped_objects)
         self._declared = set(map(_key, records))
@@ -121,8 +164,8 @@ class Suppliers:
             for obj in step.objects:
                 self._starts[id(obj)].append((index, id(obj) in awaited_ids))
 
-    def problem(self, namespace: str, reference: str, manifest: TopLevel | None) -> tuple[Weight, str] | None:
-        """Return why a reference may be missing, with `{}` for its name. `manifest` is the workload that needs it."""
+    def problem(self, namespace: str, reference: str, manifest: TopLevel | None) -> MissingName | None:
+        """Return why a reference may be missing. `manifest` is the workload that needs it."""
         if reference in AUTOMATIC_NAMES or id(manifest) in self._ignored_ids:
             return None
         history = [event for each in {namespace, ""} for event in self._history.get((each, reference), ())]
@@ -131,31 +174,35 @@ class Suppliers:
             later = [index for index, exists in history if exists and index > step and not is_awaited]
             if states[-1:] == [True] or any(self._steps[index].phase is Phase.MAIN for index in later):
                 continue
-            problem = (Weight.BLOCKER, _EXPIRED) if states else self._cluster_problem(namespace, reference, manifest)
+            problem = MissingName(_EXPIRED, True) if states else self._cluster_problem(namespace, reference, manifest)
             if problem:
-                return (Weight.UNKNOWN, _AFTER_WAIT) if later else problem
+                return MissingName(_AFTER_WAIT) if later else problem
         return None
 
-    def _cluster_problem(self, namespace: str, reference: str, manifest: TopLevel | None) -> tuple[Weight, str] | None:
+    def _cluster_problem(self, namespace: str, reference: str, manifest: TopLevel | None) -> MissingName | None:
         """Return why a reference may be missing if the release has not created it by then."""
         keys, (kind, _, name) = {(namespace, reference), ("", reference)}, reference.partition("/")
         if keys & self.pruned:
-            return blocker_if(not self._may_be_generated(kind, name)), PRUNED
+            return MissingName(PRUNED, not self._may_be_generated(kind, name))
         names = self._cluster.cached(ClusterNames)
         if reference in (listed := names.listed(namespace)):
             return None
         is_declared = bool(keys & self._declared)
         text = "the release does not create {} in time" if is_declared else "{} is not in the cluster or the release"
         if IN_EVERY_NAMESPACE.get(kind) in listed and not (manifest and names.is_redacted):
-            return blocker_if(not self._may_be_generated(kind, name)), text
+            return MissingName(text, not self._may_be_generated(kind, name))
         if is_declared:  # an earlier release has created it, if there was one
-            return (Weight.UNKNOWN, text) if self._is_install or not keys & self._lasting else None
+            return MissingName(text) if self._is_install or not keys & self._lasting else None
         if names.is_old or stored_form(reference) in names.in_use[namespace]:
             return None
         if kind == "ServiceAccount" or any(each.startswith(f"{kind}/") for each in listed):
             gap = "is redacted" if names.is_redacted else f"does not list all {kind}s of its namespace"
-            return Weight.UNKNOWN, f"no pod uses {{}}, and the input {gap}"
-        return None if self._may_be_generated(kind, name) else (Weight.NOTE, "assuming that {} will exist")
+            return MissingName(f"no pod uses {{}}, and the input {gap}")
+        return (
+            None
+            if self._may_be_generated(kind, name)
+            else MissingName("assuming that {} will exist", has_evidence=False)
+        )
 
     @cached_property
     def _is_install(self) -> bool:

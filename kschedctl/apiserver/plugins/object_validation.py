@@ -1,0 +1,105 @@
+"""The API server's validation of a written object, on its own and against the one that it updates."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import FieldProblem, RuleViolation
+from kschedctl.admission.update_validation import update_problems
+from kschedctl.admission.validation.field import Field
+from kschedctl.admission.validation.manifests import manifest_problems
+from kschedctl.admission.validation.value_types import validate_value_types, without_unknown_fields
+from kschedctl.apiserver.plugin import AdmissionPhase, AdmissionPlugin
+from kschedctl.apiserver.request import AdmissionRequest, Verb
+from kschedctl.apiserver.state import KnownCluster
+from kschedctl.objects.apps import Deployment, Job, StatefulSet
+from kschedctl.objects.kueue import LocalQueue
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.template_digest import compute_digest
+from kschedctl.products.deploy_tools import HOOK_ANNOTATIONS
+from kschedctl.workloads import Ownership, WorkloadKey, workload_key
+from kschedctl.workloads.queued_jobs import UNMANAGED_NAMESPACES, with_kueue_fields
+from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.replica_sets import is_same_template
+
+_QUEUED_KINDS: Final = (Job, Deployment, StatefulSet)
+
+
+class ObjectValidation(AdmissionPlugin):
+    """Follows each kind's Validate and ValidateUpdate, and Kueue's webhooks. What controllers write is valid."""
+
+    name = "ObjectValidation"
+    phase = AdmissionPhase.VALIDATION
+
+    def handles(self, request: AdmissionRequest) -> bool:
+        """See `AdmissionPlugin.handles`."""
+        is_written = request.document is not None or request.verb is Verb.UPDATE
+        return is_written and request.verb is not Verb.DELETE and not (request.sender or request.is_answered)
+
+    def validate(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
+        """See `AdmissionPlugin.validate`."""
+        obj = request.submitted or request.object
+        document = request.document or {}
+        if obj is None:
+            # A hook may never run.
+            is_hook = HOOK_ANNOTATIONS & Field("", document).at("metadata.annotations").mapping.keys()
+            if not is_hook and (problem := next(validate_value_types(document), None)):
+                yield RuleViolation.of(problem, rule="apply-rejected", hint=None, next_step=problem.hint or "")
+            return
+        live = None if request.may_recreate else request.old_object
+        for problem in manifest_problems(obj, document, live, self.inputs.gates) if document else ():
+            yield RuleViolation.of(problem, rule="apply-rejected")
+        for problem in () if live is None else self._update_problems(live, obj, document):
+            yield RuleViolation.of(problem, rule="apply-rejected", is_immutable=True)
+        if _keeps_rolling_update(live, document):
+            yield RuleViolation(
+                "spec.updateStrategy.rollingUpdate",
+                "only allowed for updateStrategy 'RollingUpdate', and an apply removes it only if the previous "
+                "manifest set it",
+                "Set rollingUpdate: null",
+                rule="apply-rejected",
+                is_certain=False,
+            )
+
+    def _update_problems(self, live: TopLevel, obj: TopLevel, document: Mapping[str, Any]) -> Iterator[FieldProblem]:
+        cluster = self.inputs.cluster
+        is_complete = bool(live.metadata.uid) and not cluster.is_old_snapshot  # and so not written by hand
+        yield from update_problems(live, obj, self.inputs.gates, is_complete=is_complete, document=document)
+        if isinstance(live, Job) and isinstance(obj, Job) and _changes_job_template(live, obj, document):
+            yield FieldProblem("spec.template", "Invalid value: field is immutable", "Give the Job a new name")
+        has_kueue = cluster.store.has_any(LocalQueue) and live.namespace not in UNMANAGED_NAMESPACES
+        if has_kueue and isinstance(live, _QUEUED_KINDS) and isinstance(obj, _QUEUED_KINDS):
+            from kschedctl.kueue.webhooks import webhook_problems
+
+            has_ready_pod = workload_key(live) in cluster.cached(_ready_workloads)
+            yield from webhook_problems(live, obj, has_ready_pod=has_ready_pod)
+
+
+def _ready_workloads(cluster: KnownCluster) -> set[WorkloadKey]:
+    ownership = Ownership(cluster.objects)
+    pods = (obj for obj in cluster.objects if type(obj) is Pod and obj.spec.node_name and is_ready(obj))
+    return {key for pod in pods for key in ownership.owner_chain(pod)}
+
+
+def _keeps_rolling_update(live: TopLevel | None, document: Mapping[str, Any]) -> bool:
+    """Return whether a StatefulSet changes to OnDelete without removing the settings of its rolling update."""
+    if not (isinstance(live, StatefulSet) and live.spec.update_strategy and live.spec.update_strategy.rolling_update):
+        return False
+    strategy = Field("", document).at("spec.updateStrategy")
+    return strategy["type"].text == "OnDelete" and "rollingUpdate" not in strategy.value
+
+
+def _changes_job_template(live_job: Job, applied_job: Job, document: Mapping[str, Any]) -> bool:
+    """Return whether a Job's template changes in a way that is forbidden. A suspended Job allows some changes."""
+    live, applied = live_job.spec.template, with_kueue_fields(applied_job, live_job).spec.template
+    if live_job.spec.suspend:
+        return [each.image for each in live.spec.containers] != [each.image for each in applied.spec.containers]
+    stored = Field("", without_unknown_fields(document)).at("spec.template").mapping
+    if stored and not any(validate_value_types(document)) and compute_digest(stored) == live.kschedctl_digest:
+        applied = replace(applied, kschedctl_digest=live.kschedctl_digest)  # the server dropped the other fields
+    labels = {**live.metadata.labels, **applied.metadata.labels}
+    return not is_same_template(replace(applied, metadata=replace(live.metadata, labels=labels)), live)

@@ -1,0 +1,116 @@
+"""PodSecurity: the level that a namespace's labels enforce."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from kschedctl.admission.pod_security_standards import ENFORCE_LABEL, VERSION_LABEL, security_violations
+from kschedctl.admission.refused_fields import recorded_settings
+from kschedctl.admission.rejection import RuleViolation
+from kschedctl.apiserver.plugin import AdmissionPlugin
+from kschedctl.apiserver.request import AdmissionRequest
+from kschedctl.apiserver.state import AdmissionState
+from kschedctl.objects.admission_policies import MutatingAdmissionPolicyBinding
+from kschedctl.objects.apps import CronJob
+from kschedctl.objects.core import Namespace
+from kschedctl.objects.extensions import MutatingWebhookConfiguration
+from kschedctl.objects.manifest_spec import ManifestPodSpec
+from kschedctl.objects.security_fields import security_template
+from kschedctl.scheduler.cache.mutation.existing_pods import find_workload
+from kschedctl.scheduler.cache.mutation.workload_sample import selecting_webhooks
+from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.workloads import Workload
+from kschedctl.workloads.workload import key_of, pod_template
+
+_HOST_ACCESS_CONTROLS: Final = (
+    "hostPath volumes (",
+    'volume type "hostPath"',
+    "host namespaces (",
+    "hostPort (",
+    "privileged (",
+)
+
+
+class PodSecurity(AdmissionPlugin):
+    """Reads a pod's manifest, or what the snapshot keeps of its template."""
+
+    name = "PodSecurity"
+    reads = (Namespace, MutatingWebhookConfiguration, MutatingAdmissionPolicyBinding)
+
+    def __init__(self, state: AdmissionState) -> None:
+        super().__init__(state)
+        self._last_result: tuple[object, str] = None, ""
+
+    @property
+    def is_enabled(self) -> bool:
+        """See `AdmissionPlugin.is_enabled`."""
+        namespaces = self.state.objects.all(Namespace).values()
+        return any(ENFORCE_LABEL in namespace.metadata.labels for namespace in namespaces)
+
+    def validate(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
+        """See `AdmissionPlugin.validate`."""
+        pod = request.pod
+        namespace = self.state.objects.find(Namespace, pod.namespace)
+        if namespace is None or request.is_answered or not namespace.metadata.labels.get(ENFORCE_LABEL):
+            return
+        if not (message := self._message(self._template(request), namespace)):
+            return
+        is_certain = not self._may_be_mutated(request, namespace)
+        yield RuleViolation(
+            "",
+            message if is_certain else f"{message}, unless a webhook changes them",
+            rule="pod-security",
+            culprit=key_of(namespace),
+            required=namespace.metadata.labels[ENFORCE_LABEL],
+            settings=recorded_settings(message, pod.namespace, pod.spec),
+            is_certain=is_certain,
+            next_step=host_access_step(message, pod.namespace),
+        )
+
+    def _template(self, request: AdmissionRequest) -> Mapping[str, Any] | None:
+        """Return the fields to check, or None if they are unknown."""
+        if isinstance(spec := request.pod.spec, ManifestPodSpec):
+            manifest = self.inputs.manifest_of(request.owners)
+            # An operator may add a security context to the template in a custom resource.
+            return None if manifest is not None and embedded_template_path(manifest) is not None else spec.written
+        # In a List that an earlier release wrote, only the Deployment shows that the fields were dropped.
+        owners = (owner for owner in self._live_owners(request) if type(owner) is not CronJob)
+        if request.controller is None or not all(pod_template(owner).kschedctl_security for owner in owners):
+            return None
+        return security_template(pod_template(request.controller))
+
+    def _message(self, template: Mapping[str, Any] | None, namespace: Namespace) -> str:
+        if template is None:
+            return ""
+        if self._last_result[0] != (template, namespace):  # the pods of one template follow each other
+            level = namespace.metadata.labels[ENFORCE_LABEL]
+            version = namespace.metadata.labels.get(VERSION_LABEL) or "latest"
+            controls = ", ".join(security_violations(template, level, self.inputs.minor_version, version))
+            self._last_result = (
+                (template, namespace),
+                controls and f'violates PodSecurity "{level}:{version}": {controls}',
+            )
+        return self._last_result[1]
+
+    def _may_be_mutated(self, request: AdmissionRequest, namespace: Namespace) -> bool:
+        """Return whether a webhook or policy may add the security context, as the live template lacks it too."""
+        objects = self.state.objects
+        webhooks = selecting_webhooks(objects, namespace.name, request.pod.metadata.labels)
+        if not (objects.has_any(MutatingAdmissionPolicyBinding) or any(webhooks)):
+            return False
+        templates = (security_template(pod_template(owner)) for owner in self._live_owners(request))
+        return any(self._message(template, namespace) for template in templates)
+
+    def _live_owners(self, request: AdmissionRequest) -> Iterator[Workload]:
+        return filter(None, (find_workload(owner, self.inputs.cluster.store) for owner in request.owners))
+
+
+def host_access_step(violations: str, namespace: str) -> str:
+    """Return the step for the API server's Pod Security message, if it names access that no other field can give."""
+    if not any(control in violations for control in _HOST_ACCESS_CONTROLS):
+        return ""
+    return (
+        f"If the pods need this host access, ask the owner of namespace {namespace} to set "
+        f"{ENFORCE_LABEL}=privileged, which allows privileged pods in the whole namespace. If not, remove it"
+    )

@@ -1,0 +1,45 @@
+"""ServiceAccount: a pod's account must exist. The token volume that it adds needs no resources."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kschedctl.admission.rejection import RuleViolation
+from kschedctl.admission.validation.field import Field
+from kschedctl.apiserver.object_names import find_missing
+from kschedctl.apiserver.plugin import AdmissionPhase, AdmissionPlugin
+from kschedctl.apiserver.request import AdmissionRequest
+from kschedctl.objects.manifest_spec import ManifestPodSpec
+from kschedctl.objects.references import ObjectNames
+from kschedctl.objects.report_object import Setting
+from kschedctl.workloads import WorkloadKey
+
+
+class ServiceAccountAdmission(AdmissionPlugin):
+    """Looks the account up in the cluster and in the release."""
+
+    name = "ServiceAccount"
+    reads = (ObjectNames,)
+    phase = AdmissionPhase.MUTATING
+
+    def validate(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
+        """See `AdmissionPlugin.validate`."""
+        spec = request.pod.spec
+        field = "serviceAccountName"
+        name = spec.service_account_name
+        if not name and isinstance(spec, ManifestPodSpec):
+            field = "serviceAccount"
+            name = Field("", spec.written)["spec"][field].text
+        if request.is_answered or not name:
+            return
+        if missing := find_missing(self.state, request, f"ServiceAccount/{name}"):
+            key = WorkloadKey("ServiceAccount", request.key.namespace, name)
+            yield RuleViolation(
+                "",
+                missing.text.replace("{}", str(key)),
+                rule="service-account-missing",
+                culprit=key,
+                settings=(Setting(path=f"/spec/{field}"),),
+                is_certain=missing.is_certain,
+                next_step=missing.next_step(key, request.workload),
+            )

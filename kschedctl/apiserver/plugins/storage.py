@@ -1,0 +1,61 @@
+"""DefaultStorageClass and PersistentVolumeClaimResize."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from kschedctl.admission.defaults import default_storage_class
+from kschedctl.admission.rejection import RuleViolation
+from kschedctl.admission.update_validation import expansion_problem
+from kschedctl.apiserver.plugin import AdmissionPlugin
+from kschedctl.apiserver.request import AdmissionRequest, Verb
+from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
+from kschedctl.scheduler.volumes.claims import CLASS_ANNOTATION
+
+
+class DefaultStorageClass(AdmissionPlugin):
+    """Gives the default class to a new PVC that names none, so that quotas and policies see it."""
+
+    name = "DefaultStorageClass"
+    reads = (StorageClass,)
+
+    def handles(self, request: AdmissionRequest) -> bool:
+        """See `AdmissionPlugin.handles`."""
+        return isinstance(request.object, PersistentVolumeClaim)
+
+    def mutate(self, request: AdmissionRequest) -> AdmissionRequest:
+        """See `AdmissionPlugin.mutate`. An update keeps the class that the PVC got when it was created."""
+        claim = request.object
+        assert isinstance(claim, PersistentVolumeClaim)
+        if claim.metadata.annotations.get(CLASS_ANNOTATION, claim.spec.storage_class_name) is not None:
+            return request
+        if isinstance(request.old_object, PersistentVolumeClaim):
+            name = request.old_object.spec.storage_class_name
+        else:
+            default_class = default_storage_class(self.state.objects.all(StorageClass).values())
+            name = default_class.name if default_class else None
+        return replace(request, object=replace(claim, spec=replace(claim.spec, storage_class_name=name)))
+
+
+class PersistentVolumeClaimResize(AdmissionPlugin):
+    """Refuses to grow a PVC whose class forbids that."""
+
+    name = "PersistentVolumeClaimResize"
+    reads = (StorageClass,)
+
+    def handles(self, request: AdmissionRequest) -> bool:
+        """See `AdmissionPlugin.handles`."""
+        return request.verb is Verb.UPDATE and not (request.is_answered or request.may_recreate)
+
+    def validate(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
+        """See `AdmissionPlugin.validate`."""
+        old_claim = request.old_object
+        if not (isinstance(old_claim, PersistentVolumeClaim) and isinstance(request.object, PersistentVolumeClaim)):
+            return
+        storage_class = self.state.objects.find(StorageClass, old_claim.spec.storage_class_name or "")
+        if storage_class and storage_class.allow_volume_expansion is None and self.inputs.cluster.is_old_snapshot:
+            storage_class = None  # earlier releases did not store the field
+        if problem := expansion_problem(old_claim, request.object, storage_class):
+            yield RuleViolation.of(problem, rule="apply-rejected", is_immutable=True)

@@ -1,0 +1,159 @@
+"""The requests with which a deploy tool applies and prunes a release.
+
+Their answers do not depend on what the controllers do, so they are asked once and not in every simulation.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cache
+from typing import Any, Final, TypeVar, cast
+
+from msgspec.structs import replace
+
+from kschedctl.admission.defaults import applied_namespace
+from kschedctl.admission.dry_run import DryRunOutcome, DryRunResults, ObjectName
+from kschedctl.admission.object_quota import ObjectUsage
+from kschedctl.admission.validation.field import Field
+from kschedctl.apiserver.control import AdmissionControl
+from kschedctl.apiserver.request import AdmissionRequest, AdmissionResponse, Verb
+from kschedctl.apiserver.state import AdmissionInputs, KnownCluster
+from kschedctl.objects.apps import Job
+from kschedctl.objects.core import Namespace, ResourceQuota
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.kinds import object_key
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.release import Release, ignored_hooks
+from kschedctl.workloads.workload import key_of
+
+T = TypeVar("T", bound=TopLevel)
+
+_CLUSTER_KINDS: Final = re.compile(r"Cluster.*|.*(Class|WebhookConfiguration)|CustomResourceDefinition|APIService")
+
+
+class ReleaseAdmission:
+    """Sends a release to admission.
+
+    Args:
+        inputs: The cluster and the release.
+        recreated: The manifests whose live objects are deleted first.
+        updates_pods: Whether a Pod manifest updates the pod of its name. `explain` takes it for a new one.
+    """
+
+    def __init__(
+        self, inputs: AdmissionInputs, recreated: Iterable[TopLevel] = (), *, updates_pods: bool = True
+    ) -> None:
+        self._inputs = inputs
+        self._manifests = inputs.release
+        self._recreated = set(map(key_of, recreated))
+        self._updates_pods = updates_pods
+        self._ignored_ids = ignored_hooks(self._manifests.objects, inputs.cluster.objects)
+        self._release = Release(self._manifests.objects, inputs.cluster.objects)
+        self._usage_in = cache(self._initial_usage)
+
+    def objections(
+        self, generated: Iterable[TopLevel] = (), pruned: Sequence[TopLevel] = ()
+    ) -> list[AdmissionResponse]:
+        """Return the answers that have violations.
+
+        Args:
+            generated: What controllers create for single pods. No simulation charges it to the quotas.
+            pruned: The manifests that only the base revision has.
+        """
+        applied = [obj for obj in self._manifests.objects if id(obj) not in self._ignored_ids and type(obj) is not Pod]
+        objects = self._inputs.cluster.store.updated(list(map(self._as_stored, applied)), [])
+        control = AdmissionControl.of(self._inputs, objects.all)
+        requests = [*self._writes(), *self._other_writes(), *self._deletions(pruned)]
+        requests += (
+            AdmissionRequest.write(obj, sender="controller", usage=self._usage_in)
+            for obj in generated
+            if isinstance(obj, PersistentVolumeClaim | Job) and not objects.find(type(obj), obj.name, obj.namespace)
+        )
+        return [response for response in map(control.admit, requests) if response.request.violations]
+
+    def _as_stored(self, manifest: TopLevel) -> TopLevel:
+        if isinstance(manifest, Namespace):
+            return applied_namespace(manifest, self._live(manifest))
+        if isinstance(manifest, ResourceQuota):  # the API server ignores a manifest's status
+            return replace(manifest, status=(self._live(manifest) or ResourceQuota()).status)
+        return manifest
+
+    def _writes(self) -> Iterator[AdmissionRequest]:
+        documents = self._manifests.documents_by_id()
+        dry_run = self._manifests.dry_run or DryRunResults()
+        seen_specs = set()
+        for obj in self._manifests.objects:
+            if id(obj) in self._ignored_ids or embedded_template_path(obj) is not None:
+                continue
+            document = documents.get(id(obj))
+            live = self._live(obj)
+            if type(obj) is Pod and live is None:
+                # The input reader shares equal specs. Each pod meets the plugins when it is created.
+                if (spec_id := id((document or {}).get("spec"))) in seen_specs:
+                    continue
+                seen_specs.add(spec_id)
+            outcome = dry_run.outcome(obj)
+            yield AdmissionRequest.write(
+                obj,
+                None if live is None or self._release.recreates(obj) else live,
+                document=document,
+                is_answered=outcome.is_decisive,
+                may_recreate=self._release.may_recreate(obj),
+                usage=None if outcome is DryRunOutcome.REJECTED else self._usage_in,
+            )
+
+    def _other_writes(self) -> Iterator[AdmissionRequest]:
+        """Yield the manifests of the kinds that are not simulated. The input cannot show whether they exist."""
+        manifests = self._manifests
+        answers = (manifests.dry_run or DryRunResults()).manifests
+        secrets = (skipped.data for skipped in manifests.skipped_objects if skipped.kind == "Secret")
+        for source in manifests.raw_input.documents if manifests.raw_input else ():
+            objects = (manifests.objects[index] for index in source.object_indexes)
+            if any(embedded_template_path(obj) is None for obj in objects):
+                continue
+            document = {**source.data, **next(secrets, {})} if source.data["kind"] == "Secret" else source.data
+            key = self._key_of(document)
+            answer = answers.get(ObjectName(*key))
+            is_answered = answer is not None and answer.outcome.is_decisive
+            yield AdmissionRequest(Verb.CREATE, key, document=document, place=source.place, is_answered=is_answered)
+
+    def _deletions(self, pruned: Sequence[TopLevel]) -> Iterator[AdmissionRequest]:
+        steps = Release(self._manifests.objects, self._inputs.cluster.objects, pruned).steps if pruned else ()
+        for live in filter(None, (self._live(obj) for step in steps for obj in step.pruned)):
+            yield AdmissionRequest.deletion(live)
+
+    def _key_of(self, document: Mapping[str, Any]) -> WorkloadKey:
+        metadata = Field("", document)["metadata"]
+        namespace = metadata["namespace"].text or self._manifests.namespace
+        kind = document["kind"]
+        return WorkloadKey(kind, "" if _CLUSTER_KINDS.fullmatch(kind) else namespace, metadata["name"].text)
+
+    def _live(self, manifest: T) -> T | None:
+        if self._recreated and key_of(manifest) in self._recreated:
+            return None
+        if type(manifest) is Pod:
+            pods = self._inputs.cluster.cached(_bare_pods) if self._updates_pods else {}
+            return cast("T | None", pods.get(object_key(manifest)))
+        return self._inputs.cluster.store.all(type(manifest)).get(object_key(manifest))
+
+    def _initial_usage(self, namespace: str) -> ObjectUsage:
+        objects = self._inputs.cluster.cached(_objects_by_namespace).get(namespace, ())
+        usage = ObjectUsage(objects)
+        for obj in objects if self._recreated else ():
+            if key_of(obj) in self._recreated:
+                usage.put(type(obj), obj.name, None)
+        return usage
+
+
+def _objects_by_namespace(cluster: KnownCluster) -> dict[str, list[TopLevel]]:
+    return group_pairs((obj.namespace, obj) for obj in cluster.store)
+
+
+def _bare_pods(cluster: KnownCluster) -> dict[tuple[str, str], Pod]:
+    pods = (obj for obj in cluster.objects if type(obj) is Pod and not obj.metadata.owner_references)
+    return {object_key(pod): pod for pod in pods if not pod.is_terminating}

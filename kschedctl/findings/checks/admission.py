@@ -1,0 +1,272 @@
+"""Report what admission has refused, or could not decide.
+
+These are blockers and not input errors, so that they can be accepted: a deploy tool can create a namespace or replace
+an object, and a cluster can exempt pods from Pod Security admission.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from kschedctl.admission.refused_fields import field_tokens
+from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
+from kschedctl.apiserver.request import AdmissionResponse, Verb
+from kschedctl.errors import Place
+from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.registry import register, registered_check, runs_on
+from kschedctl.findings.requested_pods import requested_pods
+from kschedctl.findings.subjects import AppliedObjects, CreatedPods, SettledCluster
+from kschedctl.objects.go_semantics import quote
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod import Pod
+from kschedctl.simulation.stages import Stage
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.workload import setting_of
+
+APPLY_REJECTED = register(
+    "apply-rejected",
+    Stage.APPLY,
+    Weight.BLOCKER,
+    "The API server would reject a manifest, for an invalid or immutable field, a quota or a LimitRange.",
+    "the API server would reject {}",
+    "Correct the manifest",
+)
+NAMESPACE_MISSING = register(
+    "namespace-missing",
+    Stage.APPLY,
+    Weight.BLOCKER,
+    "The pod's namespace does not exist. Uncertain if the input is redacted or may lack some Namespaces.",
+    "{} does not exist",
+    "Check the name, or add the Namespace to the manifests. If your deploy tool creates it, accept this finding",
+)
+NAMESPACE_TERMINATING = register(
+    "namespace-terminating",
+    Stage.APPLY,
+    Weight.BLOCKER,
+    "The release creates objects or pods in a namespace that is being deleted.",
+    "{} is being deleted",
+    "Wait until the namespace is gone and create it again, or use another namespace",
+)
+POD_SECURITY = register(
+    "pod-security",
+    Stage.CREATE,
+    Weight.BLOCKER,
+    "New pods violate the Pod Security level that their namespace enforces. Uncertain if the release creates "
+    "none of them, or if a webhook may change those of a live workload.",
+    "Pod Security would reject the pods of {}",
+    "Change the pod template to meet that level, or use a namespace that allows these pods",
+)
+LIMIT_RANGE_REJECTED = register(
+    "limit-range-rejected",
+    Stage.CREATE,
+    Weight.BLOCKER,
+    "A LimitRange's bounds or default limits make the API server reject a workload's new pods.",
+    "a LimitRange rejects {}",
+    "Set explicit requests and limits that the LimitRange allows, with each limit at least its request, or change "
+    "that field of the LimitRange",
+)
+SERVICE_ACCOUNT_MISSING = register(
+    "service-account-missing",
+    Stage.CREATE,
+    Weight.BLOCKER,
+    "A new pod's ServiceAccount is in neither the cluster nor the release. Uncertain if the input does not list "
+    "the namespace's ServiceAccounts and no pod uses it.",
+    "{} was not found",
+    "Correct serviceAccountName, or create that ServiceAccount before the pods",
+)
+RUNTIME_CLASS_MISSING = register(
+    "runtime-class-missing",
+    Stage.CREATE,
+    Weight.BLOCKER,
+    "A new or replacement pod names a RuntimeClass that is not among those of the cluster.",
+    "{} does not exist",
+    "Correct runtimeClassName, or create that RuntimeClass before the pods",
+)
+PRIORITY_CLASS_MISSING = register(
+    "priority-class-missing",
+    Stage.CREATE,
+    Weight.BLOCKER,
+    "A new or replacement pod names a PriorityClass that is not among those of the cluster.",
+    "{} does not exist",
+    "Correct priorityClassName, or create that PriorityClass before the release",
+)
+PRIORITY_NEEDS_QUOTA = register(
+    "priority-needs-quota",
+    Stage.CREATE,
+    Weight.BLOCKER,
+    "The platform admits a PriorityClass only under a ResourceQuota. Uncertain if the input may lack the quotas.",
+    "the PriorityClass of {} needs a ResourceQuota",
+    "Use another PriorityClass, or add a ResourceQuota with a scopeSelector for this one to the namespace",
+)
+NAMESPACE_NODE_SELECTOR = register(
+    "namespace-node-selector",
+    Stage.CREATE,
+    Weight.UNKNOWN,
+    "A namespace annotation may add a node selector to new pods.",
+    "the cluster may enforce the namespace's node selector",
+    "Run kubectl create --dry-run=server -o yaml -f FILE on the pod. If spec.nodeSelector "
+    "in the output lacks the namespace's labels, this result holds. If it has them, the pod runs only on nodes "
+    "with those labels, so ask the cluster's administrator for such a node",
+)
+ADMISSION_DENIED = register(
+    "admission-denied",
+    Stage.CREATE,
+    Weight.BLOCKER,
+    "Another admission plugin refuses a request, as for a nodeSelector that conflicts with a RuntimeClass.",
+    "admission refuses {}",
+    "Change the object as the message asks, or change the rule that it names",
+)
+
+_CLASS_MISSING: Final = (
+    '{culprit.kind} "{culprit.name}" not found, so the API server rejects the new pods that name it'
+)
+_MESSAGES_ABOUT_CULPRITS: Final = {
+    NAMESPACE_MISSING.id: "{errors}",
+    NAMESPACE_TERMINATING.id: "{errors}",
+    NAMESPACE_NODE_SELECTOR.id: "{errors}",
+    SERVICE_ACCOUNT_MISSING.id: "{errors}",
+    PRIORITY_CLASS_MISSING.id: _CLASS_MISSING,
+    RUNTIME_CLASS_MISSING.id: _CLASS_MISSING,
+}
+"""The findings whose object is the one at fault. All others name what is refused."""
+_MESSAGES: Final = _MESSAGES_ABOUT_CULPRITS | {
+    APPLY_REJECTED.id: "the API server {would} reject {titles}: {errors}",
+    POD_SECURITY.id: "Pod Security admission would reject new pods of {workloads}: {errors}",
+    LIMIT_RANGE_REJECTED.id: "LimitRange {culprit.namespace}/{culprit.name} rejects the new pods of {workloads}",
+    PRIORITY_NEEDS_QUOTA.id: "{workloads}: {errors}",
+    "mutation-unknown": "{workloads}: {errors}",
+}
+_POD_KINDS: Final = frozenset(kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
+_DELETION_RISKS: Final = (
+    (("PersistentVolumeClaim", "PersistentVolume"), "which can delete its data"),
+    (("StatefulSet",), "which stops its pods (unless --cascade=orphan) and can delete PVCs under a retention policy"),
+    (_POD_KINDS - {"Pod"}, "which stops its pods"),
+    (("Pod",), "which stops it"),
+)
+
+
+class _Objection(NamedTuple):
+    """What admission has found in one request.
+
+    Attributes:
+        subject: The object, or the workload of a pod.
+        violations: The violations.
+        part: What is refused of the subject, such as `eviction` or `Pod`. Empty for the object itself.
+        stage: Where it stops. None for a new pod, which stops at the stage of the finding.
+        is_sent: False for a pod that its workload does not need yet.
+        place: The file of the change that makes the request.
+    """
+
+    subject: WorkloadKey
+    violations: Sequence[RuleViolation]
+    part: str = ""
+    stage: Stage | None = None
+    is_sent: bool = True
+    place: Place | None = None
+
+
+@runs_on(AppliedObjects)
+def refused_manifests(manifests: AppliedObjects) -> Iterator[Finding]:
+    """Report the requests of the deploy tool."""
+    return write_findings(manifests.objections, manifests.release)
+
+
+@runs_on(SettledCluster)
+def refused_changes(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the other writes of a simulation."""
+    return write_findings(settled.result.api_state.objections)
+
+
+@runs_on(CreatedPods)
+def refused_pods(created: CreatedPods) -> Iterator[Finding]:
+    """Report the new pods."""
+    objections = (
+        _Objection(pod.workload, pod.violations, "" if pod.workload.kind == "Pod" else "Pod", is_sent=pod.is_needed)
+        for pod in created.cached(requested_pods)
+    )
+    return _findings(objections, created.session.admission_inputs.release)
+
+
+def write_findings(responses: Iterable[AdmissionResponse], release: ManifestSet | None = None) -> Iterator[Finding]:
+    """Yield the findings about some writes. `release` has their manifests."""
+    objections = []
+    for request in (response.request for response in responses):
+        violations = request.violations
+        if request.creates_pod or (request.sender and request.verb is Verb.CREATE and not request.subresource):
+            # The rest is found when the pod is created, which may be after other steps and changes.
+            violations = tuple(violation for violation in violations if violation.rule == APPLY_REJECTED.id)
+        part = "deletion" if request.verb is Verb.DELETE else request.subresource.replace("scale", "scaling")
+        stage = Stage.EVICT if part == "eviction" else Stage.APPLY
+        objections.append(_Objection(request.workload, violations, part, stage, place=request.place))
+    return _findings(objections, release or ManifestSet())
+
+
+def _findings(objections: Iterable[_Objection], release: ManifestSet) -> Iterator[Finding]:
+    """Yield one finding for the requests that one rule refuses in the same words."""
+    groups: dict[Hashable, list[_Objection]] = {}
+    for objection in objections:
+        reported = (violation for violation in objection.violations if violation.rule)
+        for rule, violations in group_pairs((_rule_of(violation), violation) for violation in reported).items():
+            part = violations[0].kind or objection.part
+            words = (*map(str, violations), "" if violations[0].rule in _MESSAGES else part)
+            groups.setdefault((rule, words), []).append(objection._replace(violations=violations, part=part))
+    for group in groups.values():
+        yield _finding([objection for objection in group if objection.is_sent] or group, release)
+
+
+def _rule_of(violation: RuleViolation) -> Hashable:
+    return violation.rule, violation.culprit, violation.is_certain
+
+
+def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
+    first = objections[0]
+    violation = first.violations[0]
+    check = registered_check(violation.rule)
+    subjects = list(dict.fromkeys(objection.subject for objection in objections))
+    is_proven = violation.is_certain and first.is_sent
+    settings = AdmissionRejection(tuple(first.violations)).settings
+    path = tuple(field_tokens(violation.path)) if first.stage else ()
+    if path:
+        settings = (*(setting_of(subject, *path) for subject in subjects[:1]), *violation.settings)
+    next_step = violation.next_step
+    if all(any(found.is_immutable for found in objection.violations) for objection in objections):
+        next_step = _recreation_step(subjects)
+    has_pods = first.stage is not Stage.APPLY
+    return replace(check, stage=first.stage or check.stage).finding(
+        _message(first, subjects),
+        [WorkloadKey(*violation.culprit)] if violation.culprit and check.id in _MESSAGES_ABOUT_CULPRITS else subjects,
+        weight=blocker_if(is_proven),
+        place=release.locate_field(subjects[0], path) or release.locate_in_document(first.place, path),
+        blocks=[subject for subject in subjects if is_proven and (has_pods or subject.kind in _POD_KINDS)],
+        next_step=next_step,
+        settings=settings,
+    )
+
+
+def _message(objection: _Objection, subjects: Sequence[WorkloadKey]) -> str:
+    violation = objection.violations[0]
+    rejection = AdmissionRejection(tuple(objection.violations))
+    default = "The {part} of {workloads}: {errors}" if objection.part else "{workloads}: {errors}"
+    message = _MESSAGES.get(violation.rule, default).format(
+        part=objection.part if objection.is_sent else f"next {objection.part}",
+        workloads=format_names(list(map(str, subjects))),
+        titles=format_names([f"{kind} {'/'.join(filter(None, name))}" for kind, *name in subjects]),
+        culprit=violation.culprit and WorkloadKey(*violation.culprit),
+        would="would" if violation.is_certain else "may",
+        errors=rejection,
+    )
+    if violation.closest_name:
+        return f"{message}. The closest name is {violation.closest_name}"
+    return f"{message}. {rejection.hint}" if rejection.hint and objection.stage else message
+
+
+def _recreation_step(keys: Sequence[WorkloadKey]) -> str:
+    references = ("/".join(filter(None, (key.namespace, key.kind.lower(), key.name))) for key in keys)
+    flags = " ".join(f"--delete {quote(reference)}" for reference in references)
+    risk = next((f", {text}" for kinds, text in _DELETION_RISKS if any(key.kind in kinds for key in keys)), "")
+    return f"If the change is intended, delete the live object first{risk}. To simulate that, add {flags}"
