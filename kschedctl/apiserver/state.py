@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import cached_property
-from typing import Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -22,6 +22,9 @@ from kschedctl.sources.snapshot import Header
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import key_of
+
+if TYPE_CHECKING:
+    from kschedctl.sources.full_objects import FullObjects
 
 T = TypeVar("T")
 
@@ -49,6 +52,7 @@ class KnownCluster(Memoizing, frozen=True):
         absent: Kinds with no objects in plain files, which cannot say whether the cluster has any.
         unread: Kinds that could not be read.
         unstored: Kinds that the release which wrote the snapshot did not store.
+        full_objects: The fields and parameters that its admission policies read, unless it is a snapshot.
     """
 
     objects: Sequence[TopLevel]
@@ -56,6 +60,7 @@ class KnownCluster(Memoizing, frozen=True):
     absent: Collection[type[TopLevel]] = ()
     unread: Collection[type[TopLevel]] = ()
     unstored: Collection[type[TopLevel]] = ()
+    full_objects: FullObjects | None = None
 
     @cached_property
     def store(self) -> ObjectStore:

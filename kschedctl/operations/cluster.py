@@ -59,11 +59,12 @@ if TYPE_CHECKING:
     from kschedctl.live.dry_run import DryRunClient
     from kschedctl.simulation.records import Records
     from kschedctl.sources.custom_workloads import PodTemplates
+    from kschedctl.sources.full_objects import FullObjects
     from kschedctl.whatif.changes.changes import Change, Delete, Prioritize
     from kschedctl.whatif.transaction.transaction import Transaction
 else:
     # help() evaluates field annotations, and importing the real classes would slow down every command.
-    Change = Delete = DryRunClient = PodTemplates = Prioritize = object
+    Change = Delete = DryRunClient = FullObjects = PodTemplates = Prioritize = object
 
 EVERY_FAILURE = SchedulingOptions(every_failure=True)
 """Run every filter on every node instead of stopping at the first failure, as explanations require."""
@@ -101,6 +102,7 @@ class Cluster(Struct, frozen=True, dict=True):
         omissions: What handwritten objects leave out, and what was filled in.
         release: The manifests that `objects` already include, if single pods of them are evaluated.
         before_release: The cluster without those, and without what controllers create for such pods.
+        full_objects: The fields and parameters that its admission policies read, unless it is a snapshot.
     """
 
     objects: Sequence[TopLevel]
@@ -131,6 +133,7 @@ class Cluster(Struct, frozen=True, dict=True):
     omissions: Omissions = Omissions()
     release: ManifestSet = ManifestSet()
     before_release: KnownCluster | None = None
+    full_objects: FullObjects | None = None
 
     @classmethod
     def load(
@@ -208,6 +211,7 @@ class Cluster(Struct, frozen=True, dict=True):
             autoscaling=AutoscalingSettings(LoadedCluster(loaded.objects, headers)),
             unstored=loaded.unstored,
             kubelet_version=newest_kubelet_version,
+            full_objects=loaded.full_objects,
         )
         if as_written:
             return cluster
@@ -248,7 +252,9 @@ class Cluster(Struct, frozen=True, dict=True):
     @cached_property
     def admission_inputs(self) -> AdmissionInputs:
         """What admission knows about this cluster."""
-        known = self.before_release or KnownCluster(self.objects, self.headers, self.absent, self.gaps, self.unstored)
+        known = self.before_release or KnownCluster(
+            self.objects, self.headers, self.absent, self.gaps, self.unstored, self.full_objects
+        )
         inputs = admission_inputs_for(known, self.scheduler, self.mutator)
         return replace(inputs, accepted=self.allowed_caveats, release=self.release)
 

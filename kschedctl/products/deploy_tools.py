@@ -79,6 +79,9 @@ class DeployTool(ProductFact, frozen=True, kw_only=True):
             Otherwise they order hooks, which run one by one, and only those hold back the rest.
         options: The annotations that set options.
         ignores_case: Whether events are case-insensitive.
+        added_metadata: The `labels` and `annotations` that it adds to what it applies. None is a value that
+            rendered manifests do not show.
+        marks_hooks: Whether hooks get those too.
     """
 
     name: str
@@ -89,6 +92,8 @@ class DeployTool(ProductFact, frozen=True, kw_only=True):
     has_waves: bool = False
     options: tuple[OptionRule, ...] = ()
     ignores_case: bool = False
+    added_metadata: Mapping[str, Mapping[str, str | None]] = {}
+    marks_hooks: bool = True
 
     @property
     def annotations(self) -> set[str]:
@@ -144,6 +149,11 @@ HELM: Final = DeployTool(
     name="Helm",
     source=f"{_HELM}action/hooks.go, pkg/action/upgrade.go, pkg/action/validate.go, manifest_sorter.go",
     markers=("meta.helm.sh/release-name",),
+    added_metadata={
+        "labels": {"app.kubernetes.io/managed-by": "Helm"},
+        "annotations": {"meta.helm.sh/release-name": None, "meta.helm.sh/release-namespace": None},
+    },
+    marks_hooks=False,
     hooks={_HELM_HOOK: _HELM_EVENTS},
     other_events=("pre-delete", "post-delete", "pre-rollback", "post-rollback", "test", "test-success"),
     weights=(_HELM_WEIGHT,),
@@ -157,6 +167,7 @@ ARGO_CD: Final = DeployTool(
     name="Argo CD",
     source=f"{_ARGO_CD}sync/sync_context.go, sync/hook/hook.go, sync/syncwaves/waves.go, health/",
     markers=("argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"),
+    added_metadata={"annotations": {"argocd.argoproj.io/tracking-id": None}},
     hooks={
         "argocd.argoproj.io/hook": {event: (phase, "") for event, phase in _SYNC_EVENTS.items()},
         _HELM_HOOK: {event: (phase, "") for event, (phase, _) in _HELM_EVENTS.items()},
@@ -186,6 +197,7 @@ FLUX: Final = DeployTool(
     name="Flux",
     source=_FLUX,
     markers=(f"{_FLUX_GROUP}/name",),
+    added_metadata={"labels": {f"{_FLUX_GROUP}/name": None, f"{_FLUX_GROUP}/namespace": None}},
     options=(
         _flux_option(option=Option.KEEP, key=f"{_FLUX_GROUP}/prune", value="disabled"),
         _flux_option(option=Option.KEEP, key=f"{_FLUX_GROUP}/reconcile", value="disabled"),

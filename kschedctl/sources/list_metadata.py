@@ -18,6 +18,8 @@ class ListRecords(Struct):
 
     pages: list[ListPage] = field(default_factory=list)
     headers: list[Header] = field(default_factory=list)
+    reduced_count: int = 0
+    """How many were converted from a snapshot."""
 
     def add(self, file: str, kind: str, item_count: int, metadata: Any) -> list[FieldMismatch]:
         """Record a List, given its metadata as generic data or raw JSON, and return the problems in it."""
@@ -41,6 +43,7 @@ class ListRecords(Struct):
                 header = read_header(fields[LIST_HEADER_KEY])
             except SchemaMismatchError as error:
                 return [FieldMismatch((LIST_HEADER_KEY, *each.path), each.message) for each in error.mismatches]
+            self.reduced_count += 1
             if header not in self.headers:  # each file of a converted directory repeats it
                 self.headers.append(header)
         return []

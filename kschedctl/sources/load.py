@@ -27,6 +27,7 @@ from kschedctl.sources.snapshot import Header as SnapshotHeader
 
 if TYPE_CHECKING:
     from kschedctl.sources.custom_workloads import PodTemplates
+    from kschedctl.sources.full_objects import FullObjects
     from kschedctl.sources.unknown_fields import UnknownField
 
 
@@ -50,6 +51,8 @@ class LoadedObjects(Struct, frozen=True, dict=True):
     """What is known about the inputs that are not snapshots, such as the namespaces that a dump lacks."""
     documents: tuple[ManifestDocument, ...] = ()
     """Every object as written, if `check_fields` was set."""
+    full_objects: FullObjects | None = None
+    """What the cluster's admission policies read, if it has any and is not a snapshot."""
 
     @cached_property
     def headers(self) -> tuple[SnapshotHeader, ...]:
@@ -155,6 +158,7 @@ def load(
         tuple(loader.skipped_directories),
         other_headers,
         tuple(collector.documents),
+        loader.full_objects(),
     )
 
 
@@ -163,6 +167,7 @@ def concat_loaded(first_loaded: LoadedObjects, second_loaded: LoadedObjects) -> 
     first, second, offset = first_loaded._provenance, second_loaded._provenance, len(first_loaded.objects)
     shifted_origins = [replace(origin, first_index=origin.first_index + offset) for origin in second.origins]
     provenance = Provenance([*first.origins, *shifted_origins], [*first.paths, *second.paths])
+    full_objects = [loaded.full_objects for loaded in (first_loaded, second_loaded) if loaded.full_objects]
     return LoadedObjects(
         [*first_loaded.objects, *second_loaded.objects],
         first_loaded.skipped + second_loaded.skipped,
@@ -172,6 +177,7 @@ def concat_loaded(first_loaded: LoadedObjects, second_loaded: LoadedObjects) -> 
         (*first_loaded.skipped_objects, *second_loaded.skipped_objects),
         (*first_loaded.skipped_directories, *second_loaded.skipped_directories),
         (*first_loaded.other_headers, *second_loaded.other_headers),
+        full_objects=sum(full_objects[1:], full_objects[0]) if full_objects else None,
     )
 
 

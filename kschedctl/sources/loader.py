@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 from msgspec.structs import replace
 
 from kschedctl.errors import InputError, KschedError, printable_path
+from kschedctl.objects.admission_policies import ValidatingAdmissionPolicy
 from kschedctl.objects.core import Namespace, PriorityClass
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import CUSTOM_RESOURCE_DEFINITIONS, EVENTS, KIND_BY_TYPE, LEASES, NAMED_KINDS
@@ -28,6 +29,7 @@ from kschedctl.sources.snapshot import NAMESPACE_ONLY, Header, Note
 
 if TYPE_CHECKING:
     from kschedctl.sources.dumps import Dump
+    from kschedctl.sources.full_objects import FullObjects
     from kschedctl.sources.tool_output import CleanedOutput
 
 
@@ -114,6 +116,7 @@ class Loader:
         self._duplicate_checker = DuplicateChecker(collector)
         self._headers: list[Header] = []
         self._notes: list[Note] = []
+        self._unreduced_inputs: list[Input] = []
 
     def load_path(self, path: str) -> None:
         """Load a file, a directory, an archive or standard input."""
@@ -175,6 +178,15 @@ class Loader:
                 collector.add_object(obj, ())
         return (*headers, *([Header(missing=missing, notes=tuple(notes))] if notes or missing else []))
 
+    def full_objects(self) -> FullObjects | None:
+        """Return access to the fields that decoding has dropped, if an admission policy may read them."""
+        objects = self.collector.objects
+        if not self._unreduced_inputs or ValidatingAdmissionPolicy not in map(type, objects):
+            return None
+        from kschedctl.sources.full_objects import FullObjects, parameter_types
+
+        return FullObjects(files=self._unreduced_inputs, parameter_types={*dict(parameter_types(objects)).values()})
+
     def _load_dump(self, path: str, dump: Dump, dump_start: int) -> None:
         first_object_index, read_file_count = len(self.collector.objects), 0
         for file, source in dump.inputs():
@@ -203,6 +215,7 @@ class Loader:
         except InputError as error:
             self.problems.append(error)
             return
+        reduced_count = len(collector.snapshots) + collector.lists.reduced_count
         for json_part in parsed_input.json:
             collector.add_json(json_part)
         for document in parsed_input.yaml:
@@ -219,6 +232,8 @@ class Loader:
             self._notes += cleaned.notes
             self._set_release_namespaces(first_object_index, cleaned.releases)
         if self._is_cluster:
+            if reduced_count == len(collector.snapshots) + collector.lists.reduced_count:
+                self._unreduced_inputs.append(Input.from_bytes(source.name, cleaned.content) if cleaned else source)
             problems += self._unnamed_object_errors(first_object_index)
             if pages := collector.lists.pages[first_page:]:
                 header = completeness.cluster_info_header(pages, has_logs=bool(cleaned and cleaned.has_logs))

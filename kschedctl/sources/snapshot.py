@@ -3,11 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec import Struct
 
 from kschedctl.objects.meta import TopLevel
+
+if TYPE_CHECKING:
+    from kschedctl.sources.full_objects import FullObjects
+else:
+    FullObjects = object  # only clusters with admission policies import it
 
 API_VERSION = "kschedctl.dev/v1alpha1"
 KIND = "ClusterSnapshot"
@@ -89,6 +95,9 @@ class Header(_HeaderPart, frozen=True):
     """The kinds that were stored, as `plural.group`. If empty, they are those that the `taken_by` release stores."""
     latest_time: str = ""
     """Without `taken_at`: the latest time that the converted objects mentioned, if it was not stored with them."""
+    policy_outcomes: dict[str, str] | None = None
+    """What admission policies made of fields and parameters that are not stored, by a digest of the policy and the
+    request: `Allowed`, `Denied`, `NoParameters` or `Unknown`. None if no policy was evaluated."""
 
     @property
     def is_reduced(self) -> bool:
@@ -101,6 +110,8 @@ class Snapshot(Struct, frozen=True):
 
     header: Header
     objects: Sequence[TopLevel]
+    full_objects: FullObjects | None = None
+    """What admission policies read of a live cluster. It is never written."""
 
 
 class PodRow(_HeaderPart, frozen=True, gc=False):

@@ -16,6 +16,7 @@ from tests.support.findings import BASE, SPEC, YES, live_deployment, outcome, re
 from tests.support.reference_cluster import policy, webhook
 
 DENIED, UNKNOWN, MUTATED = (1, {"admission-policy"}), (2, {"admission-policy"}), (2, {"mutation-unknown"})
+NO_PODS = 1, {"admission-policy", "schedulable"}
 WEB = m.deployment("web", 2, SPEC)
 IS_ADMIN = "request.userInfo.username == 'admin'"
 PARAMETERS = {"paramKind": {"apiVersion": "v1", "kind": "ConfigMap"}}
@@ -39,13 +40,13 @@ def gate(run_on, policies, release=(WEB,)):
         ("deployments", "true || authorizer.serviceAccount('a', 'b').path('/').check('get').allowed()", YES),
         ("pods", "has(object.spec.imagePullSecrets)", UNKNOWN),
         ("deployments", "has(object.metadata.uid)", UNKNOWN),
-        ("deployments", "has(namespaceObject.metadata.annotations)", UNKNOWN),
+        ("deployments", "has(namespaceObject.metadata.annotations)", DENIED),
         ("deployments", "format.dns1123Label().validate('a').hasValue()", UNKNOWN),
         ("deployments", "", UNKNOWN),
         ("deployments", "((", UNKNOWN),
-        ("replicasets", "!('pod-template-hash' in object.metadata.labels)", DENIED),
+        ("replicasets", "!('pod-template-hash' in object.metadata.labels)", NO_PODS),
         ("pods", "request.userInfo.username.endsWith(':replicaset-controller')", YES),
-        ("pods", "object.spec.serviceAccountName != 'default'", DENIED),
+        ("pods", "object.spec.serviceAccountName != 'default'", NO_PODS),
         ("services", "false", YES),
     ],
 )
@@ -57,7 +58,8 @@ def test_verdict(run_on, resource, expression, expected):
 @pytest.mark.parametrize(("resource", "stage"), [("deployments", "apply"), ("pods", "create")])
 def test_denial_names_its_stage_and_validation(run_on, question, resource, stage):
     code, report = report_of(run_on, question, [*BASE, *policy("p", [resource], "true", "false")], [WEB])
-    assert (code, [each["stage"] for each in report["findings"] if each["weight"] == "blocker"]) == (1, [stage])
+    denials = [finding for finding in report["findings"] if finding["code"] == "admission-policy"]
+    assert (code, [(finding["stage"], finding["weight"]) for finding in denials]) == (1, [(stage, "blocker")])
     settings = [each for entry in report["blocked"] for each in entry["cause"]["settings"]]
     assert ("p", "/spec/validations/1") in [(each["object"]["name"], each["path"]) for each in settings]
 
@@ -97,7 +99,7 @@ def test_webhook_may_prevent_a_denial(run_on, expression, expected):
 def test_policy_in_the_release_is_certain_only_if_it_is_already_in_force(run_on):
     policies = policy("p", ["pods"], "false")
     assert gate(run_on, [], [WEB, *policies]) == UNKNOWN
-    assert gate(run_on, policy("p", ["pods"], "false", failurePolicy="Fail"), [WEB, *policies]) == DENIED
+    assert gate(run_on, policy("p", ["pods"], "false", failurePolicy="Fail"), [WEB, *policies]) == NO_PODS
 
 
 @pytest.mark.parametrize(
@@ -119,12 +121,15 @@ def test_other_kinds(run_on, manifest, expression, expected):
     [
         ("object.spec.containers.all(c, has(c.resources.limits))", DENIED),
         ("object.spec.containers.all(c, has(c.resources.requests))", YES),
-        ("object.spec.containers.all(c, has(c.securityContext))", YES),
+        ("object.spec.containers.all(c, has(c.securityContext))", DENIED),
+        ("object.spec.containers.all(c, !has(c.securityContext))", YES),
+        ("has(object.metadata.generateName) && object.metadata.ownerReferences[0].blockOwnerDeletion", YES),
     ],
 )
-def test_replacement_pod_is_judged_by_its_stored_fields(run_on, question, expression, expected):
+def test_replacement_pod_has_all_fields_of_a_dump(run_on, question, expression, expected):
     cluster = [*BASE, *live_deployment(), *policy("p", ["pods"], expression)]
-    assert outcome(run_on, question, cluster, [service()]) == expected
+    code, ids = outcome(run_on, question, cluster, [service()])
+    assert (code, ids - {"admission-rejected", "drainable"}) == expected
 
 
 @pytest.mark.parametrize(
@@ -183,10 +188,12 @@ def test_snapshot_keeps_a_denial_and_a_redacted_one_is_unknown(in_tmp_path, flag
 
 
 @pytest.mark.parametrize(
-    ("name", "action", "expected"), [("other", "Deny", DENIED), ("other", "Allow", YES), ("limits", "Deny", UNKNOWN)]
+    ("name", "action", "expected"), [("other", "Deny", DENIED), ("other", "Allow", YES), ("limits", "Deny", YES)]
 )
 def test_parameter_that_the_cluster_lacks(run_on, name, action, expected):
     policies = policy("p", ["deployments"], "params.data.allow == 'yes'", **PARAMETERS)
     policies[1]["spec"]["paramRef"] = {"name": "limits", "parameterNotFoundAction": action}
-    config_maps = [m.manifest("v1", "ConfigMap", each, m.NAMESPACE) for each in ("kube-root-ca.crt", name)]
+    config_maps = [
+        m.manifest("v1", "ConfigMap", each, m.NAMESPACE, data={"allow": "yes"}) for each in ("kube-root-ca.crt", name)
+    ]
     assert gate(run_on, [*policies, *config_maps]) == expected

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kschedctl.apiserver.plugin import AdmissionPlugin
+from kschedctl.apiserver.plugins.admission_policies import MutatingAdmissionPolicy, ValidatingAdmissionPolicy
 from kschedctl.apiserver.plugins.classes import PriorityAdmission, RuntimeClassAdmission
 from kschedctl.apiserver.plugins.limit_ranger import LimitRanger
 from kschedctl.apiserver.plugins.namespace_lifecycle import NamespaceLifecycle
@@ -29,9 +30,11 @@ PLUGINS: list[type[AdmissionPlugin]] = [
     DefaultStorageClass,
     PersistentVolumeClaimResize,
     RuntimeClassAdmission,
+    MutatingAdmissionPolicy,
     MutatingAdmissionWebhook,
     PodValidation,
     ObjectValidation,
+    ValidatingAdmissionPolicy,
     ResourceQuotaAdmission,
 ]
 """The defaults and validation are not plugins upstream, but run at these places."""

@@ -113,6 +113,15 @@ NAMESPACE_NODE_SELECTOR = register(
     "in the output lacks the namespace's labels, this result holds. If it has them, the pod runs only on nodes "
     "with those labels, so ask the cluster's administrator for such a node",
 )
+ADMISSION_POLICY = register(
+    "admission-policy",
+    Stage.CREATE,
+    Weight.BLOCKER,
+    "A ValidatingAdmissionPolicy denies a write, an eviction or a workload's new pods. Uncertain if that depends on "
+    "what the input lacks, such as the user.",
+    "an admission policy denies {}",
+    "Change the object to meet the policy, or ask the policy's owner for an exemption",
+)
 ADMISSION_DENIED = register(
     "admission-denied",
     Stage.CREATE,
@@ -229,6 +238,8 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
     check = registered_check(violation.rule)
     subjects = list(dict.fromkeys(objection.subject for objection in objections))
     is_proven = violation.is_certain and first.is_sent
+    if check is ADMISSION_POLICY and not is_proven:
+        check = replace(check, summary="an admission policy may deny {}")
     settings = AdmissionRejection(tuple(first.violations)).settings
     path = tuple(field_tokens(violation.path)) if first.stage else ()
     if path:

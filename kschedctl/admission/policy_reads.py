@@ -1,0 +1,102 @@
+"""What the expressions of a policy can read, judged by the names in them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from functools import lru_cache
+from typing import Any, Final
+
+from msgspec import Struct
+
+from kschedctl.objects.admission_policies import PolicySpec
+from kschedctl.objects.containers import Container
+from kschedctl.objects.core import Service
+from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.storage import PersistentVolumeSpec, StorageClass, VolumeAttributesClass
+from kschedctl.sources.field_types import field_types
+
+_REDUCED_FIELDS: Final[Mapping[type, str]] = {
+    ObjectMeta: "annotations",
+    PodSpec: "serviceAccountName volumes",
+    Container: "volumeMounts",
+    Service: "spec",
+    PersistentVolumeSpec: "azureFile csi hostPath local nfs",
+    StorageClass: "parameters",
+    VolumeAttributesClass: "parameters",
+}
+"""The declared fields that a snapshot may hold only in part."""
+_MAPS: Final = ("annotations", "hard", "labels", "limits", "matchLabels", "nodeSelector", "overhead", "requests")
+_STRING: Final = re.compile(r"""'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*\"""")
+_COMPUTED_FIELD: Final = re.compile(
+    r"(?:(?<![.\w?])(?!in\b)\w+|\.spec)\[\??[a-zA-Z]|\w\s+in\s+(?:\w+|[\w.]+\.spec)(?![\w.(\[])"
+)
+_COMPARED: Final = re.compile(r"(\w+)\s*(?:[=!]=|\sin\s)|(?:[=!]=|\sin\s)\s*[\w.?]*\b(\w+)")
+
+
+class PolicyReads(Struct, frozen=True):
+    """The names in some expressions.
+
+    Attributes:
+        text: The expressions, with those of the variables that they use.
+        names: Every word in them.
+        compared: The names whose values are used as a whole.
+        computes_fields: Whether they select a field by a computed name.
+        is_redacted: Whether one is missing.
+    """
+
+    text: str
+    names: frozenset[str]
+    compared: frozenset[str]
+    computes_fields: bool
+    is_redacted: bool
+
+    def unstored_fields(self, object_type: type[Struct]) -> frozenset[str]:
+        """Return the fields that they may read, and that a typed object lacks."""
+        return _unstored_fields(self, object_type)
+
+    def part_of(self, value: Any) -> Any:
+        """Return the part of a document on which their results can depend."""
+        if self.is_redacted or self.computes_fields or "oldObject" in self.names:
+            return value
+        if isinstance(value, list):
+            return list(map(self.part_of, value))
+        if not isinstance(value, Mapping):
+            return value
+        return {
+            name: item if name in _MAPS or name in self.compared else self.part_of(item)
+            for name, item in value.items()
+            if name in self.names
+        }
+
+
+def reads_of(spec: PolicySpec, *expressions: str) -> PolicyReads:
+    """Return what a policy's match conditions and some of its other expressions read."""
+    texts = [*expressions, *(condition.expression for condition in spec.match_conditions)]
+    for variable in reversed(spec.variables):  # a variable can use only earlier ones
+        if any("variables" in text and variable.name in text for text in texts):
+            texts.append(variable.expression)
+    text = "\n".join(texts)
+    code = _STRING.sub("''", text)
+    compared = frozenset(name for names in _COMPARED.findall(code) for name in names)
+    names = frozenset(re.findall(r"\w+", text))
+    return PolicyReads(text, names, compared, bool(_COMPUTED_FIELD.search(code)), not all(texts))
+
+
+@lru_cache(maxsize=1024)
+def _unstored_fields(reads: PolicyReads, object_type: Any) -> frozenset[str]:
+    def below(struct_type: type[Struct], parents: tuple[type, ...]) -> Iterator[str]:
+        unstored = f"{getattr(struct_type, 'unread_fields', '')} {_REDUCED_FIELDS.get(struct_type, '')}".split()
+        yield from reads.names.intersection(unstored)
+        for field in field_types(struct_type):
+            if field.encode_name in reads.names and field.encode_name not in (*unstored, "status") and field.struct:
+                if not field.struct.__struct_fields__:
+                    yield field.encode_name
+                elif field.struct not in parents:
+                    yield from below(field.struct, (*parents, struct_type))
+
+    # The types of add-ons do not list the fields that they leave out.
+    is_opaque = reads.computes_fields or reads.is_redacted or KIND_BY_TYPE[object_type].auxiliary
+    return frozenset((*below(object_type, ()), *(("spec",) if is_opaque else ())))

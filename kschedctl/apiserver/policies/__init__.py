@@ -1,0 +1,1 @@
+"""Evaluation of admission policies. It is imported only if a cluster has some."""
