@@ -33,7 +33,7 @@ from kschedctl.advice.question_steps import (
     uncordon_steps,
 )
 from kschedctl.advice.screen import Suggestion
-from kschedctl.advice.suspect_steps import culprit_candidates, refusal_fix, slip_steps, undo_steps
+from kschedctl.advice.suspect_steps import culprit_candidates, refusal_fix, refusals, slip_steps, undo_steps
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, RUNS_FOR_ORDERS, Trials
 from kschedctl.advice.verifier import Verification
 from kschedctl.advice.workload_steps import nodes_may_help, workload_repairs, workload_steps
@@ -84,15 +84,14 @@ class FixSearch:
         trials = self.trials
         if trials.question.review_cycles > MAX_CYCLES or trials.runs_left < MIN_RUNS:
             return []
-        if not review.parts:
+        if not review.parts or refusals(trials, review) is not None:
             return list(filter(None, [refusal_fix(trials, review)]))
         fix, blocked = self._solve(review.parts, _GENERATORS), trials.failures(review.parts).blocked
         if not fix.steps or (blocked and blocked <= fix.remaining):
             return []
-        if not (fix.is_complete or fix.remaining) and (
-            both := refusal_fix(trials, trials.review(fix.steps), fix.steps)
-        ):
-            return [replace(both, helps=blocked | both.helps)]
+        is_refused = not fix.remaining or any(pod.is_denied for pod in trials.failures(review.parts).pods)
+        if is_refused and not fix.is_complete and (both := refusal_fix(trials, trials.review(fix.steps), fix.steps)):
+            return [replace(both, helps=(blocked - fix.remaining) | both.helps)]
         fixes = [fix, *self._alternatives(review, fix)] if fix.is_complete else [fix]
         return [replace(each, helps=blocked - each.remaining) for each in fixes]
 

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import islice
 from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.change_step import ChangeStep, Fix, Steps
 from kschedctl.advice.costs import fix_cost
@@ -24,7 +25,9 @@ from kschedctl.advice.workload_steps import for_cause
 from kschedctl.causes.suspect import WITNESSES, Suspect
 from kschedctl.errors import UsageError
 from kschedctl.objects.json_patch import add_with_parents, apply_patch
+from kschedctl.objects.report_object import Setting
 from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.evaluation.candidates import template_pod
 from kschedctl.workloads import WorkloadKey
 
 _MAX_SUSPECTS: Final = 6
@@ -51,10 +54,22 @@ def culprits(
                 yield step, list(dict.fromkeys(pod.node for pod in own_pods if pod.node))
 
 
+def refusals(trials: Trials, review: Review, steps: Steps = ()) -> Mapping[WorkloadKey, Sequence[Setting]] | None:
+    """Return the workloads that a finding refuses after some steps, with its settings. None if anything else fails."""
+    if not review.parts:
+        return review.refused
+    failures = trials.failures(review.parts, steps)
+    refused = {pod.workload: pod.blocked.settings for pod in failures.pods if pod.blocked and pod.is_denied}
+    return refused if refused and failures.blocked <= refused.keys() else None
+
+
 def refusal_fix(trials: Trials, review: Review, earlier: Steps = ()) -> Fix | None:
-    """Correct a suspect of each workload that a check refuses. Only the whole question shows whether that works."""
-    question, refused, steps = trials.question, frozenset(review.refused), list(earlier)
-    for key, settings in islice(review.refused.items(), _MAX_WORKLOADS):
+    """Correct a suspect of each refused workload. Only the whole question shows whether that works."""
+    question = trials.question
+    refused = refusals(trials, review, earlier) or {}
+    remaining = frozenset(refused)
+    steps = earlier
+    for key, settings in islice(refused.items(), _MAX_WORKLOADS):
         suspects = [
             *question.what_changed.suspects(key, with_images=True),
             *question.what_changed.removals(key, settings),
@@ -62,13 +77,26 @@ def refusal_fix(trials: Trials, review: Review, earlier: Steps = ()) -> Fix | No
         paths = tuple(each.path for each in settings)
         for suspect in sorted(suspects, key=lambda each: not _is_near(each, paths))[:_MAX_SUSPECTS]:
             step = replace(_step(suspect, key, question.definitions), workloads=frozenset([key]))
-            if key in review.refused and trials.runs_left and question.definitions.can_make(step.changes):
+            if key in remaining and trials.runs_left and question.definitions.can_make(step.changes):
                 with suppress(UsageError):
-                    trial = trials.review((*steps, step))
-                    if not trial.parts and trial.refused.keys() <= review.refused.keys() - {key}:
-                        review, steps = trial, [*steps, step]
-    remaining = frozenset(review.refused)
-    return Fix(tuple(steps), review.passes, remaining, helps=refused - remaining) if refused > remaining else None
+                    tried = (*steps, step)
+                    left = refusals(trials, trial := trials.review(tried), tried)
+                    if left is not None and left.keys() <= remaining - {key} and _gets_pods(trials, tried, key):
+                        remaining = frozenset(left)
+                        review = trial
+                        steps = tried
+    helps = frozenset(refused) - remaining
+    return Fix(steps, review.passes, remaining, helps=helps) if helps else None
+
+
+def _gets_pods(trials: Trials, steps: Steps, key: WorkloadKey) -> bool:
+    """Return whether a workload's next pod is admitted. Undoing an innocent change only avoids the rollout."""
+    result = trials.result(trials.question.main, steps)
+    workload = result.api_state.ownership.workload(key)
+    if workload is None or any(pod.workload == key for pod in result.tasks):
+        return True
+    pods = template_pod(workload, result.api_state.nodes).pods[:1]
+    return not any(isinstance(result.session.admit(pod), AdmissionRejection) for pod in pods)
 
 
 def _is_near(suspect: Suspect, paths: Sequence[str]) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import ClassVar
+from typing import ClassVar, Final
 
 from msgspec import Struct
 
@@ -102,6 +102,10 @@ class BlockReason(Struct, frozen=True):
         return f"not created: waits for {self.text}" if self.is_waiting else self.text
 
 
+_RULES_WITHOUT_OWN_CODE: Final = ("", "limit-range-rejected", "priority-class-missing")
+"""Reports have always given these the general code. Any other refusal has the id of its finding."""
+
+
 def refusal_reason(rejection: AdmissionRejection) -> BlockReason:
     """Return the reason for a pod that admission refuses, with the object behind the first error."""
     error = rejection.errors[0]
@@ -109,4 +113,6 @@ def refusal_reason(rejection: AdmissionRejection) -> BlockReason:
     text = f"admission, which rejects it ({rejection.explained})"
     if isinstance(error, RuleViolation) and error.kind:
         text = f"a {error.kind} that admission rejects ({rejection.explained})"
-    return BlockReason(Stage.CREATE, BlockCode.ADMISSION, blocker, text, (), rejection.settings)
+    rule = error.rule if isinstance(error, RuleViolation) else ""
+    code = BlockCode.ADMISSION if rule in _RULES_WITHOUT_OWN_CODE else rule
+    return BlockReason(Stage.CREATE, code, blocker, text, (), rejection.settings)

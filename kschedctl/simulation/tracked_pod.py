@@ -126,7 +126,12 @@ class TrackedPod(Struct, eq=False):
     @property
     def blocked_by_admission(self) -> bool:
         """Whether an admission plugin other than ResourceQuota keeps the pod from being created."""
-        return self.blocked is not None and self.blocked.code == BlockCode.ADMISSION
+        return self.is_denied or (self.blocked is not None and self.blocked.code == BlockCode.ADMISSION)
+
+    @property
+    def is_denied(self) -> bool:
+        """Whether admission refuses the pod under the id of a finding, which then has the details."""
+        return self.blocked is not None and any(found.rule == self.blocked.code for found in self.violations)
 
     @property
     def was_pending(self) -> bool:

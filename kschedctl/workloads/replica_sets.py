@@ -19,7 +19,7 @@ from kschedctl.objects.apps import (
 )
 from kschedctl.objects.manifest_spec import ManifestPodSpec, without_manifest
 from kschedctl.objects.meta import LabelSelector, ObjectMeta
-from kschedctl.objects.pod import Pod, PodTemplateSpec
+from kschedctl.objects.pod import Pod, PodSpec, PodTemplateSpec
 from kschedctl.objects.template_digest import UNKNOWN_DIGEST, canonical_spec, compute_digest
 from kschedctl.workloads.limits import split_pod_count
 from kschedctl.workloads.names import NAME_LIMIT, generated_names, template_hash
@@ -86,6 +86,8 @@ def current_replica_set(deployment: Deployment, replica_sets: Iterable[ReplicaSe
         if is_same_template(template, live := replica_set.spec.template):
             # Annotations may differ even so, and they control sidecar injection.
             live = replace(live, metadata=replace(live.metadata, annotations=template.metadata.annotations))
+            if type(template.spec) is not PodSpec:  # it has the fields that the input lacks, which admission reads
+                live = replace(template, metadata=live.metadata, kschedctl_digest=live.kschedctl_digest)
             spec = replace(replica_set.spec, replicas=deployment.spec.replicas, template=live)
             return replace(replica_set, spec=spec)
     hash_value = template_hash(replace(template, kschedctl_digest=""))
@@ -146,9 +148,7 @@ def template_changed(old_template: PodTemplateSpec, new_template: PodTemplateSpe
 
 def with_changed_template(workload: _Rolled) -> _Rolled:
     """Return a workload that starts a rollout when it is applied."""
-    template = replace(
-        workload.spec.template, kschedctl_digest=CHANGED_DIGEST, kschedctl_references=(), kschedctl_security=""
-    )
+    template = replace(workload.spec.template, kschedctl_digest=CHANGED_DIGEST)
     return replace(workload, spec=replace(workload.spec, template=template))
 
 

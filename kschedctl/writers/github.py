@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import filterfalse
 from pathlib import Path
 
 from kschedctl.reports.document import CAVEAT_LABEL
@@ -31,7 +32,7 @@ def _annotations(scenario: ScenarioResult) -> Iterator[str]:
         yield _workflow_command("error", f"{scenario.name}: {blocker.summary}", *finding_annotation(blocker, scenario))
     for expectation in scenario.expectations:
         title = f"{scenario.name}: not met: {expectation.title}"
-        for finding in expectation.findings:
+        for finding in filterfalse(scenario.repeats_blocker, expectation.findings):
             yield _workflow_command("error", title, *finding_annotation(finding, expectation, scenario))
     for margin in scenario.impact.lost_margins if scenario.impact else ():
         yield _workflow_command("warning", f"{scenario.name}: margin lost", *finding_annotation(margin, scenario))

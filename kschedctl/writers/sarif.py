@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import filterfalse
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any, Final
@@ -96,7 +97,7 @@ def _sarif_results(scenario: ScenarioResult, index_by_rule: Mapping[str, int]) -
         (blocker.code, blocker.summary, finding_annotation(blocker, scenario)) for blocker in scenario.blockers
     ]
     for expectation in scenario.expectations:
-        for finding in expectation.findings:
+        for finding in filterfalse(scenario.repeats_blocker, expectation.findings):
             subject = _fingerprint_subject(expectation.rule, finding)
             located_findings.append((expectation.rule, subject, finding_annotation(finding, expectation, scenario)))
     for rule, subject, (source_location, message) in located_findings:

@@ -157,7 +157,8 @@ def test_admission_reports_the_same_name_errors_as_the_validator(name: str, pref
     metadata = msgspec.structs.replace(pod("a").metadata, name=name, generate_name=prefix)
     result = admit_in_context(AdmissionChain(CONTEXT), msgspec.structs.replace(pod("a"), metadata=metadata))
     problems = tuple(validate_object_name(name_document(metadata)))
-    assert result == AdmissionRejection(problems) if problems else isinstance(result, AdmittedPod)
+    errors = result.errors if isinstance(result, AdmissionRejection) else ()
+    assert [(error.path, error.message) for error in errors] == [(error.path, error.message) for error in problems]
 
 
 def test_pinned_pods_keep_their_own_node_and_problems() -> None:

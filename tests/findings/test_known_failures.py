@@ -174,7 +174,7 @@ def test_job_that_a_disruption_would_fail_blocks_the_gate(ask, expectations, bac
 def test_ci_formats_fail_at_the_manifest_of_a_blocker(ask):
     failing = BLOCKERS["pod-security"][0]
     failures = ElementTree.fromstring(ask("gate", failing, "-o", "junit")[1]).findall(".//failure")
-    assert [failure.get("type") for failure in failures] == ["pod-security"]
+    assert [failure.get("type") for failure in failures] == ["schedulable", "pod-security"]
 
     [sarif] = json.loads(ask("gate", failing, "-o", "sarif")[1])["runs"]
     [result] = sarif["results"]

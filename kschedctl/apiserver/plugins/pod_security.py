@@ -21,7 +21,7 @@ from kschedctl.scheduler.cache.mutation.existing_pods import find_workload
 from kschedctl.scheduler.cache.mutation.workload_sample import selecting_webhooks
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads import Workload
-from kschedctl.workloads.workload import key_of, pod_template
+from kschedctl.workloads.workload import key_of, pod_template, setting_of
 
 _HOST_ACCESS_CONTROLS: Final = (
     "hostPath volumes (",
@@ -57,13 +57,16 @@ class PodSecurity(AdmissionPlugin):
         if not (message := self._message(self._template(request), namespace)):
             return
         is_certain = not self._may_be_mutated(request, namespace)
+        fields = recorded_settings(message, pod.namespace, pod.spec)
+        # The pods of a live template were admitted once, so there the label is what has changed.
+        label = setting_of(key_of(namespace), "metadata", "labels", ENFORCE_LABEL)
         yield RuleViolation(
             "",
             message if is_certain else f"{message}, unless a webhook changes them",
             rule="pod-security",
             culprit=key_of(namespace),
             required=namespace.metadata.labels[ENFORCE_LABEL],
-            settings=recorded_settings(message, pod.namespace, pod.spec),
+            settings=(*fields, label) if isinstance(pod.spec, ManifestPodSpec) else (label, *fields),
             is_certain=is_certain,
             next_step=host_access_step(message, pod.namespace),
         )

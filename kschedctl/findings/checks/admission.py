@@ -7,6 +7,7 @@ an object, and a cluster can exempt pods from Pod Security admission.
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
+from shlex import quote
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -19,7 +20,6 @@ from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, registered_check, runs_on
 from kschedctl.findings.requested_pods import requested_pods
 from kschedctl.findings.subjects import AppliedObjects, CreatedPods, SettledCluster
-from kschedctl.objects.go_semantics import quote
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
@@ -198,7 +198,19 @@ def refused_pods(created: CreatedPods) -> Iterator[Finding]:
         _Objection(pod.workload, pod.violations, "" if pod.workload.kind == "Pod" else "Pod", is_sent=pod.is_needed)
         for pod in created.cached(requested_pods)
     )
-    return _findings(objections, created.session.admission_inputs.release)
+    findings = _findings(objections, created.session.admission_inputs.release)
+    is_single_pod = created.simulator is None and bool(created.rejected)
+    return (_in_detail(finding, created.refused[0][1]) for finding in findings) if is_single_pod else findings
+
+
+def _in_detail(finding: Finding, violations: Sequence[RuleViolation]) -> Finding:
+    """Name the LimitRange and its bounds, because the report on a single pod lists no pods that would."""
+    errors = tuple(violation for violation in violations if violation.rule == finding.check.id)
+    if finding.check.id != LIMIT_RANGE_REJECTED.id or errors[0].culprit is None:
+        return finding
+    rejection = AdmissionRejection(errors)
+    objects = (WorkloadKey(*errors[0].culprit),)
+    return replace(finding, message=rejection.explained, objects=objects, next_step=rejection.hint or "")
 
 
 def write_findings(responses: Iterable[AdmissionResponse], release: ManifestSet | None = None) -> Iterator[Finding]:
@@ -247,13 +259,14 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
     next_step = violation.next_step
     if all(any(found.is_immutable for found in objection.violations) for objection in objections):
         next_step = _recreation_step(subjects)
+    is_blocking = is_proven or check in (NAMESPACE_MISSING, PRIORITY_NEEDS_QUOTA)
     has_pods = first.stage is not Stage.APPLY
     return replace(check, stage=first.stage or check.stage).finding(
         _message(first, subjects),
         [WorkloadKey(*violation.culprit)] if violation.culprit and check.id in _MESSAGES_ABOUT_CULPRITS else subjects,
         weight=blocker_if(is_proven),
         place=release.locate_field(subjects[0], path) or release.locate_in_document(first.place, path),
-        blocks=[subject for subject in subjects if is_proven and (has_pods or subject.kind in _POD_KINDS)],
+        blocks=[subject for subject in subjects if is_blocking and (has_pods or subject.kind in _POD_KINDS)],
         next_step=next_step,
         settings=settings,
     )

@@ -74,7 +74,7 @@ def _blocks(report: Capacity) -> Iterator[Block]:
     if _meets_target(report):
         if report.message and not report.reasons:
             yield FactList.from_pairs([("next pod", sentences.limit_text(report))])
-    else:
+    elif not report.is_refusal_reported:
         yield FactList.from_pairs([(CAUSE_LABEL, sentences.limit_text(report))])
     yield FactList.from_pairs(sentences.notes(report))
     yield from cluster_blocks(report.cluster)

@@ -123,9 +123,15 @@ class Capacity(DiagnosedReport, frozen=True, kw_only=True):
         """See `Report.simulated_answer`."""
         return self.cluster.answer(self.sets > 0 if self.target is None else not self.target.missing)
 
+    @property
+    def is_refusal_reported(self) -> bool:
+        """Whether a blocker already states why admission refuses the pods."""
+        code = self.blocked_by and self.blocked_by.code
+        return any(caveat.blocks and caveat.code == code for caveat in self.cluster.caveats)
+
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
         workloads = filter(None, [self.blocking])
         if self.blocked_by is not None:
-            return [self.blocked_by.failure(workloads)]
+            return [] if self.is_refusal_reported else [self.blocked_by.failure(workloads)]
         return [failure("unschedulable", self.message or "too few replicas fit", "schedule", workloads=workloads)]

@@ -35,7 +35,12 @@ from kschedctl.reports.plan.document import requirement_rows
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.failures import pending_reasons
-from kschedctl.reports.simulate.problems import pending_problems, split_waiting_replicas, uncreated_problems
+from kschedctl.reports.simulate.problems import (
+    pending_problems,
+    split_waiting_replicas,
+    uncreated_problems,
+    without_reported,
+)
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
 from kschedctl.reports.summary import cause_facts, step_rows
 from kschedctl.reports.table import CellKind, Column, NodeNames, Table, TableBuilder
@@ -122,7 +127,10 @@ def _blocks(report: Consolidation) -> Iterator[Block]:
     autoscaler_causes = list(scale_down_causes(report.scale_down))
     yield FactList.from_pairs(autoscaler_causes)
     not_created, waiting_rows = split_waiting_replicas(report.not_created, report.lacking)
-    problems = [*uncreated_problems(not_created), *pending_problems(report.lacking)]
+    problems = [
+        *uncreated_problems(without_reported(not_created, report.cluster.caveats)),
+        *pending_problems(report.lacking),
+    ]
     yield FactList(cause_facts(problems))
     yield FactList.from_pairs([*waiting_rows, *step_rows(problems)])
     if report.blocker:

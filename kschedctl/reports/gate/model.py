@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
+from itertools import filterfalse
 from typing import Annotated, Literal
 
 from msgspec.structs import replace
@@ -179,6 +180,11 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
         """The simulation's caveats."""
         return [] if self.simulation is None else self.simulation.cluster.caveats
 
+    def repeats_blocker(self, finding: GateFinding) -> bool:
+        """Return whether a finding is about pods that admission refuses, for which a blocker has the cause."""
+        code = finding.cause.partition(" ")[0]
+        return any(blocker.code == code and finding.workload in blocker.workloads for blocker in self.blockers)
+
     @property
     def blockers(self) -> list[Caveat]:
         """The caveats that fail the scenario."""
@@ -240,7 +246,7 @@ class Gate(DiagnosedReport, frozen=True, kw_only=True):
             elif scenario.simulated_answer() == "error":
                 yield from scenario.simulation.failures()
             for expectation in scenario.expectations:
-                for finding in expectation.findings:
+                for finding in filterfalse(scenario.repeats_blocker, expectation.findings):
                     workloads = filter(None, [finding.workload])
                     yield failure(expectation.rule, finding.message, workloads=workloads, source=finding.source)
 

@@ -53,6 +53,8 @@ def _problems(scenario: ScenarioResult, *, in_repository: bool) -> Iterator[Prob
     for expectation in scenario.expectations:
         kind = capitalized(failure_text(expectation, scenario.simulation)) if expectation.findings else ""
         for finding in (part for each in expectation.findings for part in each.parts or [each]):
+            if scenario.repeats_blocker(finding):
+                continue
             problem = _problem(finding, expectation.title, kind, locate)
             if expectation.rule == "max-pending" and finding.cause in unscheduled:
                 yield replace(problem, is_background=True)  # it is about the same pods

@@ -31,7 +31,12 @@ from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.document import preemption_blocks
 from kschedctl.reports.simulate.failures import pending_reasons, reasons_table
 from kschedctl.reports.simulate.model import PendingGroup
-from kschedctl.reports.simulate.problems import pending_problems, split_waiting_replicas, uncreated_problems
+from kschedctl.reports.simulate.problems import (
+    pending_problems,
+    split_waiting_replicas,
+    uncreated_problems,
+    without_reported,
+)
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
 from kschedctl.reports.summary import cause_facts, step_rows
 from kschedctl.reports.table import CellKind, Column, Row, Table
@@ -132,7 +137,7 @@ def _lead_lines(report: NodePlan) -> Iterator[str]:
 def _blocks(report: NodePlan) -> Iterator[Block]:
     pending = [*report.homeless, *report.pending]
     not_created, waiting_rows = split_waiting_replicas(report.not_created, pending)
-    refusals = list(uncreated_problems(not_created, report.quota_increases))
+    refusals = list(uncreated_problems(without_reported(not_created, report.cluster.caveats), report.quota_increases))
     needs_nodes = report.nodes and report.possible and not report.failed_without
     pending += report.pending_without if needs_nodes else []
     yield FactList.from_pairs(_cause_rows(report))

@@ -201,7 +201,9 @@ def with_blockers(workloads: list[WorkloadPlacement], cluster: ClusterSummary) -
 
     def with_earliest_blocker(workload: WorkloadPlacement) -> WorkloadPlacement:
         caveat, own = blocker_by_workload.get(workload.title), workload.blocked_by
-        if caveat is None or (own is not None and stage_order.index(own.stage) <= stage_order.index(caveat.stage)):
+        if caveat is None:
+            return workload
+        if own and own.code != caveat.code and stage_order.index(own.stage) <= stage_order.index(caveat.stage):
             return workload
         return replace(workload, blocked_by=blocked_by_caveat(caveat))
 
@@ -290,7 +292,7 @@ def not_created_groups(tracked_pods: Iterable[TrackedPod]) -> list[NotCreatedGro
             counted=_unsimulated_count(group_pods),
             waits_for=reason.text,
             blocked_by_quota=reason.code == BlockCode.QUOTA,
-            blocked_by_admission=reason.code == BlockCode.ADMISSION,
+            blocked_by_admission=group_pods[0].blocked_by_admission,
             blocked_by=blocked_by(reason),
         )
         for (workload_key, reason), group_pods in pods_by_group.items()

@@ -130,7 +130,7 @@ class NotCreatedGroup(CountedPods, frozen=True, kw_only=True):
     workload: Annotated[str, doc("Kind/name of the workload.")]
     waits_for: Annotated[str, doc("The pod or ResourceQuota that blocks their creation.")]
     blocked_by_quota: Annotated[bool, doc("Whether a ResourceQuota blocks them.")] = False
-    blocked_by_admission: Annotated[bool, doc("Whether a LimitRange or a deleted PriorityClass blocks them.")] = False
+    blocked_by_admission: Annotated[bool, doc("Whether admission refuses them, other than for a quota.")] = False
     blocked_by: Annotated[BlockedBy | None, doc("The stage and the object that blocks them.")] = None
 
 

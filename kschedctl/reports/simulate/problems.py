@@ -79,6 +79,14 @@ def uncreated_problems(
         )
 
 
+def without_reported(groups: Iterable[NotCreatedGroup], caveats: Iterable[Caveat]) -> list[NotCreatedGroup]:
+    """Leave out the pods whose refusal a blocker already states, with its step."""
+    reported = {(caveat.code, workload) for caveat in caveats if caveat.blocks for workload in caveat.workloads}
+    return [
+        group for group in groups if not group.blocked_by or (group.blocked_by.code, group.workload) not in reported
+    ]
+
+
 def rejected_problems(groups: Iterable[RefusedGroup]) -> Iterator[Problem]:
     """Yield a problem for each workload whose pods a kubelet rejects."""
     for group in groups:
@@ -102,6 +110,7 @@ def split_waiting_replicas(
 def pod_problems(report: Simulation | Drain, pending: Iterable[PendingGroup]) -> list[Problem]:
     """Return why pods are not created, are rejected by a kubelet, or stay pending. Gangs come before their pods."""
     not_created, _ = split_waiting_replicas(report.not_created, [*report.pending, *report.refused])
+    not_created = without_reported(not_created, report.cluster.caveats)
     increases, rollouts = (report.quota_increases, report.rollouts) if isinstance(report, Simulation) else ((), ())
     gangs = [
         Problem(

@@ -195,6 +195,12 @@ CASES["runtime-class-missing"] = {
     "replacement": (BLOCKER, drain([SANDBOX, *app("web", "a1", pod={"runtimeClassName": "gone"})])),
 }
 
+IN_ZONE_A = SANDBOX | {"scheduling": {"nodeSelector": {m.ZONE: "a"}}}
+CASES["admission-denied"] = {
+    "conflict": (BLOCKER, simulate([web(runtimeClassName="sandbox", nodeSelector={m.ZONE: "b"})], [IN_ZONE_A])),
+    "same value": (NOTHING, simulate([web(runtimeClassName="sandbox", nodeSelector={m.ZONE: "a"})], [IN_ZONE_A])),
+}
+
 SYSTEM_CLASS = m.priority_class("system-node-critical", 2_000_001_000)
 CASES["priority-class-missing"] = {
     "not in a full list": (BLOCKER, simulate([web(**IS_URGENT)], [SYSTEM_CLASS])),

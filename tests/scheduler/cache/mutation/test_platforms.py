@@ -80,8 +80,8 @@ def test_namespace_default_node_selector_restricts_new_pods(ask, labels, source)
     cluster = [*nodes(labels), pod("other", "a"), source]
     _, report = ask(SIMULATE, c=cluster, m=[deployment(5)])
     assert (counts(report), caveats(report)) == ((4, 1), [])
-    with pytest.raises(NoAnswerError, match="conflicts with its"):
-        explain(ask, cluster, pod("p", nodeSelector={"kubernetes.io/hostname": "a"}))
+    code, report = explain(ask, cluster, pod("p", nodeSelector={"kubernetes.io/hostname": "a"}))
+    assert (code, report["blocked"][0]["cause"]["code"]) == (1, "admission-denied")
 
 
 @pytest.mark.parametrize(
