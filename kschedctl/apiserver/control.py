@@ -55,6 +55,8 @@ class AdmissionControl:
                 request = replace(request, violations=request.violations + violations)
         accepted = self.state.inputs.accepted
         counted = [violation for violation in request.violations if violation.rule not in accepted]
+        if self.state.inputs.assumes_admitted:
+            counted = [violation for violation in counted if violation.is_invalid]
         if reasons := tuple(violation for violation in counted if violation.is_certain):
             return Refused(request, reasons)
         return Undecided(request) if counted else Admitted(request)

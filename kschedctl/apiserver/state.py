@@ -85,6 +85,7 @@ class AdmissionInputs(Memoizing, frozen=True):
         missing_classes_refuse: See `AdmissionContext`.
         accepted: The ids of the findings that the user accepts. Their violations refuse nothing.
         release: The manifests that the question applies.
+        assumes_admitted: Whether pods that are valid count as admitted earlier, before the rules that refuse them.
     """
 
     cluster: KnownCluster
@@ -95,6 +96,7 @@ class AdmissionInputs(Memoizing, frozen=True):
     missing_classes_refuse: bool = True
     accepted: frozenset[str] = frozenset()
     release: ManifestSet = ManifestSet()
+    assumes_admitted: bool = False
 
     @property
     def platform(self) -> Platform:

@@ -40,7 +40,9 @@ def requested_pods(created: CreatedPods) -> list[RequestedPod]:
     pods = [
         (pod.source or Pod(metadata=pod.metadata, spec=pod.spec), pod.violations)
         for pod in (record.pod for record in created.pods)
-        if not pod.metadata.creation_timestamp or isinstance(pod.source and pod.source.spec, ManifestPodSpec)
+        if pod.violations
+        or not pod.metadata.creation_timestamp
+        or isinstance(pod.source and pod.source.spec, ManifestPodSpec)
     ]
     samples: dict[Hashable, RequestedPod] = {}
     for pod, violations in (*pods, *created.refused):

@@ -132,7 +132,7 @@ class AppliedObjects(Subject, frozen=True):
     @cached_property
     def objections(self) -> list[AdmissionResponse]:
         """The answers to the deploy tool's requests that admission refuses, or may."""
-        if not (self.release.objects or self.release.skipped_objects or self.pruned):
+        if not (self.release.objects or self.release.skipped_objects or self.pruned or self.candidates):
             return []
         inputs = self.cluster.session.admission_inputs.with_release(self.release)
         admission = ReleaseAdmission(inputs, self.recreated, updates_pods=self.candidates is None)
@@ -243,7 +243,8 @@ class SinglePod(Subject, frozen=True):
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
         cluster, decision, cause = self.cluster, self.decision, None
-        rejected_pods = [self.pod] if decision is None and isinstance(self.pod, Pod) else []
+        source = self.pod if isinstance(self.pod, Pod) else self.pod.pod.source
+        rejected_pods = [source] if decision is None and source is not None else []
         if cluster.gaps and rejected_pods:
             cause = why_rejected(cluster.gaps, rejected_pods[0])
         elif cluster.gaps and decision is not None and decision.outcome is Outcome.UNSCHEDULABLE:

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.errors import Place, UsageError
+from kschedctl.findings.checks.admission import write_findings
 from kschedctl.findings.checks.cluster_input import missing_pod_findings, unexplained_deployments
 from kschedctl.findings.checks.handwritten import supplied_pods, workloads_without_pods
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads, SinglePod
@@ -277,8 +278,15 @@ def request_for_existing(
             hint = next((f"{finding.message}." for finding in findings), None)
         raise UsageError(f"{workload_key(pod_or_workload)} would not create a pod on any node", hint=hint)
     workload = workload_summary(pod_or_workload, from_cluster=True)
+    findings = write_findings(AppliedObjects(cluster.input, ManifestSet(), pod_candidates).objections)
+    caveats = tuple(caveat_of(finding, cluster.allowed_caveats) for finding in findings)
     return PodEvaluationRequest(
-        updated_cluster, pod_candidates.candidates[0].pod, cluster.place, workload, base_cluster=cluster
+        updated_cluster,
+        pod_candidates.candidates[0].pod,
+        cluster.place,
+        workload,
+        caveats=caveats,
+        base_cluster=cluster,
     )
 
 

@@ -201,6 +201,7 @@ class _HandwrittenCluster:
         if session.has_autoscaler:  # a DaemonSet may then only describe the overhead of new nodes
             keys = [key for key in keys if key.kind != "DaemonSet"]
         api_state = ApiState(self.objects)
+        api_state.admission_inputs = replace(session.admission_inputs, assumes_admitted=True)
         # DaemonSet pods are on a node before any others.
         api_state.scaled_workloads = dict.fromkeys(sorted(keys, key=lambda key: key.kind != "DaemonSet"))
         simulator = Simulator.start(api_state, session, SchedulingOptions(preemption=False), pending=False)

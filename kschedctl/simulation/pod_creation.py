@@ -126,7 +126,7 @@ class PodCreation:
         if block_reason := (
             self._earlier_replica_block(pod)
             or session.quotas.block_reason(pod_record.pod)
-            or session.quotas.admit_objects(pod_record.pod, session.admission.context)
+            or session.quotas.admit_objects(pod_record.pod)
         ):
             self._block_pod(tracked_pod, block_reason)
             return

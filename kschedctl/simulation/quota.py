@@ -8,7 +8,6 @@ from operator import add, sub
 from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.context import AdmissionContext
 from kschedctl.admission.quota import (
     QuotaShortage,
     first_exceeded_entry,
@@ -23,7 +22,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.quantity import ZERO, Quantity, parse_quantity
-from kschedctl.scheduler.cache.object_admission import NewObjectAdmitter, ObjectRejection
+from kschedctl.scheduler.cache.object_admission import NewObjectAdmitter
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -148,17 +147,19 @@ class QuotaLedger:
                     exceeded_limits += ((quota, shortage) for shortage in shortages)
         return exceeded_limits
 
-    def object_block_reason(
-        self, namespace: str, objects: Sequence[TopLevel], context: AdmissionContext
-    ) -> BlockReason | None:
-        """Return the quota or LimitRange that rejects one of some new objects, without counting them."""
-        return _object_block(namespace, self.objects.rejection(namespace, objects, self.quotas_in(namespace), context))
+    def object_block_reason(self, namespace: str, objects: Sequence[TopLevel]) -> BlockReason | None:
+        """Return the quota that rejects one of some new objects, without counting them."""
+        if (rejection := self.objects.rejection(namespace, objects, self.quotas_in(namespace))) is None:
+            return None
+        return BlockReason(
+            Stage.CREATE, BlockCode.QUOTA, WorkloadKey("ResourceQuota", namespace, rejection.name), rejection.text
+        )
 
-    def admit_objects(self, pod: AdmittedPod, context: AdmissionContext) -> BlockReason | None:
+    def admit_objects(self, pod: AdmittedPod) -> BlockReason | None:
         """Count the new PVCs and ReplicaSet that a pod needs, unless one is rejected."""
         quotas = self.quotas_in(pod.namespace)
-        if (rejection := self.objects.admit(pod, quotas, context)) is None or not rejection.by_quota:
-            return _object_block(pod.namespace, rejection)
+        if (rejection := self.objects.admit(pod, quotas)) is None:
+            return None
         quota = next(each for each in quotas if each.name == rejection.name)
         entries = [shortage.name for shortage in self.objects.shortages(quota, [pod])]
         return self._over_quota(quota, rejection.text, pod, entries)
@@ -184,13 +185,6 @@ class QuotaLedger:
 def stops_slowly(pod: Pod) -> bool:
     """Return whether a deleted pod may hold its quota for minutes."""
     return (pod.spec.termination_grace_period_seconds or 0) > _MAX_SHORT_GRACE_SECONDS
-
-
-def _object_block(namespace: str, rejection: ObjectRejection | None) -> BlockReason | None:
-    if rejection is None:
-        return None
-    kind, code = ("ResourceQuota", BlockCode.QUOTA) if rejection.by_quota else ("LimitRange", BlockCode.ADMISSION)
-    return BlockReason(Stage.CREATE, code, WorkloadKey(kind, namespace, rejection.name), rejection.text)
 
 
 def multiply(quantity: Quantity, multiplier: int) -> Quantity:

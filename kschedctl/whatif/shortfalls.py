@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.refused_fields import recorded_settings
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.apiserver.request import AdmissionRequest, Refused
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.kinds import kind_of
 from kschedctl.objects.node import Node
@@ -161,7 +162,12 @@ def model_refusal(records: Records, session: Session, controller: Workload) -> B
     if reason is None and isinstance(controller, StatefulSet):
         claims = expand_stateful_set(controller, ordinals=[_first_missing_ordinal(records, controller)]).others
         new_claims = [pvc for pvc in claims if records.store.find(type(pvc), pvc.name, pvc.namespace) is None]
-        reason = session.quotas.object_block_reason(controller.namespace, new_claims, session.admission.context)
+        for claim in new_claims:
+            response = session.admission_control.admit(AdmissionRequest.write(claim, sender="StatefulSet"))
+            if isinstance(response, Refused):
+                errors = tuple(replace(error, kind="PersistentVolumeClaim") for error in response.reasons)
+                reason = refusal_reason(AdmissionRejection(errors))
+        reason = reason or session.quotas.object_block_reason(controller.namespace, new_claims)
     return reason and replace(reason, text=f"waits for {reason.text}")
 
 

@@ -57,7 +57,7 @@ POD_SECURITY = register(
     Stage.CREATE,
     Weight.BLOCKER,
     "New pods violate the Pod Security level that their namespace enforces. Uncertain if the release creates "
-    "none of them, or if a webhook may change those of a live workload.",
+    "none of them, or if a webhook may have changed those of the live workload.",
     "Pod Security would reject the pods of {}",
     "Change the pod template to meet that level, or use a namespace that allows these pods",
 )

@@ -1,16 +1,13 @@
-"""Admission of the objects that a new pod needs: its PVCs, and its Deployment's ReplicaSet or CronJob's Job."""
+"""The quota usage of the objects that a new pod needs: its PVCs, and its Deployment's ReplicaSet or CronJob's Job."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property, partial
-from itertools import product
 
 from msgspec import Struct
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.context import AdmissionContext
-from kschedctl.admission.limit_range import pvc_limit_range_problem
 from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.admission.quota import QuotaShortage
 from kschedctl.objects.apps import Job, ReplicaSet
@@ -33,9 +30,8 @@ class ObjectRejection(Struct, frozen=True):
     """What a pod waits for because the API server rejects an object that it needs."""
 
     text: str
-    by_quota: bool
     name: str = ""
-    """The name of the ResourceQuota or LimitRange."""
+    """The name of the ResourceQuota."""
 
 
 class NewObjectAdmitter:
@@ -49,32 +45,25 @@ class NewObjectAdmitter:
         self._cluster, self.loaded = cluster, loaded
         self._usage_by_namespace: dict[str, ObjectUsage] = {}
 
-    def admit(
-        self, pod: AdmittedPod, quotas: Sequence[ResourceQuota], context: AdmissionContext
-    ) -> ObjectRejection | None:
+    def admit(self, pod: AdmittedPod, quotas: Sequence[ResourceQuota]) -> ObjectRejection | None:
         """Count all the new objects that a pod needs, or none if one is rejected."""
-        limit_ranges = context.limit_ranges.get(pod.namespace, ())
-        if not (quotas or limit_ranges):
+        if not quotas:
             return None
         object_usage = self._usage_in(pod.namespace)
         required = filter(None, self._required_objects(pod))
         new_objects = {id(obj): obj for obj in required if object_usage.get(type(obj), obj.name) is None}
-        if (rejection := self.rejection(pod.namespace, list(new_objects.values()), quotas, context)) is None:
+        if (rejection := self.rejection(pod.namespace, list(new_objects.values()), quotas)) is None:
             for obj in new_objects.values():
                 self._record_usage(object_usage, type(obj), obj.name, obj)
         return rejection
 
     def rejection(
-        self, namespace: str, objects: Sequence[TopLevel], quotas: Sequence[ResourceQuota], context: AdmissionContext
+        self, namespace: str, objects: Sequence[TopLevel], quotas: Sequence[ResourceQuota]
     ) -> ObjectRejection | None:
         """Return why the API server rejects one of some new objects, without counting them."""
-        for obj, limit_range in product(objects, context.limit_ranges.get(namespace, ())):
-            if isinstance(obj, PersistentVolumeClaim) and (problem := pvc_limit_range_problem(obj, [limit_range])):
-                rejection_text = f"a PVC that a LimitRange rejects ({problem})"
-                return ObjectRejection(rejection_text, by_quota=False, name=limit_range.name)
         for quota in quotas if objects else ():
             if quota_message := self._usage_in(namespace).exceeded_quota_message([quota], objects):
-                return ObjectRejection(quota_message, by_quota=True, name=quota.name)
+                return ObjectRejection(quota_message, quota.name)
         return None
 
     def shortages(self, quota: ResourceQuota, pods: Iterable[AdmittedPod]) -> list[QuotaShortage]:

@@ -198,7 +198,7 @@ def _first_rejected_object(session: Session, supplies: Sequence[PodSupply], max_
             for pod in (
                 [supply.template_pod] if supply.template_pod else [pod_record.pod for pod_record in pod_records]
             ):
-                if reason := session.quotas.admit_objects(pod, session.admission.context):
+                if reason := session.quotas.admit_objects(pod):
                     fill_result = FillResult(set_count)
                     fill_result.block(supply_index, reason)
                     return fill_result

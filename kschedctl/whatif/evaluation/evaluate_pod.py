@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 
+from msgspec.structs import replace
+
+from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.mutation.fargate import fargate_node, pin_to_fargate_node
@@ -15,6 +18,7 @@ from kschedctl.simulation.new_pods import NewPods
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.simulation.session import Session, as_unbound
 from kschedctl.simulation.tracked_pod import BlockedDecision
+from kschedctl.workloads.controllers import is_recreated
 
 
 @contextmanager
@@ -45,7 +49,7 @@ def evaluate_pod(
                 decision_context = evaluate_new_member(session, pod, new_pods or ())
             else:
                 decision_context = evaluate_member(session, pod)
-        elif isinstance(pod_record := _create_or_readmit_pod(session, pod), PodRecord):
+        elif isinstance(pod_record := _create_pod(session, pod), PodRecord):
             decision_context = session.deciding(_prepare_record(session, pod_record, is_new=pod_record is not pod))
         else:
             decision_context = nullcontext(pod_record)
@@ -53,15 +57,31 @@ def evaluate_pod(
             yield decision
 
 
-def _create_or_readmit_pod(session: Session, pod: Pod | PodRecord) -> PodRecord | AdmissionRejection | BlockedDecision:
-    """Create a new pod, or recreate a running one if a hook applies to it. A pending pod already exists."""
+def _create_pod(session: Session, pod: Pod | PodRecord) -> PodRecord | AdmissionRejection | BlockedDecision:
+    """Create a new pod, or recreate a running one if that makes a difference. A pending pod already exists."""
     new_pods = NewPods(session)
     if isinstance(pod, Pod):
         return new_pods.enter([pod])[0]
-    if not (pod.pod.node_name and new_pods.selects(pod.pod)):
+    if not pod.pod.node_name:
+        return pod
+    if isinstance(recreated := _recreated(session, as_unbound(pod).pod), AdmissionRejection):
+        return recreated
+    if recreated.spec is pod.pod.spec and not (recreated.violations or new_pods.selects(pod.pod)):
         return pod
     remove_existing_pod(session, pod)
-    return new_pods.admit([session.cluster.add_pod(as_unbound(pod).pod)])[0]
+    return new_pods.admit([session.cluster.add_pod(recreated)])[0]
+
+
+def _recreated(session: Session, pod: AdmittedPod) -> AdmittedPod | AdmissionRejection:
+    """Return a running pod with what admission would make of its replacement."""
+    if pod.source is None or not is_recreated(pod):
+        return pod
+    from kschedctl.simulation.replacement import replacement_pod  # a new pod does not need it
+
+    admitted = session.admit_for_evaluation(replacement_pod(pod.source), existing=True)
+    if isinstance(admitted, AdmissionRejection):
+        return admitted
+    return replace(pod, spec=admitted.spec, mutations=admitted.mutations, violations=admitted.violations)
 
 
 def _prepare_record(session: Session, pod_record: PodRecord, *, is_new: bool) -> PodRecord:

@@ -124,6 +124,9 @@ class RemovalSearch:
         returning_pods = [pod for pod in tracked_pods if pod.node == node_name]
         if pending_pods:
             names = tuple(pod.name for pod in pending_pods)
+            if (refused := pending_pods[0]).blocked_by_admission:
+                text = f"A new pod of {refused.workload} waits for {refused.waits_for}"
+                return KeepReason(KeepReasonCode.NO_CAPACITY, text, names)
             return KeepReason(
                 KeepReasonCode.NO_CAPACITY, "Its pods cannot be rescheduled", names, pending_pods[0].inspected
             )

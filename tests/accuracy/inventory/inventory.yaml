@@ -8,20 +8,20 @@
 
 admission plugins:
 - entries: NamespaceLifecycle NamespaceExists
-  class: checked
-  by: [namespace-missing, namespace-terminating]
+  class: simulated
+  by: [apiserver.plugins.namespace_lifecycle:NamespaceLifecycle]
   reason: They refuse objects in a namespace that does not exist or is being deleted.
 - entries: LimitRanger
   class: simulated
   by: [admission.limit_range:apply_limit_ranges, admission.limit_range:limit_range_problems]
   reason: It sets default requests and enforces bounds.
 - entries: ServiceAccount
-  class: checked
-  by: [service-account-missing]
+  class: simulated
+  by: [apiserver.plugins.service_account:ServiceAccountAdmission]
   reason: It refuses a pod whose ServiceAccount does not exist. The token volume that it adds needs no resources.
 - entries: PodSecurity
-  class: checked
-  by: [pod-security]
+  class: simulated
+  by: [apiserver.plugins.pod_security:PodSecurity]
   reason: It enforces the level in the namespace's labels.
 - entries: Priority
   class: simulated

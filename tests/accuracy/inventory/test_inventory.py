@@ -8,6 +8,7 @@ import pytest
 import typer
 
 from commands.drain import app
+from kschedctl.apiserver.plugins.registry import PLUGINS
 from kschedctl.findings.registry import all_checks
 from tests.accuracy.inventory.lists import INVENTORY, RECORDED, classified, entries, pod_fields
 
@@ -38,6 +39,13 @@ def test_caveat_ids_are_registered(row):
 @pytest.mark.parametrize("row", rows_of("simulated"))
 def test_simulating_code_exists(row):
     assert all(callable(resolve_name(f"kschedctl.{name}")) for name in row["by"])
+
+
+def test_admission_has_every_plugin_that_is_simulated_or_checked():
+    rows = (row for row in INVENTORY["admission plugins"] if row["class"] in ("simulated", "checked"))
+    missing = {name for row in rows for name in entries(row["entries"])} - {plugin.name for plugin in PLUGINS}
+    # NamespaceLifecycle covers the first. The others see bindings and kubelets, which send no simulated request.
+    assert missing == {"NamespaceExists", "PodTopologyLabels", "NodeRestriction"}
 
 
 def test_drain_accepts_every_flag_of_kubectl():
