@@ -172,8 +172,8 @@ class ClusterOptions(Struct, frozen=True):
         bool,
         typer.Option(
             "--server-dry-run",
-            help="Send the manifests and one pod of each to the live cluster as dry runs, to apply its webhooks and "
-            "policies. Needs write permission, but stores nothing.",
+            help="Send the manifests and one new pod of each workload to the live cluster as dry runs, to apply its "
+            "webhooks and policies. Needs write permission, but stores nothing.",
         ),
     ] = False
 

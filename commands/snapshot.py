@@ -134,7 +134,7 @@ def take(
     )
     with progress_observer(ReportOptions(quiet=quiet)) as observer:
         snapshot = take_snapshot(connection, datetime.now(UTC), options, observer)
-    write_output(apply_redaction(snapshot, redaction), ConversionTarget.SNAPSHOT, output)
+    write_output(prepare_for_storage(snapshot, redaction), ConversionTarget.SNAPSHOT, output)
     if not quiet:
         for line in summary_lines(snapshot, output):
             print_stderr(line)
@@ -219,7 +219,7 @@ def convert(
     if to is None:
         is_unpacked = loaded_objects.snapshots and redaction.redact is None
         to = ConversionTarget.LIST if is_unpacked else ConversionTarget.SNAPSHOT
-    snapshot = apply_redaction(to_snapshot(loaded_objects, inputs, keep_annotations or ()), redaction)
+    snapshot = prepare_for_storage(to_snapshot(loaded_objects, inputs, keep_annotations or ()), redaction)
     write_output(snapshot, to, output)
     for note in snapshot.header.notes:
         print_stderr(f"note: {note.text}")
@@ -270,6 +270,17 @@ def check_redaction(options: RedactOptions, keep_annotations: Sequence[str] = ()
         raise UsageError("--keep-annotation cannot be used with --redact: annotation values may contain names")
     if options.names_to is not None and options.redact is not Redact.NAMES:
         raise UsageError("--names-to requires --redact names")
+
+
+def prepare_for_storage(snapshot: Snapshot, options: RedactOptions) -> Snapshot:
+    """Redact a snapshot, and add the outcomes of the admission policies that it could not evaluate later."""
+    stored = apply_redaction(snapshot, options)
+    loses_fields = snapshot.full_objects is not None or stored is not snapshot
+    if not (loses_fields and any(obj.kind == "ValidatingAdmissionPolicy" for obj in snapshot.objects)):
+        return stored
+    from kschedctl.operations.policy_outcomes import with_policy_outcomes
+
+    return with_policy_outcomes(stored, snapshot)
 
 
 def apply_redaction(snapshot: Snapshot, options: RedactOptions) -> Snapshot:

@@ -62,6 +62,8 @@ class DryRunResults(Struct, frozen=True):
 
     manifests: Mapping[ObjectName, DryRunAnswer] = {}
     pods: Mapping[ObjectName, DryRunAnswer] = {}
+    changed: tuple[ObjectName, ...] = ()
+    """The objects that the release creates or changes."""
 
     def outcome(self, obj: TopLevel, *, of_pods: bool = False) -> DryRunOutcome:
         """Return what the server said about a manifest, or about its pods."""

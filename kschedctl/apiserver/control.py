@@ -40,14 +40,19 @@ class AdmissionControl:
             if all(objects_of(kind) == control.state.objects.all(kind) for kind in kinds):
                 return control
         objects = ObjectStore(obj for kind in kinds for obj in objects_of(kind).values())
-        recent.appendleft(cls(AdmissionState(inputs, objects)))
+        recent.appendleft(cls(AdmissionState(inputs, objects, kinds)))
         return recent[0]
 
-    def admit(self, request: AdmissionRequest) -> AdmissionResponse:
-        """Mutate and validate a request. Unlike kube-apiserver, go on after an error, so that all are reported."""
+    def mutate(self, request: AdmissionRequest) -> AdmissionRequest:
+        """Return a request as the validating plugins get it."""
         for plugin in self._mutators:
             if plugin.handles(request) and not request.is_final:
                 request = plugin.mutate(request)
+        return request
+
+    def admit(self, request: AdmissionRequest) -> AdmissionResponse:
+        """Mutate and validate a request. Unlike kube-apiserver, go on after an error, so that all are reported."""
+        request = self.mutate(request)
         for plugin in self._validators:
             if plugin.handles(request) and (violations := tuple(plugin.validate(request))):
                 if request.is_final:

@@ -132,7 +132,7 @@ class PodAdmission:
         request = pod_request(pod, objects, self._inputs, is_replacement=is_replacement)
         spec = without_per_replica_fields(pod.spec) if is_replacement else pod.spec
         # The pods of a DaemonSet differ only in the node that they are pinned to.
-        pin = None if request.is_answered else split_node_pin(spec.affinity)
+        pin = None if request.is_answered or self._inputs.ask_server else split_node_pin(spec.affinity)
         if pin is not None and not dns_subdomain_problems(pin[0]):
             spec = replace(spec, affinity=pin[1])
         template = request.controller and pod_template(request.controller)

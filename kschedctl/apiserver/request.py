@@ -13,6 +13,7 @@ from kschedctl.admission.admitted_pod import MutationNote
 from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.admission.rejection import RuleViolation
 from kschedctl.errors import Place
+from kschedctl.objects.manifest_spec import DryRunPod
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.workloads import Workload, WorkloadKey
@@ -44,6 +45,7 @@ class AdmissionRequest(Struct, frozen=True, eq=False):
         controller: The workload whose template it is made from, if the input has it.
         predecessor: The admitted pod that a new pod replaces or copies. It shows what webhooks do.
         is_answered: Whether the real API server has decided about it in a dry run.
+        dry_run: What that server made of a live workload's pod.
         may_recreate: Whether the deploy tool deletes `old_object` first if it has to.
         usage: Returns the quota usage of a namespace's objects. The requests of one sender add up in it.
         is_final: Whether `object` is as the real API server returned it, so that it is valid and fully mutated.
@@ -64,6 +66,7 @@ class AdmissionRequest(Struct, frozen=True, eq=False):
     controller: Workload | None = None
     predecessor: Pod | None = None
     is_answered: bool = False
+    dry_run: DryRunPod | None = None
     may_recreate: bool = False
     usage: Callable[[str], ObjectUsage] | None = None
     is_final: bool = False

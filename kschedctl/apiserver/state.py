@@ -24,6 +24,9 @@ from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import key_of
 
 if TYPE_CHECKING:
+    from kschedctl.admission.dry_run import DryRunAnswer, ObjectName
+    from kschedctl.apiserver.request import AdmissionRequest
+    from kschedctl.objects.manifest_spec import DryRunPod
     from kschedctl.sources.full_objects import FullObjects
 
 T = TypeVar("T")
@@ -86,6 +89,7 @@ class AdmissionInputs(Memoizing, frozen=True):
         accepted: The ids of the findings that the user accepts. Their violations refuse nothing.
         release: The manifests that the question applies.
         assumes_admitted: Whether pods that are valid count as admitted earlier, before the rules that refuse them.
+        ask_server: Sends a new pod as a dry run, given the objects that have changed since the cluster was read.
     """
 
     cluster: KnownCluster
@@ -97,6 +101,7 @@ class AdmissionInputs(Memoizing, frozen=True):
     accepted: frozenset[str] = frozenset()
     release: ManifestSet = ManifestSet()
     assumes_admitted: bool = False
+    ask_server: Callable[[AdmissionRequest, Sequence[ObjectName]], tuple[DryRunAnswer, DryRunPod | None]] | None = None
 
     @property
     def platform(self) -> Platform:
@@ -131,6 +136,7 @@ class AdmissionState(Memoizing, frozen=True):
 
     inputs: AdmissionInputs
     objects: ObjectStore
+    kinds: Sequence[type[TopLevel]] = ()
 
     @cached_property
     def context(self) -> AdmissionContext:

@@ -20,7 +20,7 @@ from kschedctl.cel.budget import BUDGET
 from kschedctl.cel.loops import ITERATION_FUNCTION
 from kschedctl.cel.operators import EQUAL, ORDERED, SIZE, UNEQUAL
 from kschedctl.errors import UnsupportedError
-from kschedctl.objects import go_regex
+from kschedctl.objects import go_regex, name_validation
 from kschedctl.objects.quantity import Quantity, is_quantity, parse_quantity
 
 Overloads = Sequence[tuple[Any, Sequence[Any], Callable[..., Any]]]
@@ -32,6 +32,12 @@ _SEMVER = _Type.BYTES
 _SCALARS = (_Type.INT, _Type.DOUBLE, _Type.STRING, _Type.BOOL)
 NO_OVERLOAD = "no such overload"
 _MAX_INCLUDES = 48
+_FORMATS: dict[str, Callable[[str], Sequence[str]]] = {
+    "dns1123Label": name_validation.dns_label_problems,
+    "dns1123Subdomain": name_validation.dns_subdomain_problems,
+    "labelValue": name_validation.label_value_problems,
+    "qualifiedName": name_validation.label_key_problems,
+}
 _AUTHORIZER = "allowed check errored group name namespace path reason resource serviceAccount subresource"
 
 
@@ -58,18 +64,35 @@ def policy_declarations(read_unknown: Callable[[str], None]) -> list[Any]:
         "getScheme": [(text, [text], lambda url: urlsplit(url).scheme)],
         "getHost": [(text, [text], lambda url: urlsplit(url).netloc.rpartition("@")[2])],
         "getHostname": [(text, [text], lambda url: urlsplit(url).hostname or "")],
+        "k8s_dyn": [(_Type.DYN, [_Type.DOUBLE], float)],
         "family": [(_Type.INT, [text], lambda ip: ip_address(ip).version)],
         "containsIP": [(boolean, [text, text], lambda cidr, ip: ip_address(ip) in ip_network(cidr, strict=False))],
     }
+    items = (*_SCALARS, _Type.List(_Type.DYN), _Type.Map(_Type.DYN, _Type.DYN))
+    for name, pick, find in (("k8s_indexOf", min, str.find), ("k8s_lastIndexOf", max, str.rfind)):
+        in_lists = ((_Type.INT, [_Type.List(_Type.DYN), item], partial(_index_of, pick)) for item in items)
+        members[name] = [*in_lists, (_Type.INT, [text, text], find)]
+    # A callback cannot return an optional, so `policy_scope` takes the first element of this list, if it has one.
+    members["validate"] = [(_Type.List(_Type.DYN), [text, text], _format_problems)]
     # The authorizer is unknown, so these only have to compile.
     members |= {name: [(_Type.DYN, [text] * count, str) for count in (1, 2, 3)] for name in _AUTHORIZER.split()}
     functions: dict[str, Overloads] = {"k8s_unknown": [(_Type.DYN, [text], read_unknown)]}
+    functions |= {f"format.{name}": [(text, [], partial(str, name))] for name in _FORMATS}
     for (name, test_name), parse in parsers.items():
         functions |= {name: [(text, [text], parse)], test_name: [(boolean, [text], partial(_parses, parse))]}
     return [
         *(_declare(name, overloads) for name, overloads in members.items()),
         *(_declare(name, overloads, is_member_function=False) for name, overloads in functions.items()),
     ]
+
+
+def _index_of(pick: Callable[..., int], list_items: Sequence[Any], item: Any) -> int:
+    return pick((index for index, value in enumerate(list_items) if _cel_equals(value, item)), default=-1)
+
+
+def _format_problems(format_name: str, text: str) -> list[list[str]]:
+    problems = _FORMATS[format_name](text)
+    return [list(problems)] if problems else []
 
 
 def _url(text: str) -> str:

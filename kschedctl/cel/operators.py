@@ -61,7 +61,7 @@ def _rewrite_level(tokens: Sequence[str]) -> str:
         if token == "(" and _last_word(operands[-1]) == "size":
             operands[-1][-1] = SIZE
         if token in _CLOSING_BRACKETS:
-            closing_index = _closing_bracket_index(tokens, i)
+            closing_index = closing_bracket_index(tokens, i)
             operands[-1] += [token, _rewrite_level(tokens[i + 1 : closing_index]), _CLOSING_BRACKETS[token]]
             i = closing_index
         elif token in _SEPARATORS and not (token == "?" and _is_optional(operands[-1])):
@@ -76,7 +76,7 @@ def _rewrite_level(tokens: Sequence[str]) -> str:
     return "".join([*output_tokens, _join_comparisons(operands, relations)])
 
 
-def _closing_bracket_index(tokens: Sequence[str], opening_index: int) -> int:
+def closing_bracket_index(tokens: Sequence[str], opening_index: int) -> int:
     """Return the index of the bracket that closes the one at `opening_index`."""
     bracket_depth = 0
     for i in range(opening_index, len(tokens)):

@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from kschedctl.cel.budget import BUDGET, PolicyBudget, may_grow_beyond_memory, value_size
 from kschedctl.cel.loops import with_counted_loops
-from kschedctl.cel.operators import tokenize
+from kschedctl.cel.operators import closing_bracket_index, tokenize
 from kschedctl.errors import UnsupportedError
 
 _STEP: Final = re.compile(r"""\.\??(\w+)\b(?!\()|\[\??["'](\w+)["']\]""")
@@ -27,6 +27,8 @@ _CERTAIN_ERRORS: Final = (
     (r"No matching overloads found : _[<>]", "no such overload"),
 )
 """The library's errors that cel-go raises too, with its wording. Any other may be a gap in the library."""
+_CALL_SUFFIXES: Final = {"validate": "[?0]", "asApproximateFloat": ".k8s_dyn()"}
+"""They make a result optional, or dynamic so that the library's type checker lets it be compared with an integer."""
 _MAX_LENGTH: Final = 100_000
 _STEPS_PER_CHARACTER: Final = 20
 """The cost of rewriting and compiling, which is paid again wherever a failed variable is inlined."""
@@ -124,6 +126,13 @@ class PolicyScope(Struct, frozen=True, dict=True):
                 words[i] = f"[k8s_unknown('{field}')]."
             elif word[0] in "'\"" and word[1:-1] in self.hidden_fields and code[position + 1] in ("in", "]"):
                 words[i] = f"k8s_unknown({word})"
+            elif word in _CALL_SUFFIXES and (previous, code[position + 1]) == (".", "("):
+                if (end := closing_bracket_index(code, position + 1)) < len(indexes):
+                    words[indexes[end]] += _CALL_SUFFIXES[word]
+            elif word in ("indexOf", "lastIndexOf") and (previous, code[position + 1]) == (".", "("):
+                # The library has these only for strings, and takes no more overloads. Those for lists have no offset.
+                if "," not in code[position : closing_bracket_index(code, position + 1)]:
+                    words[i] = f"k8s_{word}"
             elif word == "variables" and previous != "." and (name := code[position + 2]) in self.variables:
                 if not isinstance(value := self.evaluate(self.variables[name]), ExpressionFailure):
                     reads.append((name, value))

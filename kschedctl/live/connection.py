@@ -108,6 +108,10 @@ class Connection:
         """Send a JSON object or merge patch with `dryRun=All`. See `get` for the errors."""
         return self._request(method, path, {"dryRun": "All", "fieldManager": "kschedctl"}, body, timeout)
 
+    def drop_sockets(self) -> None:
+        """Open new connections for the next requests."""
+        self._connection_pool.clear()
+
     def _request(
         self, method: str, path: str, query: Mapping[str, str], body: bytes | None, timeout: float
     ) -> Response:

@@ -52,6 +52,16 @@ def is_group_missing(reader: RetryingReader, kind: Kind) -> bool:
         return False
 
 
+def collection_path(reader: RetryingReader, api_version: str, kind: str, namespace: str) -> str | None:
+    """Return the path that lists any kind in one namespace or all, or None if it is not served."""
+    if api_version != "v1" and not _API_VERSION.fullmatch(api_version):
+        return None
+    root = f"/{'apis' if '/' in api_version else 'api'}/{api_version}"
+    served = _get_and_decode(reader, root, RESOURCES_DECODER, Resources(), optional=True)
+    plural = next((entry.name for entry in served.resources if entry.kind == kind and "/" not in entry.name), None)
+    return plural and (f"{root}/namespaces/{namespace}/{plural}" if namespace else f"{root}/{plural}")
+
+
 def discover_definitions(reader: RetryingReader, custom_types: Sequence[tuple[str, str]]) -> list[TopLevel]:
     """Describe each served `(apiVersion, kind)` as a CRD, from the data that the disruption controller also uses."""
     definitions: dict[str, TopLevel] = {}

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any, Final
 from urllib.parse import quote
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.admission.dry_run import DryRunAnswer, DryRunOutcome, ObjectName, artifact_reason
 from kschedctl.errors import ClusterError
 from kschedctl.live.connection import Connection
 from kschedctl.live.errors import IncompleteResponse, error_message
@@ -51,6 +54,19 @@ class Reply(Struct, frozen=True):
         """Whether the server evaluated the request. An unreachable webhook counts, as it fails a real one too."""
         return self.status not in (0, 401, 409) and (self.status < 429 or "failed calling webhook" in self.message)
 
+    def answer(self, namespace: str, changed: Collection[ObjectName], *, is_pod: bool = False) -> DryRunAnswer:
+        """Return what it says about the real request. See `artifact_reason` for the arguments."""
+        if self.stored is not None:
+            return DryRunAnswer(DryRunOutcome.ACCEPTED)
+        if not self.is_answer:
+            return DryRunAnswer(DryRunOutcome.FAILED, self.message)
+        if reason := artifact_reason(self.message, namespace, changed, is_pod=is_pod):
+            return DryRunAnswer(DryRunOutcome.SKIPPED, reason)
+        is_namespace_missing = self.message == f'namespaces "{namespace}" not found'
+        return DryRunAnswer(
+            DryRunOutcome.NO_NAMESPACE if is_namespace_missing else DryRunOutcome.REJECTED, self.message
+        )
+
 
 class DryRunClient:
     """Sends dry runs from any thread, each distinct request once.
@@ -63,6 +79,8 @@ class DryRunClient:
     def __init__(self, connection: Connection, timeout: float = 120.0) -> None:
         self._connection, self._timeout = connection, timeout
         self._replies: dict[tuple[str, str, bytes], Reply] = {}
+        self._process_id = os.getpid()
+        self._unused_seconds = timeout
         self.restart_clock()
 
     def __reduce__(self) -> tuple[type[None], tuple[()]]:
@@ -72,6 +90,23 @@ class DryRunClient:
     def restart_clock(self) -> None:
         """Start the time limit again."""
         self._deadline = time.monotonic() + self._timeout
+
+    @contextmanager
+    def resumed(self) -> Iterator[None]:
+        """Send requests in the middle of a simulation. They share one time limit, which runs only in such blocks."""
+        if self._process_id != os.getpid():  # a fork must not use the sockets of its parent
+            self._process_id = os.getpid()
+            self._connection.drop_sockets()
+        self._deadline = time.monotonic() + self._unused_seconds
+        try:
+            yield
+        finally:
+            self._unused_seconds = self._deadline - time.monotonic()
+
+    def get(self, api_version: str, plural: str, namespace: str, name: str) -> Reply:
+        """Read an object."""
+        collection = _collection_path({"apiVersion": api_version, "metadata": {"namespace": namespace}}, plural)
+        return self._send("GET", f"{collection}/{quote(name, safe='')}")
 
     def resource(self, api_version: str, kind: str) -> Document | Reply:
         """Return a kind's entry in API discovery, or the reply that explains why it has none."""
@@ -86,6 +121,18 @@ class DryRunClient:
     def create(self, manifest: Document, plural: str) -> Reply:
         """Create an object. The status is 409 if it passes admission but its name is taken."""
         return self._send("POST", _collection_path(manifest, plural), manifest)
+
+    def create_pod(self, pod: Document) -> Reply:
+        """Create a pod, under another name if a running pod has its own."""
+        reply = self.create(pod, "pods")
+        metadata = dict(pod["metadata"])
+        if "cannot set blockOwnerDeletion" in reply.message:  # controllers have a permission that the user lacks
+            owners = metadata.get("ownerReferences", ())
+            metadata["ownerReferences"] = [{**owner, "blockOwnerDeletion": False} for owner in owners]
+            reply = self.create({**pod, "metadata": metadata}, "pods")
+        if reply.status == 409:
+            reply = self.create({**pod, "metadata": metadata | {"name": f"{metadata['name']}-x"}}, "pods")
+        return reply
 
     def recreate(self, manifest: Document, plural: str) -> Reply:
         """Create an object as if the one with its name had been deleted."""

@@ -32,6 +32,7 @@ _MAX_RESTARTS = 1
 """After this many restarts, accept an inconsistent list: another attempt would be just as slow."""
 
 ProgressCallback = Callable[[int, int | None], None]
+SourceCallback = Callable[[TopLevel, msgspec.Raw], None]
 
 
 class Listing(Struct):
@@ -61,11 +62,12 @@ def list_kind(
     optional: bool = False,
     namespace: str = "",
     keep_annotations: tuple[str, ...] = (),
+    on_source: SourceCallback | None = None,
 ) -> Listing:
     """List the objects of a kind in one namespace or all, keeping only the fields that scheduling uses.
 
     After each page, `progress` receives the count so far and the total, if known. A `chunk_size` of 0 disables
-    paging. Requests for an `optional` kind are retried only briefly.
+    paging. Requests for an `optional` kind are retried only briefly. `on_source` gets each object with its JSON.
 
     Raises:
         Forbidden: The user may not list the kind.
@@ -78,7 +80,7 @@ def list_kind(
     for api_version in kind.api_versions:
         try:
             return lister_type(
-                reader, kind, api_version, chunk_size, progress, optional, namespace, annotation_filter
+                reader, kind, api_version, chunk_size, progress, optional, namespace, annotation_filter, on_source
             ).list()
         except NotServed:
             continue
@@ -98,7 +100,9 @@ class _Lister:
         optional: bool,
         namespace: str,
         annotation_filter: AnnotationFilter,
+        on_source: SourceCallback | None,
     ) -> None:
+        self._on_source = on_source
         self._annotation_filter = annotation_filter
         self._reader = reader
         self._kind = kind
@@ -226,6 +230,8 @@ class _Lister:
                 raise self._decode_error(first_mismatch.path, first_mismatch.message) from None
             except DECODE_ERRORS as error:
                 raise self._decode_error((), str(error)) from None
+        if self._on_source is not None:
+            self._on_source(obj, raw_json)
         obj = with_field_digests(obj, raw_json)
         obj = with_change_time(with_autoscaler_command(with_digest(obj, raw_json), raw_json), raw_json)
         for path, raw_quantity in self._quantity_check.find_invalid(obj):

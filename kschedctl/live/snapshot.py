@@ -16,10 +16,12 @@ from kschedctl.live.connection import Connection
 from kschedctl.live.discovery import discover_definitions, is_group_missing, server_version, unsupported_versions
 from kschedctl.live.errors import Unavailable
 from kschedctl.live.errors import forbidden as forbidden_error
-from kschedctl.live.listing import Forbidden, Listing, NotServed, list_kind
+from kschedctl.live.listing import Forbidden, Listing, NotServed, SourceCallback, list_kind
 from kschedctl.live.names import list_names
 from kschedctl.live.parallel import run_all
+from kschedctl.live.policy_inputs import PolicyInputs
 from kschedctl.live.retry import RetryingReader
+from kschedctl.objects.admission_policies import ValidatingAdmissionPolicy
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.kinds import (
@@ -82,13 +84,21 @@ def take_snapshot(
     options = options or TakeOptions()
     observer = _LockedObserver(observer)
     reader = RetryingReader(connection, options.timeout, observer=observer)
+    policy_inputs = PolicyInputs()
+
+    def list_one(kind: Kind) -> tuple[Kind, Listing | MissingKind]:
+        _, listing = _list_or_record_missing(reader, kind, options, observer, policy_inputs.add)
+        if kind.type is ValidatingAdmissionPolicy and not (isinstance(listing, Listing) and listing.objects):
+            policy_inputs.discard()
+        return kind, listing
+
     with paused_gc():
         version = server_version(reader)
         kinds = [kind for kind in _kinds_pods_first() if kind.type not in options.given]
-        list_jobs = [partial(_list_or_record_missing, reader, kind, options, observer) for kind in kinds]
+        list_jobs = [partial(list_one, kind) for kind in kinds]
         list_results = run_all(list_jobs, options.workers, reader.stop)
         listings = {kind.type: listing for kind, listing in list_results if isinstance(listing, Listing)}
-        list_nodes = partial(_list_or_record_missing, reader, KIND_BY_TYPE[Node], options, observer)
+        list_nodes = partial(list_one, KIND_BY_TYPE[Node])
         relist_notes = _relist_new_nodes(listings, list_nodes)
     missing_by_type = {
         kind.type: missing_kind
@@ -131,9 +141,11 @@ def take_snapshot(
             kind.resource: listings[kind.type].resource_version for kind in listed_kinds if kind in KINDS
         },
         kept_annotations=options.keep_annotations,
+        policy_outcomes={} if listings.get(ValidatingAdmissionPolicy, Listing()).objects else None,
     )
     objects = [obj for kind in listed_kinds for obj in listings[kind.type].objects]
-    return Snapshot(header, without_irrelevant_events(objects) if Pod in listings else objects)
+    full_objects = policy_inputs.with_parameters(reader, objects)
+    return Snapshot(header, without_irrelevant_events(objects) if Pod in listings else objects, full_objects)
 
 
 def _busiest_namespaces(listings: dict[type[TopLevel], Listing], own_namespace: str) -> list[str]:
@@ -156,12 +168,13 @@ def _namespace_only_notes(listings: dict[type[TopLevel], Listing]) -> list[Note]
 
 
 def _kinds_pods_first() -> list[Kind]:
-    """Order the kinds so that pods and Events, which take longest, start first."""
-    return [KIND_BY_TYPE[Pod], EVENTS, *(kind for kind in KINDS if kind.type is not Pod)]
+    """Order the kinds so that pods and Events, which take longest, start first. The policies decide what to keep."""
+    first = [KIND_BY_TYPE[Pod], EVENTS, KIND_BY_TYPE[ValidatingAdmissionPolicy]]
+    return [*first, *(kind for kind in KINDS if kind not in first)]
 
 
 def _list_or_record_missing(
-    reader: RetryingReader, kind: Kind, options: TakeOptions, observer: Observer
+    reader: RetryingReader, kind: Kind, options: TakeOptions, observer: Observer, on_source: SourceCallback
 ) -> tuple[Kind, Listing | MissingKind]:
     is_optional = kind.type not in _REQUIRED_KINDS
     progress = partial(observer.progress, kind.plural)
@@ -173,6 +186,7 @@ def _list_or_record_missing(
         progress,
         optional=is_optional,
         keep_annotations=options.keep_annotations,
+        on_source=on_source,
     )
     try:
         try:

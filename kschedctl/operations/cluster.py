@@ -57,6 +57,7 @@ if TYPE_CHECKING:
     from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
     from kschedctl.live.connection import Connection
     from kschedctl.live.dry_run import DryRunClient
+    from kschedctl.operations.live_pod_dry_runs import LivePodDryRuns
     from kschedctl.simulation.records import Records
     from kschedctl.sources.custom_workloads import PodTemplates
     from kschedctl.sources.full_objects import FullObjects
@@ -64,7 +65,7 @@ if TYPE_CHECKING:
     from kschedctl.whatif.transaction.transaction import Transaction
 else:
     # help() evaluates field annotations, and importing the real classes would slow down every command.
-    Change = Delete = DryRunClient = FullObjects = PodTemplates = Prioritize = object
+    Change = Delete = DryRunClient = FullObjects = LivePodDryRuns = PodTemplates = Prioritize = object
 
 EVERY_FAILURE = SchedulingOptions(every_failure=True)
 """Run every filter on every node instead of stopping at the first failure, as explanations require."""
@@ -103,6 +104,7 @@ class Cluster(Struct, frozen=True, dict=True):
         release: The manifests that `objects` already include, if single pods of them are evaluated.
         before_release: The cluster without those, and without what controllers create for such pods.
         full_objects: The fields and parameters that its admission policies read, unless it is a snapshot.
+        live_pod_dry_runs: Sends the new pods of live workloads through `dry_run_client`.
     """
 
     objects: Sequence[TopLevel]
@@ -134,6 +136,7 @@ class Cluster(Struct, frozen=True, dict=True):
     release: ManifestSet = ManifestSet()
     before_release: KnownCluster | None = None
     full_objects: FullObjects | None = None
+    live_pod_dry_runs: LivePodDryRuns | None = None
 
     @classmethod
     def load(
@@ -256,7 +259,7 @@ class Cluster(Struct, frozen=True, dict=True):
             self.objects, self.headers, self.absent, self.gaps, self.unstored, self.full_objects
         )
         inputs = admission_inputs_for(known, self.scheduler, self.mutator)
-        return replace(inputs, accepted=self.allowed_caveats, release=self.release)
+        return replace(inputs, accepted=self.allowed_caveats, release=self.release, ask_server=self.live_pod_dry_runs)
 
     @property
     def taken_at(self) -> str | None:
@@ -384,15 +387,17 @@ class Cluster(Struct, frozen=True, dict=True):
         return cluster_copy
 
     def with_server_dry_run(self, connection: Connection, timeout: float = 120.0) -> Cluster:
-        """Return a copy that sends manifests to the API server as dry runs, as with `--server-dry-run`.
+        """Return a copy that sends manifests and new pods to the API server as dry runs, as with `--server-dry-run`.
 
         Args:
             connection: The API server of this cluster, from `kschedctl.live.connect`.
             timeout: The time limit for the dry runs of one release, in seconds.
         """
         from kschedctl.live.dry_run import DryRunClient
+        from kschedctl.operations.live_pod_dry_runs import LivePodDryRuns
 
-        return replace(self, dry_run_client=DryRunClient(connection, timeout))
+        client = DryRunClient(connection, timeout)
+        return replace(self, dry_run_client=client, live_pod_dry_runs=LivePodDryRuns(client, self.objects))
 
     def with_session(self, session: Session) -> Cluster:
         """Return a copy with a session that differs from its own only in the autoscaler settings."""

@@ -15,10 +15,10 @@ from kschedctl.admission.dry_run import (
     DryRunOutcome,
     DryRunResults,
     ObjectName,
-    artifact_reason,
     depends_on,
 )
 from kschedctl.admission.validation.field import Field
+from kschedctl.apiserver.policies.documents import with_controller_fields
 from kschedctl.live.dry_run import Document, DryRunClient, Reply
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.manifest_spec import DryRunPod, ManifestPodSpec, with_pod_spec, without_manifest
@@ -66,7 +66,7 @@ def with_dry_run(
             objects = tuple(pool.map(run.with_server_pod, range(len(manifests.objects))))
         finally:
             pool.shutdown(cancel_futures=True)
-    results = DryRunResults(run.manifest_answers, dict(sorted(run.pod_answers.items())))
+    results = DryRunResults(run.manifest_answers, dict(sorted(run.pod_answers.items())), tuple(run.changed))
     answers = (*results.manifests.values(), *results.pods.values())
     if skipped_count := sum(answer.outcome is DryRunOutcome.SKIPPED for answer in answers):
         observer.warning(f"skipped {skipped_count} of {plural(len(answers), 'dry run')} (caveat dry-run-skipped)")
@@ -88,7 +88,7 @@ class _DryRun:
         self._cluster_objects, self._release = cluster_objects, Release(manifests.objects, cluster_objects)
         self._unapplied_ids = {id(obj) for obj in self._release.skipped}
         self._recreated_ids = set(map(id, deleted_manifests(manifests.objects, changes).values()))
-        self._changed: dict[ObjectName, None] = {}
+        self.changed: dict[ObjectName, None] = {}
         self._replies: dict[int, tuple[DryRunAnswer, Reply]] = {}
         """The result for the manifest of each decoded object, by its index."""
         self.manifest_answers: dict[ObjectName, DryRunAnswer] = {}
@@ -105,15 +105,15 @@ class _DryRun:
         sent = list(zip(documents, pool.map(self._send_manifest, documents), strict=True))
         for document, (name, reply) in sent:
             if reply is None or _is_change(name, reply):
-                self._changed |= dict.fromkeys((name, *_provided_names(document.data)))
+                self.changed |= dict.fromkeys((name, *_provided_names(document.data)))
         for document, (name, reply) in sent:
             if reply is None:
                 continue
             definition = ObjectName("the CRD of", "", f"{name.kind}.{document.data['apiVersion'].partition('/')[0]}")
-            if reply.stored is None and definition in self._changed:
+            if reply.stored is None and definition in self.changed:
                 answer = DryRunAnswer(DryRunOutcome.SKIPPED, depends_on(definition.kind, name.kind))
             else:
-                answer = self._classify(reply, name.namespace, [other for other in self._changed if other != name])
+                answer = reply.answer(name.namespace, [other for other in self.changed if other != name])
             answer = replace(answer, message=answer.message or format_names(reply.unknown_fields))
             self.manifest_answers[name] = replace(answer, place=document.place) if answer.message else answer
             self._replies |= dict.fromkeys(document.object_indexes, (answer, reply))
@@ -145,19 +145,6 @@ class _DryRun:
         may_recreate = typed is not None and self._release.may_recreate(typed)
         return name, self._client.apply(body, resource["name"], may_recreate=may_recreate)
 
-    def _classify(
-        self, reply: Reply, namespace: str, changed: Sequence[ObjectName], *, is_pod: bool = False
-    ) -> DryRunAnswer:
-        if reply.stored is not None:
-            return _ACCEPTED
-        if not reply.is_answer:
-            return DryRunAnswer(DryRunOutcome.FAILED, reply.message)
-        if reason := artifact_reason(reply.message, namespace, changed, is_pod=is_pod):
-            return DryRunAnswer(DryRunOutcome.SKIPPED, reason)
-        is_namespace_missing = reply.message == f'namespaces "{namespace}" not found'
-        outcome = DryRunOutcome.NO_NAMESPACE if is_namespace_missing else DryRunOutcome.REJECTED
-        return DryRunAnswer(outcome, reply.message)
-
     def with_server_pod(self, index: int) -> TopLevel:
         """Create one pod of an object, and return the object with the pod that the server returned."""
         obj = self._manifests.objects[index]
@@ -179,9 +166,11 @@ class _DryRun:
         else:
             # A webhook may have changed the workload's template already.
             stored = reduce(Field.__getitem__, template_path(obj.kind), Field("", manifest_reply.stored))
-            reply = self._create_pod(_pod_body(pod, spec, stored.value if stored.is_set and not is_embedded else None))
+            reply = self._client.create_pod(
+                _pod_body(pod, spec, stored.value if stored.is_set and not is_embedded else None)
+            )
             owners = [ObjectName(*workload_key(other)) for other in (expansion.others if expansion else ())]
-            answer = self._classify(reply, pod.namespace, [*self._changed, *owners], is_pod=True)
+            answer = reply.answer(pod.namespace, [*self.changed, *owners], is_pod=True)
             if is_embedded and reply.status == 422 and " is invalid: " in reply.message:
                 answer = DryRunAnswer(DryRunOutcome.SKIPPED, "the operator completes the pod template")
         try:
@@ -197,17 +186,10 @@ class _DryRun:
     def _changes_to_admission(self, pod: Pod) -> Iterator[ObjectName]:
         """Yield the objects in the release with which the server would return another pod than it does now."""
         names = (("Namespace", "", pod.namespace), ("RuntimeClass", "", pod.spec.runtime_class_name))
-        yield from (name for name in self._changed if name[:2] == ("LimitRange", pod.namespace) or name in names)
+        yield from (name for name in self.changed if name[:2] == ("LimitRange", pod.namespace) or name in names)
         for obj in () if pod.spec.priority_class_name else self._manifests.objects:
-            if isinstance(obj, PriorityClass) and obj.global_default and (obj.kind, "", obj.name) in self._changed:
+            if isinstance(obj, PriorityClass) and obj.global_default and (obj.kind, "", obj.name) in self.changed:
                 yield ObjectName(obj.kind, "", obj.name)
-
-    def _create_pod(self, body: Document) -> Reply:
-        reply = self._client.create(body, "pods")
-        if reply.status == 409:  # a running pod has the name
-            renamed = _with_value(body, ("metadata", "name"), f"{body['metadata']['name']}-x")
-            reply = self._client.create(renamed, "pods")
-        return reply
 
 
 def _pod_body(pod: Pod, written_spec: ManifestPodSpec, stored_template: Document | None) -> Document:
@@ -225,9 +207,8 @@ def _pod_body(pod: Pod, written_spec: ManifestPodSpec, stored_template: Document
     metadata = {key: value for key, value in own_metadata.items() if key not in _SERVER_METADATA}
     for key in ("labels", "annotations"):
         metadata[key] = {**own_metadata.get(key, {}), **(template["metadata"][key].value or {})}
-    if owner := pod.metadata.controller:
-        metadata["generateName"] = f"{owner.name}-"
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata | {"namespace": pod.namespace}, "spec": spec}
+    body = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata | {"namespace": pod.namespace}, "spec": spec}
+    return with_controller_fields(body) if pod.metadata.controller else body
 
 
 def _is_change(name: ObjectName, reply: Reply) -> bool:

@@ -15,11 +15,13 @@ class PodlessKinds(ProductFact, frozen=True):
         groups: Their API groups, separated by spaces.
         kinds: Their names or shell-style patterns, separated by spaces. Empty covers the whole groups.
         mutation_key: The key in a manifest that makes it change other objects, if one does.
+        generation_key: The key of a rule that creates objects of some `kind`, if it can have one.
     """
 
     groups: str
     kinds: str = ""
     mutation_key: str = ""
+    generation_key: str = ""
 
 
 PODLESS_KINDS: Final = (
@@ -66,6 +68,7 @@ PODLESS_KINDS: Final = (
         "kyverno.io",
         "CleanupPolicy ClusterCleanupPolicy ClusterPolicy Policy PolicyException",
         mutation_key="mutate",
+        generation_key="generate",
         source="kyverno/kyverno v1.19.0: config/crds/kyverno",
     ),
     PodlessKinds("linkerd.io", "ServiceProfile", source="linkerd/linkerd2 b24cd4059: charts/linkerd-crds"),

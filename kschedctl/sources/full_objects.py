@@ -15,7 +15,6 @@ from kschedctl.objects.kinds import KIND_BY_GVK, KINDS
 from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.sources.content import Input, paused_gc
 from kschedctl.sources.document import parse
-from kschedctl.sources.snapshot import LIST_HEADER_KEY
 
 Key = tuple[str, str, str]
 """A kind, a namespace and a name."""
@@ -104,7 +103,7 @@ class FullObjects:
                     return item
                 if not data["kind"].endswith("List") or "items" not in data:
                     self._take_object(data)
-                elif LIST_HEADER_KEY not in (data.get("metadata") or ()):
+                else:
                     self._take_list(data["apiVersion"], data["kind"], data["items"])
         return _TAKEN
 

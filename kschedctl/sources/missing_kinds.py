@@ -18,7 +18,8 @@ VERBS = ("list",)
 """The verbs for every kind that is not read by name."""
 _DESCRIPTION = (
     "The last rule is optional. It also allows reading the data of all ConfigMaps, although kschedctl requests only "
-    "their names. Without it, a missing ConfigMap is a note instead of a blocker."
+    "their names and the parameters of admission policies. Without it, a missing ConfigMap is a note instead of a "
+    "blocker."
 )
 _NAMES_BY_KIND = {
     AUTOSCALER_CONFIG_MAPS: (PRIORITY_CONFIG_MAP, STATUS_CONFIG_MAP),

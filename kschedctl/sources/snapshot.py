@@ -111,7 +111,7 @@ class Snapshot(Struct, frozen=True):
     header: Header
     objects: Sequence[TopLevel]
     full_objects: FullObjects | None = None
-    """What admission policies read of a live cluster. It is never written."""
+    """What admission policies read beyond those objects. It is never written."""
 
 
 class PodRow(_HeaderPart, frozen=True, gc=False):

@@ -60,10 +60,15 @@ def to_snapshot(
         notes=tuple(dict.fromkeys(notes)),
         kept_annotations=reduce(common_patterns, previous_kept_patterns, annotation_filter.intact_patterns),
     )
+    tables = [source.policy_outcomes for source in headers if source.is_reduced]
+    if None not in tables and (tables or loaded_objects.full_objects):
+        header = replace(
+            header, policy_outcomes={key: value for table in tables for key, value in (table or {}).items()}
+        )
     time = input_time(loaded_objects.objects, headers)
     if not header.taken_at and time.is_known and time.now:  # heartbeats are not stored
         header = replace(header, latest_time=datetime.fromtimestamp(time.now, UTC).isoformat().replace("+00:00", "Z"))
-    return Snapshot(with_unstored_kinds(header, loaded_objects.unstored), objects)
+    return Snapshot(with_unstored_kinds(header, loaded_objects.unstored), objects, loaded_objects.full_objects)
 
 
 def save_name_map(original_names: Mapping[str, str], path: str) -> None:

@@ -92,6 +92,54 @@ def test_validating_admission_policy_blocks_the_pods_in_every_command(cluster, i
     cluster.expect()
 
 
+def ask_about_live_workload(cluster, *flags):
+    web = f"{cluster.namespace}/deployment/web"
+    for command in (
+        ("check", "--fail-on", "degraded"),
+        ("drain", cluster.nodes_of("web")[0]),
+        ("simulate", "--scale", f"{web}=3"),
+        ("capacity", "deployment/web", "-n", cluster.namespace, "--target", "1"),
+        ("explain", "deployment/web", "-n", cluster.namespace),
+    ):
+        yield cli.run(*command, *flags, "-o", "json")
+
+
+@pytest.mark.parametrize("is_denied", [True, False])
+def test_webhook_decides_about_the_pods_of_a_live_workload(cluster, install, is_denied):
+    cluster.add_nodes("a2")
+    cluster.apply(m.deployment("web", 2, r.SPEC | {"dnsPolicy": "Default" if is_denied else "ClusterFirst"}))
+    cluster.settle(lambda: len(cluster.nodes_of("web")) == 2)
+    install_webhook(
+        cluster, install, "Validating", PODS, lambda pod: pod["spec"]["dnsPolicy"] == "Default" and "no DNS"
+    )
+    wait_for_response(cluster, POD_PATH, m.pod("probe", r.SPEC | {"dnsPolicy": "Default"}, None), "no DNS")
+    for result in ask_about_live_workload(cluster, "--kubeconfig", str(cluster.plane.kubeconfig), "--server-dry-run"):
+        assert set(findings(result)) == ({"dry-run-pod-rejected"} if is_denied else set()), result.command
+        assert not (is_denied and result.passed), result.command
+    assert len(cluster.pods()) == 2
+
+
+@pytest.mark.parametrize(("allowed", "expected"), [("ClusterFirst", []), ("Default", ["blocker"])])
+def test_policy_with_a_parameter_is_decided_live_and_in_a_snapshot(cluster, install, allowed, expected):
+    cluster.add_nodes("a2")
+    cluster.apply(
+        m.deployment("web", 2, r.SPEC), m.manifest("v1", "ConfigMap", "dns", m.NAMESPACE, data={"a": allowed})
+    )
+    cluster.settle(lambda: len(cluster.nodes_of("web")) == 2)
+    policy = {
+        "matchConstraints": {"resourceRules": [PODS], **own_namespace(cluster)},
+        "paramKind": {"apiVersion": "v1", "kind": "ConfigMap"},
+        "validations": [{"expression": "object.spec.dnsPolicy == params.data.a"}],
+    }
+    install("ValidatingAdmissionPolicy", "validatingadmissionpolicies", spec=policy)
+    reference = {"name": "dns", "parameterNotFoundAction": "Deny"}
+    binding = {"policyName": cluster.namespace, "validationActions": ["Deny"], "paramRef": reference}
+    install("ValidatingAdmissionPolicyBinding", "validatingadmissionpolicybindings", spec=binding)
+    for flags in (("--kubeconfig", str(cluster.plane.kubeconfig)), ("-c", str(cluster.snapshot().path))):
+        for result in ask_about_live_workload(cluster, *flags):
+            assert [finding["weight"] for finding in findings(result, "admission-policy").values()] == expected
+
+
 def test_validating_webhook_blocks_a_create_and_an_update(cluster, install):
     cluster.apply(m.deployment("web", 1, r.SPEC))
     install_webhook(

@@ -29,7 +29,7 @@ EXPECTATIONS = {"schedulable": "all", "drainable": "*"}
 @pytest.mark.parametrize(
     ("question", "convert"),
     [
-        *product(["explain", "explain -n shop deploy/web", "drain a1", "gate gate.json"], [None, ""]),
+        *product(["explain", "explain -n shop deploy/web", "drain a1", "check", "gate gate.json"], [None, ""]),
         ("drain -l kubernetes.io/arch=amd64 --replace --allow-caveat upgrade-assumed", "--redact names"),
     ],
 )

@@ -15,9 +15,11 @@ from kschedctl.admission.dry_run import ObjectName, artifact_reason
 from kschedctl.errors import ClusterError
 from kschedctl.live import Connection
 from kschedctl.operations.apply_changes import with_changes_applied
-from kschedctl.whatif.changes.changes import Delete
+from kschedctl.whatif.changes.changes import Delete, Scale
 from tests.support import cli
 from tests.support import manifests as m
+from tests.support.findings import BASE, SPEC, live_deployment
+from tests.support.reference_cluster import policy
 
 SIDECAR = {"name": "proxy", "image": "example.com/proxy:1", "resources": {"requests": {"cpu": "1500m"}}}
 RESOURCES = [
@@ -27,15 +29,18 @@ RESOURCES = [
 
 
 class Pool:
-    """Has no objects. `on_create` returns the status and body for a new one."""
+    """Has only `objects`. `on_create` returns the status and body for a new one."""
 
-    def __init__(self, on_create=lambda obj: (201, obj)):
+    def __init__(self, on_create=lambda obj: (201, obj), objects=()):
+        self.objects = {obj["metadata"]["name"]: obj for obj in objects}
         self.on_create, self.requests = on_create, []
 
     def request(self, method, url, body=None, **_):
         self.requests.append((method, url, body))
         if method != "GET":
             status, document = self.on_create(json.loads(body))
+        elif document := self.objects.get(urlsplit(url).path.rpartition("/")[2]):
+            status = 200
         else:
             status, document = (404, {}) if "namespaces" in urlsplit(url).path else (200, {"resources": RESOURCES})
         return urllib3.HTTPResponse(io.BytesIO(json.dumps(document).encode()), status=status, preload_content=False)
@@ -195,3 +200,25 @@ def test_flag_requires_a_live_cluster(prepare, tmp_path, command):
     _, path = prepare(Pool(), m.pod("web", m.pod_spec(100)))
     with pytest.raises(cli.NoAnswerError, match="requires a live"):
         cli.run(*command.split(), path, "-c", str(tmp_path / "c.json"), "--server-dry-run")
+
+
+@pytest.mark.parametrize(
+    ("status", "message", "expected"),
+    [
+        (201, "", {}),
+        (403, "no", {"dry-run-pod-rejected": "blocker"}),
+        (403, 'User "ci" cannot create resource "pods"', {"dry-run-skipped": "note", "admission-policy": "unknown"}),
+        (500, "broken", {"dry-run-failed": "unknown", "admission-policy": "unknown"}),
+    ],
+)
+def test_one_pod_of_a_live_workload_is_sent_with_all_its_fields(tmp_path, status, message, expected):
+    objects = live_deployment(spec=SPEC | {"dnsPolicy": "Default"})
+    pool = Pool(lambda pod: (status, {"kind": "Status", "message": message} if message else pod), objects)
+    undecided = policy("p", ["pods"], "authorizer.path('/').check('get').allowed()")
+    (tmp_path / "c.json").write_text(json.dumps(m.as_list([*BASE, *objects, *undecided])))
+    cluster = Cluster.load(str(tmp_path / "c.json")).with_server_dry_run(pool.connection())
+    report = kschedctl.simulate(cluster, SimulationQuestion(changes=[Scale(f"{m.NAMESPACE}/deployment/web", 4)]))
+    weights = {finding.code: finding.weight for finding in report.findings}
+    assert {code: weights[code] for code in weights if code.startswith(("dry-run", "admission-policy"))} == expected
+    ((_, url, body),) = (request for request in pool.requests if request[0] != "GET")
+    assert ("dryRun=All" in url, json.loads(body)["spec"]["dnsPolicy"]) == (True, "Default")

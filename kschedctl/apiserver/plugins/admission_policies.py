@@ -25,7 +25,7 @@ _VALIDATING: Final = (api.ValidatingAdmissionPolicy, api.ValidatingAdmissionPoli
 _EXEMPT_KINDS: Final = frozenset(kind.__name__ for kind in (*_MUTATING, *_VALIDATING))
 
 
-class MutatingAdmissionPolicy(AdmissionPlugin):
+class MutatingPolicyAdmission(AdmissionPlugin):
     """Reports the policies that may change how pods are scheduled."""
 
     name = "MutatingAdmissionPolicy"
@@ -55,11 +55,11 @@ class MutatingAdmissionPolicy(AdmissionPlugin):
         return MutatingPolicies(self.state)
 
 
-class ValidatingAdmissionPolicy(AdmissionPlugin):
+class ValidatingPolicyAdmission(AdmissionPlugin):
     """Evaluates the CEL validations of the bound policies."""
 
     name = "ValidatingAdmissionPolicy"
-    reads = (*_VALIDATING, *MutatingAdmissionPolicy.reads, MutatingWebhookConfiguration, ObjectNames)
+    reads = (*_VALIDATING, *MutatingPolicyAdmission.reads, MutatingWebhookConfiguration, ObjectNames)
     reads_name = True
 
     @property

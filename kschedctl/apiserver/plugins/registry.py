@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kschedctl.apiserver.plugin import AdmissionPlugin
-from kschedctl.apiserver.plugins.admission_policies import MutatingAdmissionPolicy, ValidatingAdmissionPolicy
+from kschedctl.apiserver.plugins.admission_policies import MutatingPolicyAdmission, ValidatingPolicyAdmission
 from kschedctl.apiserver.plugins.classes import PriorityAdmission, RuntimeClassAdmission
 from kschedctl.apiserver.plugins.limit_ranger import LimitRanger
 from kschedctl.apiserver.plugins.namespace_lifecycle import NamespaceLifecycle
@@ -12,12 +12,14 @@ from kschedctl.apiserver.plugins.pod_node_selector import PodNodeSelector
 from kschedctl.apiserver.plugins.pod_security import PodSecurity
 from kschedctl.apiserver.plugins.pod_validation import PodDefaults, PodValidation
 from kschedctl.apiserver.plugins.resource_quota import ResourceQuotaAdmission
+from kschedctl.apiserver.plugins.server_dry_run import ServerDryRun
 from kschedctl.apiserver.plugins.service_account import ServiceAccountAdmission
 from kschedctl.apiserver.plugins.storage import DefaultStorageClass, PersistentVolumeClaimResize
 from kschedctl.apiserver.plugins.tolerations import DefaultTolerationSeconds, ExtendedResourceToleration
 from kschedctl.apiserver.plugins.webhooks import MutatingAdmissionWebhook
 
 PLUGINS: list[type[AdmissionPlugin]] = [
+    ServerDryRun,
     PodDefaults,
     NamespaceLifecycle,
     LimitRanger,
@@ -30,11 +32,11 @@ PLUGINS: list[type[AdmissionPlugin]] = [
     DefaultStorageClass,
     PersistentVolumeClaimResize,
     RuntimeClassAdmission,
-    MutatingAdmissionPolicy,
+    MutatingPolicyAdmission,
     MutatingAdmissionWebhook,
     PodValidation,
     ObjectValidation,
-    ValidatingAdmissionPolicy,
+    ValidatingPolicyAdmission,
     ResourceQuotaAdmission,
 ]
-"""The defaults and validation are not plugins upstream, but run at these places."""
+"""The dry run, the defaults and validation are not plugins upstream, but run at these places."""

@@ -43,7 +43,7 @@ class MutatingAdmissionWebhook(AdmissionPlugin):
 
     def mutate(self, request: AdmissionRequest) -> AdmissionRequest:
         """See `AdmissionPlugin.mutate`."""
-        if request.predecessor is not None:
+        if request.predecessor is not None and request.dry_run is None:
             request = request.with_spec(with_webhook_changes(request, request.predecessor, self.state))
         if (mutator := self.inputs.mutator) is None:
             return request
@@ -52,8 +52,8 @@ class MutatingAdmissionWebhook(AdmissionPlugin):
         owners = request.owners or (request.key,)
         vpa = mutator.vpa_of(owners, objects)
         draft = PodDraft(pod, str(request.workload), pod.spec)
-        if request.predecessor is None:
-            if (dry_run := dry_run_of(pod.spec)) is not None:
+        if request.predecessor is None or request.dry_run is not None:
+            if (dry_run := request.dry_run or dry_run_of(pod.spec)) is not None:
                 draft = self._changes_in(dry_run).draft(pod, draft.workload)
             elif not pod.metadata.creation_timestamp:  # otherwise, it has been through the webhooks
                 mutator.run_webhooks(draft, owners, namespace_metadata(pod, objects), vpa)

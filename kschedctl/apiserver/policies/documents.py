@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Hashable, Mapping
 from typing import Any, Final
 
-from msgspec import to_builtins
+from msgspec import json, to_builtins
 
 from kschedctl.admission.validation.field import Field
 from kschedctl.apiserver.request import AdmissionRequest
@@ -22,6 +23,12 @@ from kschedctl.workloads.workload import pod_template
 
 Document = dict[str, Any]
 
+GENERATED_KEY: Final = re.compile(
+    r"(.*/)?(pod-template-(hash|generation)|controller-(revision-hash|uid)|pod-(name|index)|job-(name|completion-index)"
+    r"|restartedAt)|topology\.kubernetes\.io/(region|zone)"
+)
+"""The labels and annotations whose values differ between the pods or rollouts of one template."""
+_NODE_PIN: Final = re.compile(rb'"matchFields":\[[^\]]*\]')
 _TOKEN_SOURCES: Final = (
     {"serviceAccountToken": {"expirationSeconds": 3607, "path": "token"}},
     {"configMap": {"name": "kube-root-ca.crt", "items": [{"key": "ca.crt", "path": "ca.crt"}]}},
@@ -114,6 +121,19 @@ def origins(request: AdmissionRequest) -> list[Key]:
     if request.creates_pod and request.controller is not None:
         return [*request.owners]
     return [pod_key(request.predecessor or obj)]
+
+
+def template_key(request: AdmissionRequest, *, is_replica: bool) -> Hashable:
+    """Identify a new pod, while its request is alive. With `is_replica`, ignore what sets its siblings apart."""
+    pod = request.pod
+    entries = [
+        {key: "" if is_replica and GENERATED_KEY.fullmatch(key) else value for key, value in texts.items()}
+        for texts in (pod.metadata.labels, pod.metadata.annotations)
+    ]
+    fields = json.encode((pod.name, entries, without_manifest(pod.spec)))
+    if is_replica:
+        fields = _NODE_PIN.sub(b"", fields.replace(f'{pod.name}"'.encode(), b'"'))
+    return *origins(request), fields, request.predecessor is None, id(written_template(request.submitted))
 
 
 def part_for(request: AdmissionRequest, origin_kind: str, origin: Mapping[str, Any]) -> Mapping[str, Any] | None:

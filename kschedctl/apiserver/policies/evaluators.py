@@ -7,15 +7,14 @@ from collections.abc import Hashable, Iterator
 from functools import cache, cached_property, partial
 from typing import Any, ClassVar, Final
 
-import msgspec
 from msgspec.structs import replace
 
 from kschedctl.admission import policies
 from kschedctl.admission.policies import PolicyRefusal, PolicyRequest
 from kschedctl.admission.rejection import RuleViolation
 from kschedctl.apiserver.policies.bindings import BoundPolicy, bound_policies
-from kschedctl.apiserver.policies.documents import origins, written_template
-from kschedctl.apiserver.policies.outcomes import GENERATED_KEY, Outcome, outcome_digests, read_fields
+from kschedctl.apiserver.policies.documents import template_key
+from kschedctl.apiserver.policies.outcomes import READS_NAME, PolicyOutcome, outcome_digests, read_fields
 from kschedctl.apiserver.policies.parameters import parameters_of
 from kschedctl.apiserver.policies.views import RequestViews
 from kschedctl.apiserver.policies.witnesses import is_admitted_under, witness_of
@@ -23,15 +22,13 @@ from kschedctl.apiserver.request import AdmissionRequest, Verb
 from kschedctl.apiserver.state import AdmissionState
 from kschedctl.objects import admission_policies as api
 from kschedctl.objects.extensions import MutatingWebhookConfiguration
-from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads.workload import key_of, setting_of
 
 _ASK_SERVER: Final = "Ask the API server with --server-dry-run"
 _READS_IDENTITY: Final = re.compile(
-    r"(?<!namespaceObject\.)(metadata|request)\W+name\b|resourceNames|hostname|claimName|matchFields|pod-name|-index"
+    f"{READS_NAME.pattern}|resourceNames|hostname|claimName|matchFields|pod-name|-index|topology[.]"
 )
-_NODE_PIN: Final = re.compile(rb'"matchFields":\[[^\]]*\]')
 _MAX_CACHED: Final = 4096
 
 
@@ -43,9 +40,7 @@ class PolicyEvaluator:
     def __init__(self, state: AdmissionState) -> None:
         self.state = state
         self.bound = bound_policies(state, *self.types)
-        self._reads_identity = any(
-            _READS_IDENTITY.search(bound.effect.replace("io/metadata.name", "")) for bound in self.bound
-        )
+        self._reads_identity = any(_READS_IDENTITY.search(bound.effect) for bound in self.bound)
         # Each entry holds its request, so that the identities in its key stay unique.
         self._answers: dict[Hashable, tuple[AdmissionRequest, list[RuleViolation]]] = {}
 
@@ -75,16 +70,7 @@ class PolicyEvaluator:
             return *common, request.key if self._reads_identity else request.key.namespace
         if not request.creates_pod:
             return *common, request.key, id(request.object), id(request.old_object)
-        pod = request.pod
-        is_replica = bool(request.sender) and not self._reads_identity
-        entries = [
-            {key: "" if is_replica and GENERATED_KEY.fullmatch(key) else value for key, value in texts.items()}
-            for texts in (pod.metadata.labels, pod.metadata.annotations)
-        ]
-        fields = msgspec.json.encode((pod.name, entries, without_manifest(pod.spec)))
-        if is_replica:
-            fields = _NODE_PIN.sub(b"", fields.replace(f'{pod.name}"'.encode(), b'"'))
-        return *common, *origins(request), fields, id(written_template(request.submitted))
+        return *common, template_key(request, is_replica=bool(request.sender) and not self._reads_identity)
 
 
 class MutatingPolicies(PolicyEvaluator):
@@ -191,14 +177,14 @@ class ValidatingPolicies(PolicyEvaluator):
         if not (refusals and self._outcomes) or self._parameters(bound, view.target.namespace).is_changed:
             return refusals
         for index in [index for index, refusal in refusals.items() if not refusal.is_evident]:
-            digests = outcome_digests(self._cluster, bound, index, view, views.request)
+            digests = outcome_digests(self.state.inputs, bound, index, view, views.request)
             stored = (table[digest] for digest in digests for table in self._outcomes if table and digest in table)
             outcome = next(stored, None)
-            if outcome == Outcome.DENIED:
+            if outcome == PolicyOutcome.DENIED:
                 refusals[index] = policies.denial_of(bound.policy.spec, index)
-            elif outcome == Outcome.NO_PARAMETERS:
+            elif outcome == PolicyOutcome.NO_PARAMETERS:
                 refusals[index] = policies.NO_PARAMETERS
-            elif outcome == Outcome.ALLOWED or self._is_witnessed(bound, views.request, view, index):
+            elif outcome == PolicyOutcome.ALLOWED or self._is_witnessed(bound, views.request, view, index):
                 del refusals[index]
         return refusals
 

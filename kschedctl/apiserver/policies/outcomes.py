@@ -16,17 +16,13 @@ from typing import Any, Final
 from kschedctl.admission.policies import NO_PARAMETERS, PolicyRefusal, PolicyRequest
 from kschedctl.admission.policy_reads import PolicyReads
 from kschedctl.apiserver.policies.bindings import BoundPolicy
-from kschedctl.apiserver.policies.documents import origins
+from kschedctl.apiserver.policies.documents import GENERATED_KEY, origins
 from kschedctl.apiserver.request import AdmissionRequest
-from kschedctl.apiserver.state import KnownCluster
+from kschedctl.apiserver.state import AdmissionInputs
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.workload import pod_template
 
-GENERATED_KEY: Final = re.compile(
-    r"(.*/)?(pod-template-(hash|generation)|controller-(revision-hash|uid)|pod-(name|index)|job-(name|completion-index)"
-    r"|restartedAt)"
-)
-"""The labels and annotations whose values differ between the pods or rollouts of one template."""
+READS_NAME: Final = re.compile(r"(?<!namespaceObject\.)(?<!/)(metadata|request)\W+name\b")
 _OWN_FIELDS: Final = (
     "creationTimestamp",
     "generation",
@@ -39,7 +35,7 @@ _OWN_FIELDS: Final = (
 _WORKLOAD_TYPES: Final[dict[str, Any]] = {kind.__name__: kind for kind in WORKLOAD_TYPES}
 
 
-class Outcome(StrEnum):
+class PolicyOutcome(StrEnum):
     """What a validation made of a request."""
 
     ALLOWED = "Allowed"
@@ -48,7 +44,7 @@ class Outcome(StrEnum):
     UNKNOWN = "Unknown"
 
     @classmethod
-    def of(cls, refusal: PolicyRefusal | None) -> Outcome:
+    def of(cls, refusal: PolicyRefusal | None) -> PolicyOutcome:
         """Reduce a result to its outcome. A message can quote any field."""
         if refusal is None:
             return cls.ALLOWED
@@ -60,8 +56,9 @@ class Outcome(StrEnum):
 def read_fields(reads: PolicyReads, view: PolicyRequest, request: AdmissionRequest) -> str:
     """Return what a validation reads of a request, in a form that is the same for all pods of a template."""
     document = dict(view.document)
-    if request.sender:
-        generated = ("name", "generateName", "ownerReferences")
+    if request.sender or request.key.kind == "Pod":
+        names_pod = not request.creates_pod and READS_NAME.search(reads.text)
+        generated = ("generateName", "ownerReferences", "" if names_pod else "name")
         document["metadata"] = {key: value for key, value in document["metadata"].items() if key not in generated}
         if "replicas" not in reads.names:
             document["spec"] = {key: value for key, value in document.get("spec", {}).items() if key != "replicas"}
@@ -85,7 +82,7 @@ def _shared(value: Any, reads: PolicyReads) -> Any:
 
 
 def outcome_digests(
-    cluster: KnownCluster, bound: BoundPolicy, index: int, view: PolicyRequest, request: AdmissionRequest
+    inputs: AdmissionInputs, bound: BoundPolicy, index: int, view: PolicyRequest, request: AdmissionRequest
 ) -> Iterator[str]:
     """Yield the digests under which a validation's outcome may be filed, that of the nearest owner first."""
     reads = bound.validation_reads[index]
@@ -96,7 +93,11 @@ def outcome_digests(
     fields = read_fields(reads, view, request)
     target = (view.target.operation, view.target.resource, view.target.subresource)
     for kind, namespace, name in origins(request):
-        workload = cluster.store.find(_WORKLOAD_TYPES[kind], name, namespace) if kind in _WORKLOAD_TYPES else None
+        workload = (
+            inputs.original.objects.find(_WORKLOAD_TYPES[kind], name, namespace) if kind in _WORKLOAD_TYPES else None
+        )
+        if workload is None and kind in ("ReplicaSet", "Job") and (kind, namespace, name) != request.workload:
+            continue  # the simulation has created it
         template_digest = pod_template(workload).kschedctl_digest if workload and reads_unstored else ""
         parts = (bound.effect, index, target, kind, namespace, name, template_digest, fields)
         yield sha256(json.dumps(parts).encode()).hexdigest()[:16]

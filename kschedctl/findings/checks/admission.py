@@ -149,6 +149,11 @@ _MESSAGES: Final = _MESSAGES_ABOUT_CULPRITS | {
     LIMIT_RANGE_REJECTED.id: "LimitRange {culprit.namespace}/{culprit.name} rejects the new pods of {workloads}",
     PRIORITY_NEEDS_QUOTA.id: "{workloads}: {errors}",
     "mutation-unknown": "{workloads}: {errors}",
+    "dry-run-pod-rejected": "the API server rejects new pods of {workloads}: {errors}",
+    **dict.fromkeys(
+        ("dry-run-failed", "dry-run-skipped"),
+        "no dry run for the pods of {workloads}, so only the offline checks apply: {errors}",
+    ),
 }
 _POD_KINDS: Final = frozenset(kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
 _DELETION_RISKS: Final = (
@@ -264,7 +269,7 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
     return replace(check, stage=first.stage or check.stage).finding(
         _message(first, subjects),
         [WorkloadKey(*violation.culprit)] if violation.culprit and check.id in _MESSAGES_ABOUT_CULPRITS else subjects,
-        weight=blocker_if(is_proven),
+        weight=Weight.NOTE if check.weight is Weight.NOTE else blocker_if(is_proven),
         place=release.locate_field(subjects[0], path) or release.locate_in_document(first.place, path),
         blocks=[subject for subject in subjects if is_blocking and (has_pods or subject.kind in _POD_KINDS)],
         next_step=next_step,

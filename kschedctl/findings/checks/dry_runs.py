@@ -7,12 +7,11 @@ from collections.abc import Callable, Iterator, Mapping
 from kschedctl.admission.dry_run import DryRunAnswer, DryRunOutcome, ObjectName
 from kschedctl.findings.checks.admission import NAMESPACE_MISSING
 from kschedctl.findings.checks.manifests import UNKNOWN_FIELDS
-from kschedctl.findings.finding import Finding, Weight, blocker_if
+from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, AppliedWorkloads
 from kschedctl.objects.phrases import format_names
 from kschedctl.simulation.stages import Stage
-from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.workload import user_facing_key
 
@@ -72,26 +71,16 @@ def manifest_answers(manifests: AppliedObjects) -> Iterator[Finding]:
 
 @runs_on(AppliedWorkloads)
 def pod_answers(applied: AppliedWorkloads) -> Iterator[Finding]:
-    """Report the workloads whose pod the API server did not accept."""
+    """Report the workloads whose pod the API server could not evaluate. Admission reports a rejection."""
     if (results := applied.manifests.release.dry_run) is None:
         return
-    answers, proven_keys = {}, set()
+    answers = {}
     for workload in applied.workloads:
-        if answer := results.pods.get(ObjectName(*workload_key(workload))):
-            answers[ObjectName(*(key := user_facing_key(workload)))] = answer
-            has_new_pods = applied.with_new_pods is None or key in applied.with_new_pods
-            proven_keys |= {key} if has_new_pods and embedded_template_path(workload) is None else set()
+        answer = results.pods.get(ObjectName(*workload_key(workload)))
+        if answer and answer.outcome is not DryRunOutcome.REJECTED:
+            answers[ObjectName(*user_facing_key(workload))] = answer
     for answer, keys in _grouped(answers):
-        if answer.outcome is DryRunOutcome.REJECTED:
-            blocks = [key for key in keys if key in proven_keys]
-            yield DRY_RUN_POD_REJECTED.finding(
-                f"the API server rejects new pods of {_names(keys)}: {answer.message}",
-                blocks or keys,
-                weight=blocker_if(bool(blocks)),
-                place=answer.place,
-                blocks=blocks,
-            )
-        elif answer.outcome is DryRunOutcome.NO_NAMESPACE:
+        if answer.outcome is DryRunOutcome.NO_NAMESPACE:
             yield _missing_namespace(answer, keys, keys)
         else:
             yield _unanswered(answer, keys, "the pods of {}".format)

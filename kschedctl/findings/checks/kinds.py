@@ -11,7 +11,7 @@ from kschedctl.findings.required_kinds import Reading, readings_of
 from kschedctl.findings.subjects import NO_NODES, AppliedObjects, CreatedPods
 from kschedctl.findings.unread_kinds import Gaps, UnreadKind, unread_versions
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, ReplicationController, StatefulSet
-from kschedctl.objects.core import Namespace, PodDisruptionBudget, ResourceQuota
+from kschedctl.objects.core import Namespace, PodDisruptionBudget, PriorityClass, ResourceQuota, RuntimeClass
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import KINDS
@@ -111,7 +111,7 @@ def absent_pdb_statuses(created: CreatedPods) -> Iterator[Finding]:
 def unreadable_kinds(created: CreatedPods) -> Iterator[Finding]:
     """Report the kinds that could not be read, and the pods that cannot be evaluated without them."""
     gaps = created.cluster.gaps
-    readings = [*_dependencies(created, gaps), *_blocking_kinds(created)]
+    readings = [*_dependencies(created, gaps), *_blocking_kinds(created), *_unlisted_classes(created)]
     yield from gap_findings(gaps, readings, changes=created.effects.changes)
     yield from unevaluated_findings(created.unevaluated)
     if not (created.simulator or created.is_trial) and created.cluster.lacks_nodes(created.session):
@@ -124,6 +124,19 @@ def _blocking_kinds(created: CreatedPods) -> Iterator[Reading]:
         yield Reading(ResourceQuota, True)
     if created.effects.evicts:
         yield Reading(PodDisruptionBudget, True)
+
+
+def _unlisted_classes(created: CreatedPods) -> Iterator[Reading]:
+    """Yield the classes that new pods name, if their list failed. A running pod outlives a change to its class."""
+    failed = {kind for kind, gap in created.cluster.gaps.items() if gap.reason in ("Forbidden", "Unavailable")}
+    specs = [
+        record.pod.spec for record in (created.pods if failed else ()) if not record.pod.metadata.creation_timestamp
+    ]
+    if RuntimeClass in failed and any(spec.runtime_class_name for spec in specs):
+        yield Reading(RuntimeClass, True)
+    names = filter(None, (spec.priority_class_name for spec in specs))
+    if PriorityClass in failed and not all(name.startswith("system-") for name in names):
+        yield Reading(PriorityClass, True)
 
 
 def gap_findings(gaps: Gaps, dependencies: Iterable[Reading], *, changes: bool = False) -> Iterator[Finding]:

@@ -71,9 +71,13 @@ def applied_mutators(manifests: AppliedObjects) -> Iterator[Finding]:
         row, spec = podless_kind(manifest["apiVersion"].text, manifest["kind"].text), manifest["spec"]
         key = row and row.mutation_key
         mutates = key and any(rule[key].value for rule in (spec, *spec["rules"].items))
-        if mutates and any(obj.place == document.place and not obj.is_unchanged for obj in release.skipped_objects):
+        generators = repr([rule[row.generation_key].value for rule in spec["rules"].items]) if row else ""
+        limits = [kind for kind in ("ResourceQuota", "LimitRange") if f"{kind}'" in generators]
+        changed = (obj for obj in release.skipped_objects if not obj.is_unchanged)
+        if (mutates or limits) and any(obj.place == document.place for obj in changed):
             title = f"{manifest['kind'].text} {manifest.at('metadata.name').text}"
-            yield MUTATION_UNKNOWN.finding(f"{title} in the release may change new pods", place=document.place)
+            effect = "change new pods" if mutates else f"create a {limits[0]} that restricts new pods"
+            yield MUTATION_UNKNOWN.finding(f"{title} in the release may {effect}", place=document.place)
 
 
 @runs_on(CreatedPods)

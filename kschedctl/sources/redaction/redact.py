@@ -130,4 +130,5 @@ def _redact_header(header: Header) -> Header:
             for note in header.notes
         ),
         kept_annotations=(),
+        policy_outcomes=header.policy_outcomes and {},  # their digests would confirm a guessed name
     )

@@ -1,0 +1,135 @@
+"""Evaluate admission policies while all fields are at hand, for a snapshot that is going to lack some."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.apiserver.control import AdmissionControl
+from kschedctl.apiserver.pod_requests import pod_request
+from kschedctl.apiserver.policies.documents import GENERATED_KEY, pod_key
+from kschedctl.apiserver.policies.evaluators import ValidatingPolicies
+from kschedctl.apiserver.policies.outcomes import READS_NAME, PolicyOutcome, outcome_digests
+from kschedctl.apiserver.policies.views import RequestViews
+from kschedctl.apiserver.request import AdmissionRequest
+from kschedctl.errors import KschedError
+from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.operations.cluster import Cluster
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.simulation.replacement import replacement_pod
+from kschedctl.sources.load import LoadedObjects
+from kschedctl.sources.provenance import Provenance
+from kschedctl.sources.snapshot import Snapshot
+from kschedctl.whatif.evaluation.candidates import template_pod
+from kschedctl.workloads import WORKLOAD_TYPES, Workload
+from kschedctl.workloads.controllers import is_static_pod
+from kschedctl.workloads.daemon_set import GENERATION_LABEL, REVISION_LABEL, daemon_pod_spec, pin_to_node
+from kschedctl.workloads.pod_template import pod_from_template
+from kschedctl.workloads.workload import Expansion, key_of
+
+
+def with_policy_outcomes(stored: Snapshot, original: Snapshot) -> Snapshot:
+    """Return a snapshot with the outcomes of the validations that it cannot decide by itself.
+
+    Args:
+        stored: What is going to be written: `original`, or its redacted form.
+        original: The same objects with their names, and with their full forms or earlier outcomes.
+    """
+    try:
+        reader = _Prober(replace(stored, full_objects=None))
+        writer = _Prober(original)
+    except KschedError:  # a version that cannot be simulated can still be stored
+        return stored
+    outcomes: dict[str, str] = {}
+    for stored_object, original_object in _subjects(stored.objects, original.objects):
+        for stored_views, views in zip(reader.probes(stored_object), writer.probes(original_object), strict=False):
+            for digest, outcome in _outcomes(reader, stored_views, writer, views):
+                if outcomes.setdefault(digest, outcome.value) != outcome:
+                    outcomes[digest] = PolicyOutcome.UNKNOWN.value
+    outcomes = (stored.header.policy_outcomes or {}) | outcomes
+    return replace(stored, header=replace(stored.header, policy_outcomes=dict(sorted(outcomes.items()))))
+
+
+def _outcomes(
+    reader: _Prober, stored_views: RequestViews, writer: _Prober, views: RequestViews
+) -> Iterator[tuple[str, PolicyOutcome]]:
+    """Yield what the writer of a snapshot knows about a request and its reader will not, by the reader's digest."""
+    for stored_bound, bound in zip(reader.policies.bound, writer.policies.bound, strict=False):
+        if not stored_bound.may_cover(stored_views):
+            continue
+        (view,) = stored_views.alternatives
+        results = reader.policies.evaluate(stored_bound, stored_views, view)
+        undecided = [index for index, refusal in results.items() if not refusal.is_evident]
+        refusals = writer.policies.refusals(bound, views) if undecided else {}
+        # Without the expressions, the reader would take the answer for one running pod to hold for its siblings.
+        is_about_one_pod = views.request.key.kind == "Pod" and not views.request.creates_pod
+        if stored_bound.reads.is_redacted and is_about_one_pod and READS_NAME.search(bound.reads.text):
+            continue
+        for index in undecided:
+            if digest := next(outcome_digests(reader.inputs, stored_bound, index, view, stored_views.request), None):
+                yield digest, PolicyOutcome.of(refusals.get(index))
+
+
+def _subjects(stored: Sequence[TopLevel], original: Sequence[TopLevel]) -> Iterator[tuple[TopLevel, TopLevel]]:
+    """Yield both forms of each workload, and of one of each set of equivalent pods. Redaction keeps their order."""
+    workloads = ([obj for obj in objects if isinstance(obj, WORKLOAD_TYPES)] for objects in (stored, original))
+    for stored_workload, workload in zip(*workloads, strict=True):
+        if not (isinstance(workload, ReplicaSet) and workload.spec.replicas == 0 and workload.metadata.controller):
+            yield stored_workload, workload
+    seen = set()
+    pods = ([obj for obj in objects if type(obj) is Pod] for objects in (stored, original))
+    for stored_pod, pod in zip(*pods, strict=True):
+        labels = (label for label in pod.metadata.labels.items() if not GENERATED_KEY.fullmatch(label[0]))
+        key = (pod_key(pod), *labels)
+        if key not in seen and not (pod.is_terminal or is_static_pod(pod)):
+            seen.add(key)
+            yield stored_pod, pod
+
+
+class _Prober:
+    """Makes the requests that simulations send about the live objects of a snapshot."""
+
+    def __init__(self, snapshot: Snapshot) -> None:
+        loaded = LoadedObjects(
+            list(snapshot.objects), Counter(), Provenance(), (snapshot.header,), full_objects=snapshot.full_objects
+        )
+        self.inputs = Cluster.of(loaded, (), as_written=True).admission_inputs
+        self._control = AdmissionControl.of(self.inputs, self.inputs.cluster.store.all)
+        self.policies = ValidatingPolicies(self._control.state)
+
+    def probes(self, obj: TopLevel) -> Iterator[RequestViews]:
+        """Yield the requests about a pod or workload, after all mutations."""
+        requests = self._of_workload(obj) if isinstance(obj, WORKLOAD_TYPES) else self._of_pod(obj)
+        for request in requests:
+            yield RequestViews(self._control.state, self._control.mutate(request))
+
+    def _of_pod(self, pod: TopLevel) -> Iterator[AdmissionRequest]:
+        assert isinstance(pod, Pod)
+        yield pod_request(replacement_pod(pod), self.inputs.cluster.store, self.inputs, is_replacement=True)
+        yield AdmissionRequest.eviction(pod)
+        yield AdmissionRequest.deletion(pod)
+
+    def _of_workload(self, workload: Workload) -> Iterator[AdmissionRequest]:
+        if not (isinstance(workload, ReplicaSet) and workload.metadata.controller):
+            yield AdmissionRequest.deletion(workload)
+            yield AdmissionRequest.write(workload, workload)
+        if isinstance(workload, Deployment | StatefulSet):
+            yield AdmissionRequest.write(workload, workload, subresource="scale")
+        if isinstance(workload, DaemonSet):
+            spec = pin_to_node(daemon_pod_spec(workload), "node")
+            labels = dict.fromkeys((REVISION_LABEL, GENERATION_LABEL), "1")
+            pod = pod_from_template(
+                workload.spec.template, workload, f"{workload.name}-x7k2p", labels=labels, spec=spec
+            )
+            expansion = Expansion((pod,))
+        else:
+            expansion = template_pod(workload, ())
+        key = key_of(workload)
+        for obj in expansion.others:
+            yield AdmissionRequest.write(obj, sender=key.kind, owners=(key,), controller=workload)
+        for pod in expansion.pods[:1]:
+            yield pod_request(pod, ObjectStore([workload, *expansion.others]), self.inputs, is_replacement=False)
