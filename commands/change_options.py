@@ -70,8 +70,10 @@ class ChangeOptions(Struct, frozen=True):
     taint: Annotated[Texts, _change_option("taint", "Add a node taint, or remove it with a trailing -.")] = None
     label: Annotated[Texts, _change_option("label", "Set a node label, or remove it with a trailing -.")] = None
     patch: Annotated[
-        Texts, _change_option("patch", "Apply JSON merge patches, matched by kind and metadata.name.")
+        Texts,
+        _change_option("patch", "Apply JSON merge patches, matched by kind and metadata.name. Lists are replaced."),
     ] = None
+    strategic_patch: Annotated[Texts, _change_option("strategic-patch")] = None
     change_files: Annotated[
         Texts,
         typer.Option(
@@ -96,6 +98,11 @@ class ChangeOptions(Struct, frozen=True):
             "strategy (rolling), or keep its pods (add).",
         ),
     ] = RolloutMode.ROLLING
+
+    @property
+    def may_edit_manifests(self) -> bool:
+        """Whether a change may be a patch that edits a manifest."""
+        return bool(self.change_files or self.strategic_patch)
 
     def ordered_values(self, flag_order: Sequence[str]) -> list[tuple[str, str]]:
         """Return each change's kind and value in command-line order."""
@@ -187,7 +194,7 @@ class PreparedChanges(Struct, frozen=True):
         from kschedctl.whatif.manifests import load_manifests
 
         groups = list(self.options.parse_groups(self.texts, namespace))
-        paths = manifest_paths if self.options.change_files else ()  # only a file can hold a patch for a manifest
+        paths = manifest_paths if self.options.may_edit_manifests else ()
         release = load_manifests(paths, namespace=namespace, pod_templates=cluster.pod_templates, stdin=BytesIO(stdin))
         return with_change_groups_applied(
             cluster, groups, may_target_manifests=bool(manifest_paths), manifests=release.objects

@@ -151,7 +151,7 @@ def select_pods(
         timings=timings,
         allowed=allowed,
     )
-    stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths and changes.options.change_files else b""
+    stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths and changes.options.may_edit_manifests else b""
     loaded_cluster = changes.apply_to(loaded_cluster, manifest_options.namespace, manifest_paths, stdin_bytes)
     namespace = None if manifest_options.all_namespaces else manifest_options.namespace
     if selector:

@@ -59,7 +59,7 @@ if TYPE_CHECKING:
         Scale,
         TaintNodes,
     )
-    from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
+    from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, StrategicPatch
     from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 
 __all__ = [
@@ -97,6 +97,7 @@ __all__ = [
     "SchedulingOptions",
     "SetPoolLimit",
     "SimulationQuestion",
+    "StrategicPatch",
     "SuggestionWarning",
     "SweepQuestion",
     "Taint",
@@ -172,7 +173,7 @@ _EXPORTS: Final = {
         "TaintNodes",
     ),
     "whatif.changes.autoscaler_changes": ("CountNewNodes", "SetPoolLimit"),
-    "whatif.changes.object_changes": ("AddObject", "JsonPatch"),
+    "whatif.changes.object_changes": ("AddObject", "JsonPatch", "StrategicPatch"),
 }
 """Module -> the public names that it defines."""
 

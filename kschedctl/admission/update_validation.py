@@ -11,6 +11,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from kschedctl.admission.defaults import default_pod_spec
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.pod_updates import changed_digests, changed_pod_fields
 from kschedctl.admission.rejection import FieldProblem
@@ -18,7 +19,7 @@ from kschedctl.admission.validation.field import Field, Problems
 from kschedctl.admission.validation.value_types import without_unknown_fields
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.core import PriorityClass
-from kschedctl.objects.field_digests import IMMUTABLE_SETTINGS, field_digests
+from kschedctl.objects.field_digests import APPLIED_VALUES, IMMUTABLE_SETTINGS, field_digests, pod_values, value_count
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import parse_quantities
@@ -73,7 +74,13 @@ def update_problems(
     }
     paths = _changed_unread_fields(old_object, new_object, document or {}, is_complete=is_complete)
     if isinstance(old_object, Pod) and isinstance(new_object, Pod):
-        paths[:0] = changed_pod_fields(old_object.spec, new_object.spec, is_complete=is_complete)
+        applied_count = value_count((old_object.metadata.kschedctl_digests or {}).get(APPLIED_VALUES, ""))
+        spec = new_object.spec
+        if applied_count:  # an apply removes a request, which then defaults to its limit
+            defaulted = default_pod_spec(spec)
+            spec = replace(spec, containers=defaulted.containers, init_containers=defaulted.init_containers)
+        paths[:0] = changed_pod_fields(old_object.spec, spec, is_complete=is_complete)
+        paths += ["spec"] if document and len(pod_values(document.get("spec"))) < applied_count else []
     for path, new_value in (dict.fromkeys(paths[:1]) | changes).items():
         problem, hint = _immutable_error(Field(path, new_value), new_object, gates), f"Restore the live {path}"
         yield replace(problem, hint="Give the Job a new name" if isinstance(new_object, Job) else hint)
@@ -81,6 +88,23 @@ def update_problems(
         yield from _claim_size_problems(old_object, new_object)
     elif isinstance(old_object, Job) and isinstance(new_object, Job):
         yield from _completions_problems(old_object, new_object)
+
+
+def removal_problems(old: TopLevel, new: TopLevel, gates: AdmissionGates) -> Problems:
+    """Report the immutable fields that a patch removes. Unlike a manifest, its result omits nothing else."""
+    fields = _immutable_fields(new, is_complete=True)
+    old_fields = _immutable_fields(old, is_complete=False)
+    paths = [path for path, value in old_fields.items() if value is not None and value != fields.get(path)]
+    if isinstance(old, Pod) and isinstance(new, Pod):
+        spec = replace(old.spec, scheduling_gates=(), active_deadline_seconds=None)
+        paths += changed_pod_fields(
+            replace(new.spec, scheduling_gates=old.spec.scheduling_gates), spec, is_complete=True
+        )
+        if old.spec.active_deadline_seconds and new.spec.active_deadline_seconds is None:
+            paths.append("spec.activeDeadlineSeconds")
+        paths += ["spec.tolerations"] if len(new.spec.tolerations) < len(spec.tolerations) else []
+    for path in paths[:1]:
+        yield replace(_immutable_error(Field(path), new, gates), hint=f"Restore the live {path}")
 
 
 def _changed_unread_fields(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from functools import cached_property
@@ -11,8 +12,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.advice import kubectl
+from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.patch_target import is_allowed_pod_update
+from kschedctl.apiserver.request import AdmissionResponse, Admitted, Refused
 from kschedctl.objects.json_patch import Operation, add_op, remove_op, value_at
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import is_upstream_group
@@ -59,6 +62,32 @@ class Definitions(Struct, frozen=True, dict=True):
     cluster: Store
     base: ManifestSet | None = None
     """The base revision of the release, if there is one."""
+    admission: FixAdmission | None = None
+    """Decides about the writes of a fix. None admits all."""
+
+    def refuses(self, changes: Sequence[Change]) -> bool:
+        """Return whether the API server would refuse one of a fix's changes."""
+        return self._answer(changes) is Refused
+
+    def may_refuse(self, changes: Sequence[Change]) -> bool:
+        """Return whether the input does not show that it accepts them all."""
+        return self._answer(changes) is not Admitted
+
+    def _answer(self, changes: Sequence[Change]) -> type[AdmissionResponse]:
+        targets = filter(None, map(self.live_object, filter(None, map(change_target, changes))))
+        return self.admission.answer(list(map(self.as_sent, changes)), targets) if self.admission else Admitted
+
+    def as_sent(self, change: Change) -> Change:
+        """Mark a patch of a live object's immutable fields, which its commands or the user make by recreating it."""
+        if not isinstance(change, JsonPatch) or manifest_index(self.release.objects, change.reference) is not None:
+            return change
+        kind = reference_key(change.reference).kind
+        immutable = "/spec/template/" if kind == "Job" else "/spec/volumeClaimTemplates"
+        recreate = is_recreated_by(change) or any(
+            not is_allowed_pod_update(operation) if kind == "Pod" else operation["path"].startswith(immutable)
+            for operation in change.operations
+        )
+        return dataclasses.replace(change, recreate=True) if recreate else change
 
     def file_of(self, target: Reference) -> str | None:
         """Return the file that defines an object, if the release has it."""

@@ -68,9 +68,11 @@ class Confirmation:
     def confirm(self, fix: Suggestion) -> Suggestion | None:
         """Return the fix, with more nodes or another rollout strategy if it needs them.
 
-        Return None if it changes the workload or evicts pods, and still leaves a replica unscheduled.
+        Return None if it is refused, or changes the workload or evicts pods and still leaves a replica unscheduled.
         """
         fix = self._with_risks(fix)
+        if self._is_refused(fix):
+            return None
         if self.blocked.is_in_group or fix.changes[0].kind == "gate":
             return fix
         evicts = any(step.kind in _EVICTING_KINDS for step in fix.changes)
@@ -100,7 +102,7 @@ class Confirmation:
 
     def as_fix(self, fix: Suggestion) -> Fix | None:
         """Return a confirmed candidate as a fix for the whole question, if `--changes` can make it."""
-        if (step := self.step(fix)) is None:
+        if (step := self.step(fix)) is None or self._is_refused(fix):
             return None
         steps, key, left = (*self._earlier, step), self.blocked.workload, fix.verification.unscheduled_replicas
         failures = self._trials.attempt([self.part], steps) if self._can_try(fix) else None
@@ -117,6 +119,9 @@ class Confirmation:
             helps=frozenset([] if left else [key]),
             is_for_one_pod=not is_tried,
         )
+
+    def _is_refused(self, fix: Suggestion) -> bool:
+        return (step := self.step(fix)) is not None and self._trials.refuses((*self._earlier, step))
 
     def _can_try(self, fix: Suggestion) -> bool:
         if (step := self.step(fix)) is None:

@@ -79,6 +79,9 @@ def pdb_fixes(trials: Trials, failures: Failures) -> list[PdbFix]:
     Each trial has the next candidate of every PDB, so that their number does not matter.
     """
     lists_by_pdb, fixes = _candidates_by_pdb(failures), list[PdbFix]()
+    for name, (_, lists) in lists_by_pdb.items():
+        for candidates in lists:
+            candidates[:] = [fix for fix in candidates if not trials.refuses((_to_pdb_fix(fix, name).step,))]
     queues = {name: [list(each) for each in lists if each] for name, (_, lists) in lists_by_pdb.items()}
     while current := {name: _to_pdb_fix(lists[0][0], name) for name, lists in queues.items() if lists}:
         steps = (*failures.steps, *(fix.step for fix in current.values()))

@@ -46,6 +46,8 @@ def culprits(
         steps = (*earlier, step, *_restart(suspect, question))
         if not question.definitions.can_make(step.changes) or not (trials.runs_left or trials.has_run(part, steps)):
             continue
+        if trials.refuses(steps[: len(earlier) + 1]):
+            continue
         with suppress(UsageError):  # two values may be valid only together
             trial = trials.failures([part], steps)
             result = trial.results[0]
@@ -77,7 +79,8 @@ def refusal_fix(trials: Trials, review: Review, earlier: Steps = ()) -> Fix | No
         paths = tuple(each.path for each in settings)
         for suspect in sorted(suspects, key=lambda each: not _is_near(each, paths))[:_MAX_SUSPECTS]:
             step = replace(_step(suspect, key, question.definitions), workloads=frozenset([key]))
-            if key in remaining and trials.runs_left and question.definitions.can_make(step.changes):
+            is_possible = key in remaining and trials.runs_left and question.definitions.can_make(step.changes)
+            if is_possible and not trials.refuses((*steps, step)):
                 with suppress(UsageError):
                     tried = (*steps, step)
                     left = refusals(trials, trial := trials.review(tried), tried)

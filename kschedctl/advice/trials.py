@@ -16,7 +16,8 @@ from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.autoscaler_changes import with_autoscaler_changes
 from kschedctl.whatif.changes.change_entries import change_entry
-from kschedctl.whatif.changes.object_changes import PatchPathError, cluster_changes, with_patches
+from kschedctl.whatif.changes.object_changes import cluster_changes, with_patches
+from kschedctl.whatif.changes.patch_formats import PatchPathError
 from kschedctl.whatif.orders import Attempt, Question, attempts, compare_orders, is_worth_repeating
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 
@@ -67,13 +68,19 @@ class Trials:
         """Return whether a result is known, and so costs nothing."""
         return (part.question, _key(steps)) in self._results
 
+    def refuses(self, steps: Steps) -> bool:
+        """Return whether the API server would refuse one of the changes. That costs no simulation."""
+        return self.question.definitions.refuses([change for step in steps for change in step.changes])
+
     def failures(self, parts: Sequence[FailedPart], steps: Steps = ()) -> Failures:
         """Return the results of some parts with steps that are known to apply."""
         results = [self.result(part.question, steps) for part in parts]
         return Failures(self.question, self._inputs_with(steps), steps, parts, results)
 
     def attempt(self, parts: Sequence[FailedPart], steps: Steps) -> Failures | None:
-        """Like `failures`, for steps that have not run yet. Return None if they give no result."""
+        """Like `failures`, for steps that have not run yet. Return None if they are refused, or give no result."""
+        if self.refuses(steps):
+            return None
         with candidate_errors():
             try:
                 return self.failures(parts, steps)
@@ -120,7 +127,8 @@ class Trials:
 
     def _inputs_with(self, steps: Steps) -> TrialInputs:
         if (key := _key(steps)) not in self._inputs:
-            question, changes = self.question, [change for step in steps for change in step.changes]
+            question = self.question
+            changes = [question.definitions.as_sent(change) for step in steps for change in step.changes]
             release = with_patches(question.definitions.release, changes, question.pod_templates)
             spec = replace(
                 question.spec,

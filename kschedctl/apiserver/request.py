@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import MutationNote
 from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.admission.rejection import RuleViolation
+from kschedctl.apiserver.partial_document import PartialDocument
 from kschedctl.errors import Place
 from kschedctl.objects.manifest_spec import DryRunPod
 from kschedctl.objects.meta import TopLevel
@@ -39,6 +40,7 @@ class AdmissionRequest(Struct, frozen=True, eq=False):
         old_object: The stored object that it updates or deletes, if the input has it.
         subresource: `eviction`, `scale` or nothing.
         document: The manifest as written, with the fields that `object` lacks.
+        partial: For a patch, the known fields before and after it. Unless they are complete, there is no `document`.
         sender: The kind whose controller sends it. Empty for a user or a deploy tool.
         place: Where a file defines it.
         owners: The owners of what a controller creates, the nearest first.
@@ -60,6 +62,7 @@ class AdmissionRequest(Struct, frozen=True, eq=False):
     old_object: TopLevel | None = None
     subresource: str = ""
     document: Mapping[str, Any] | None = None
+    partial: PartialDocument | None = None
     sender: str = ""
     place: Place | None = None
     owners: tuple[WorkloadKey, ...] = ()

@@ -25,6 +25,7 @@ SIMULATION_TOPICS: Final = frozenset(
         "failures",
         "foreign_evictions",
         "orders",
+        "patches",
         "rollouts",
         "upgrades",
     }

@@ -7,7 +7,8 @@ it fits many values of a field that holds a secret. Redaction drops it.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -19,7 +20,13 @@ from kschedctl.objects.karpenter import Ec2NodeClass, NodePool
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, StorageClass
-from kschedctl.objects.template_digest import CONTAINER_LISTS, TYPED_CONTAINER_FIELDS, TYPED_POD_FIELDS, normalized
+from kschedctl.objects.template_digest import (
+    CONTAINER_LISTS,
+    TYPED_CONTAINER_FIELDS,
+    TYPED_POD_FIELDS,
+    compute_digest,
+    normalized,
+)
 
 _T = TypeVar("_T", bound=TopLevel)
 
@@ -29,6 +36,17 @@ IMMUTABLE_SETTINGS: Final[Mapping[type, tuple[str, ...]]] = {
     PersistentVolume: ("spec.hostPath", "spec.local", "spec.nfs"),
 }
 _DIGESTED_TYPES: Final = frozenset({Pod, Job, StatefulSet, NodePool, Ec2NodeClass, *IMMUTABLE_SETTINGS})
+APPLIED_VALUES: Final = "lastApplied"
+"""The key for how many values of a bare Pod `kubectl apply` has set. It would remove those that a manifest omits."""
+SUSPENDED_SPEC: Final = "spec.template.spec"
+"""The key for the pod spec of a suspended Job. The template's own digest covers annotations, which may change."""
+_LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
+_REMOVABLE: Final = (
+    *("enableServiceLinks", "imagePullPolicy", "schedulerName", "schedulingGates", "serviceAccount"),
+    *("serviceAccountName", "terminationGracePeriodSeconds", "priority", "preemptionPolicy", "tolerationSeconds"),
+    "hostPort",
+)
+"""Fields of a Pod that an update may remove, or that can get the same value back as a default."""
 _TOKEN_VOLUME: Final = "kube-api-access-"
 _DEFAULT_METADATA_OPTIONS: Final = {
     "httpEndpoint": "enabled",
@@ -43,7 +61,39 @@ def with_field_digests(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memory
     if type(obj) not in _DIGESTED_TYPES or (isinstance(obj, Pod | Job) and obj.metadata.owner_references):
         return obj
     digests = field_digests(obj, source)
+    if digests is not None and obj.metadata.kschedctl_digests is None:
+        digests |= _update_evidence(obj, source)
     return obj if digests is None else replace(obj, metadata=replace(obj.metadata, kschedctl_digests=digests))
+
+
+def _update_evidence(obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> dict[str, str]:
+    is_applied_pod = isinstance(obj, Pod) and _LAST_APPLIED in obj.metadata.annotations
+    if is_applied_pod or (isinstance(obj, Job) and obj.spec.suspend):
+        with suppress(AttributeError, KeyError, TypeError, ValueError, RecursionError):
+            spec = (source if isinstance(source, Mapping) else msgspec.json.decode(source))["spec"]
+            if not is_applied_pod:
+                return {SUSPENDED_SPEC: compute_digest({"spec": spec["template"]["spec"]})}
+            applied = json.loads(obj.metadata.annotations[_LAST_APPLIED])["spec"]
+            return {APPLIED_VALUES: str(len(pod_values(applied) & pod_values(spec)))}
+    return {}
+
+
+def pod_values(spec: object) -> set[tuple[object, ...]]:
+    """Return the values of a pod spec that an update may not remove, each after the names that lead to it."""
+    return set(_values(normalized(spec), ()))
+
+
+def _values(value: object, path: tuple[object, ...]) -> Iterator[tuple[object, ...]]:
+    if isinstance(value, dict):
+        limits = value.get("limits")
+        if isinstance(limits, dict) and isinstance(requests := value.get("requests", {}), dict):
+            value = value | {"requests": limits | requests}
+        for name in value.keys() - set(_REMOVABLE):
+            yield from _values(value[name], (*path, str(value.get("name")), name))
+    elif isinstance(value, list):
+        yield from (found for item in value for found in _values(item, path))
+    elif value is not None:
+        yield *path, value
 
 
 def field_digests(obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> dict[str, str] | None:

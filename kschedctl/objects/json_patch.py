@@ -96,7 +96,7 @@ def value_at(document: Any, path: str) -> Any:
     for path_token in split_pointer(path):
         try:
             document = document[int(path_token)] if isinstance(document, list) else document[path_token]
-        except (LookupError, ValueError):
+        except (LookupError, TypeError, ValueError):
             return None
     return document
 

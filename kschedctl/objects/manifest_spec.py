@@ -35,9 +35,16 @@ class ManifestPodSpec(PodSpec, frozen=True):
     dry_run: DryRunPod | None = None
 
 
+class PatchedPodSpec(PodSpec, frozen=True):
+    """The pod spec of a live workload after a patch of fields that the input omits."""
+
+    known: dict[str, Any] = {}
+    """The template's stored fields and those that patches wrote. Unlike in a manifest, others may exist."""
+
+
 def without_manifest(spec: PodSpec) -> PodSpec:
     """Return the spec without the document: the fields that scheduling reads."""
-    if not isinstance(spec, ManifestPodSpec):
+    if type(spec) is PodSpec:
         return spec
     return PodSpec(*astuple(spec)[: len(PodSpec.__struct_fields__)])
 
@@ -49,13 +56,15 @@ def dry_run_of(spec: PodSpec) -> DryRunPod | None:
 
 def with_dry_run_of(original: TopLevel, edited: _T) -> _T:
     """Restore the dry run that a pod or workload lost when it was edited as JSON-like data."""
-    spec, edited_spec = _pod_spec(original), _pod_spec(edited)
+    spec, edited_spec = pod_spec_of(original), pod_spec_of(edited)
     if not isinstance(spec, ManifestPodSpec) or spec.dry_run is None or edited_spec is None:
         return edited
-    return with_pod_spec(edited, replace(_spec_with_manifest(edited_spec, spec.written), dry_run=spec.dry_run))
+    written = edited_spec.written if isinstance(edited_spec, ManifestPodSpec) else spec.written
+    return with_pod_spec(edited, replace(_spec_with_manifest(edited_spec, written), dry_run=spec.dry_run))
 
 
-def _pod_spec(obj: Any) -> PodSpec | None:
+def pod_spec_of(obj: Any) -> PodSpec | None:
+    """Return the spec of a pod or of a workload's pod template, or None for another kind."""
     path = _spec_path(obj)
     return reduce(getattr, path, obj) if path else None
 
@@ -82,7 +91,7 @@ def _spec_path(obj: TopLevel) -> tuple[str, ...]:
 
 def with_manifest(obj: _T, raw_manifest: Mapping[str, Any]) -> _T:
     """Attach the source document to an object's pod spec or pod template, if it has one."""
-    if (spec := _pod_spec(obj)) is None:
+    if (spec := pod_spec_of(obj)) is None:
         return obj
     template: Any = raw_manifest
     for name in _spec_path(obj)[:-1]:

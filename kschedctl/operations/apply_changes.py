@@ -15,7 +15,7 @@ from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.whatif.changes.changes import AddNode, Change, Delete, Prioritize
-from kschedctl.whatif.changes.object_changes import JsonPatch, cluster_changes
+from kschedctl.whatif.changes.object_changes import DefinitionPatch, cluster_changes
 from kschedctl.whatif.changes.targets import object_exists
 from kschedctl.whatif.simulate import SimulationResult, start_simulator
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -63,7 +63,7 @@ def with_changes_applied(
         changes: Changes to apply, in order.
         change_texts: How the report describes each change. If None, descriptions are generated.
         may_target_manifests: Whether a priority change may refer to manifests that are loaded later.
-        manifests: Their objects. A JSON Patch for one of them is made when it is loaded.
+        manifests: Their objects. A `DefinitionPatch` for one of them is made when it is loaded.
 
     Raises:
         UsageError: The target of a change was not found.
@@ -91,7 +91,10 @@ def with_changes_applied(
         objects=settled_objects,
         changes=(*cluster.changes, *applied_change_texts),
         priorities=(*cluster.priorities, *priority_changes),
-        patches=(*cluster.patches, *(change for change in changes if manifests and isinstance(change, JsonPatch))),
+        patches=(
+            *cluster.patches,
+            *(change for change in changes if manifests and isinstance(change, DefinitionPatch)),
+        ),
         deletions=(*cluster.deletions, *(change for change in changes if isinstance(change, Delete))),
         change_caveats=caveats,
         autoscaling=simulator.api_state.autoscaling,

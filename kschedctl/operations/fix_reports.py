@@ -50,7 +50,9 @@ def reported_fix(found: Fix, definitions: Definitions) -> ReportedFix:
         *_new_nodes([step for step in found.steps if not step.text], definitions),
         *(_step_report(equal_steps, definitions) for equal_steps in steps_by_text.values()),
     ]
+    may_be_refused = definitions.may_refuse(found.changes)
     report = RemedyReport(
+        may_be_refused=may_be_refused,
         changes=steps,
         complete=found.is_complete,
         remaining=sorted(map(str, found.remaining)),
@@ -59,7 +61,7 @@ def reported_fix(found: Fix, definitions: Definitions) -> ReportedFix:
     changes = [change for step in found.steps for change in _change_reports(step, definitions)]
     fix = FixReport(
         text=". ".join(step.text for step in steps),
-        proof=found.proof,
+        proof="assumed" if may_be_refused and found.is_complete else found.proof,
         risk=str(max(map(_risk, found.steps))),
         helps=list(map(_named, sorted(found.helps))),
         corrects=[each for step in found.steps for each in _corrections(step, found, definitions)],
@@ -67,7 +69,7 @@ def reported_fix(found: Fix, definitions: Definitions) -> ReportedFix:
             each for index, each in enumerate(changes) if "autoscale" not in each.entry or each not in changes[:index]
         ],
     )
-    return ReportedFix(report, fix, [change for step in found.steps for change in step.changes])
+    return ReportedFix(report, fix, list(map(definitions.as_sent, found.changes)))
 
 
 def _corrections(step: ChangeStep, fix: Fix, definitions: Definitions) -> Iterator[Correction]:
@@ -149,7 +151,7 @@ def _change_report(change: Change, commands: list[str], definitions: Definitions
         file=definitions.file_of(target) if target and isinstance(change, JsonPatch) else None,
         patch=list(map(dict, definitions.as_patch(change))),
         commands=commands,
-        entry=dict(change_entry(change)),
+        entry=dict(change_entry(definitions.as_sent(change))),
     )
 
 

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.confirmation import Confirmation
+from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.question import FailedPart, PodToFix, Review, TrialInputs, WholeQuestion
 from kschedctl.advice.search import FixSearch
 from kschedctl.advice.trials import MAX_CYCLES, Trials, trial_options
@@ -57,7 +58,8 @@ def whole_question(
     base: ManifestSet | None = None,
 ) -> WholeQuestion:
     """Describe a question whose `main` simulation gave `first`, which was inspected."""
-    definitions = Definitions(release, first.api_state.loaded, base)
+    admission = FixAdmission(cluster.session, release, first.api_state, cluster.pod_templates)
+    definitions = Definitions(release, first.api_state.loaded, base, admission)
     blocked_pods = dict[WorkloadKey, PodToFix | None]()
 
     def blocked_pod(result: SimulationResult, pod: TrackedPod) -> PodToFix | None:

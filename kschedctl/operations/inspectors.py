@@ -46,11 +46,14 @@ def inspector(
 
 def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, session: Session) -> DecisionInspector:
     from kschedctl.advice.change_commands import Definitions
+    from kschedctl.advice.fix_admission import FixAdmission
     from kschedctl.advice.patch_target import patch_target_for_pod
     from kschedctl.advice.screen import pod_screen
     from kschedctl.reports.suggest.build import suggestion_reports
 
-    searches, definitions = iter(range(_MAX_SEARCHES)), Definitions(ManifestSet(), Store(cluster.objects))
+    searches = iter(range(_MAX_SEARCHES))
+    admission = FixAdmission(cluster.session, ManifestSet())
+    definitions = Definitions(ManifestSet(), Store(cluster.objects), admission=admission)
 
     def inspect_and_suggest(decision: Decision) -> object:
         inspection, pod = inspect_decision(decision), decision.pod

@@ -72,6 +72,7 @@ def _fixes_for_all_orders(
     if comparison.failure.result is None or not (comparison.spare_runs and options.fixes):
         return []
     from kschedctl.advice.change_commands import Definitions  # most questions do not depend on the order
+    from kschedctl.advice.fix_admission import FixAdmission
     from kschedctl.advice.question import Review, WholeQuestion
     from kschedctl.advice.search import FixSearch
     from kschedctl.advice.trials import Trials, trial_options
@@ -82,7 +83,9 @@ def _fixes_for_all_orders(
         options=replace(trial_options(options), orders=len(comparison.orders)),
         spec=replace(spec, record_events=False, measures_slack=True),
         main=comparison.question,
-        definitions=Definitions(release, first.api_state.loaded),
+        definitions=Definitions(
+            release, first.api_state.loaded, admission=FixAdmission(first.session, release, first.api_state)
+        ),
         review=lambda result, _: Review(is_blocked=bool(comparison.question.problem(result))),
     )
     if (fix := FixSearch(Trials(question, len(first.tasks), first)).for_all_orders(comparison)) is None:
@@ -98,7 +101,11 @@ def order_fixes(
     if repeated.changes is None:
         return []
     from kschedctl.advice.change_commands import Definitions
+    from kschedctl.advice.fix_admission import FixAdmission
     from kschedctl.operations.fix_reports import reported_fix
 
-    fix = reported_fix(repeated.changes, Definitions(release, first.api_state.loaded)).fix
+    fix = reported_fix(
+        repeated.changes,
+        Definitions(release, first.api_state.loaded, admission=FixAdmission(first.session, release, first.api_state)),
+    ).fix
     return [replace(fix, proof="partial") if verdict == "no" and first.succeeds else fix]

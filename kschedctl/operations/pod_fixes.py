@@ -13,6 +13,7 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.best_effort import best_effort, candidate_errors
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.confirmation import Confirmation
+from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.fix_context import as_unbound_pod
 from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.question import FailedPart, PodToFix, Review, TrialInputs, WholeQuestion
@@ -150,9 +151,9 @@ class _Asked(Struct, frozen=True, dict=True):
 def candidates_for(request: PodEvaluationRequest) -> CandidateFinder:
     """Return how to look for the fixes of a requested pod."""
     origin = request.loaded_cluster
-    return CandidateFinder(
-        Definitions(_Asked(origin, [request]).release, origin.records.store), request.cluster.closed
-    )
+    release = _Asked(origin, [request]).release
+    admission = FixAdmission(origin.session, release, pod_templates=origin.pod_templates)
+    return CandidateFinder(Definitions(release, origin.records.store, admission=admission), request.cluster.closed)
 
 
 @best_effort

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.change_step import ChangeStep, Fix
+from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.question import FailedPart, Review, TrialInputs
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS
@@ -108,6 +109,8 @@ def _spread_fixes(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Repor
     workloads = map(store.ownership.workload, dict.fromkeys(risk.workload for risk in group))
     deployments = [each for each in workloads if isinstance(each, Deployment)][:_MAX_SPREAD_WORKLOADS]
     steps = {workload_key(each): _spread_step(each, topology_key) for each in deployments}
+    definitions = Definitions(ManifestSet(), store.loaded, admission=FixAdmission(cluster.session, ManifestSet()))
+    steps = {key: step for key, step in steps.items() if not definitions.refuses(step.changes)}
     events = [RiskEvent.NOW, RiskEvent.ROLLOUT, RiskEvent.NODE_LOSS, RiskEvent.DRAIN, group[0].event]
     while steps:
         changed = with_changes_applied(cluster, [step.changes[0] for step in steps.values()])
@@ -116,7 +119,7 @@ def _spread_fixes(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Repor
         if not (at_risk := {risk.workload for risk in after.find(dict.fromkeys(events)) if not risk.is_expected}):
             left = frozenset(risk.workload for risk in group) - steps.keys()
             fix = Fix(tuple(steps.values()), not left, left, helps=frozenset(steps))
-            return [reported_fix(fix, Definitions(ManifestSet(), store.loaded))]
+            return [reported_fix(fix, definitions)]
         steps = {key: step for key, step in steps.items() if key not in at_risk}
     return []
 

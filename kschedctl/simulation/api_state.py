@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from copy import copy
 from enum import Enum, auto
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 import numpy as np
 from msgspec import Struct, field
@@ -17,6 +17,7 @@ from kschedctl.apiserver.request import AdmissionRequest, AdmissionResponse, Adm
 from kschedctl.apiserver.state import AdmissionInputs
 from kschedctl.autoscaling.results import ScaleUp
 from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster
+from kschedctl.errors import Place
 from kschedctl.objects.dra import DeviceClass, ResourceClaim
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import Condition, TopLevel
@@ -81,6 +82,15 @@ class AppliedWorkload(Struct, frozen=True):
     template: PodTemplateSpec | None = None
 
 
+class DroppedFields(Struct, frozen=True):
+    """What an object lost when a patch replaced its lists. If they `are_mergeable`, kubectl would keep them."""
+
+    key: WorkloadKey
+    names: list[str]
+    are_mergeable: bool
+    place: Place | None
+
+
 class WatchEvents(Struct):
     """The writes that the scheduler has not seen yet.
 
@@ -131,6 +141,8 @@ class ApiState(Store):
         failed_pods: The pods that were on a node when it failed.
         lost_pods: Evicted pods that have no controller to replace them.
         notes: Remarks for the report.
+        documents: What changes last wrote to each object, and whether that is a whole manifest. Forks share it.
+        dropped_fields: What JSON merge patches removed without naming it.
         maybe_changed_workloads: Applied workloads that were not rolled out, although their template may have changed.
         bypassed_pdbs: The PDBs that would have refused an eviction, and whether they would refuse it permanently.
     """
@@ -146,6 +158,7 @@ class ApiState(Store):
         self.uncreated_pods: dict[Key, bool] = {}
         self.max_equivalent_pods: int | None = None
         self.recreated: list[TopLevel] = []  # the manifests whose live objects were deleted first
+        self.documents: Mapping[WorkloadKey, tuple[Mapping[str, Any], bool]] = {}
         self.loaded = self.snapshot()
         self.immediate_volumes = ImmediateVolumes(self.loaded)
         self._reset_run_state()
@@ -185,6 +198,7 @@ class ApiState(Store):
         self.scaled_workloads: dict[WorkloadKey, None] = {}
         self.replica_mode = ReplicaMode.CURRENT
         self.ignored_scaling: list[str] = []
+        self.dropped_fields: list[DroppedFields] = []
         self.changed_nodes: dict[str, Node] = {}
         self.extra_copies: dict[WorkloadKey, int] = {}
         self.evictions: list[PreemptedPod] = []

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from kschedctl.errors import UsageError
+from kschedctl.apiserver.request import AdmissionRequest
+from kschedctl.errors import Place, UsageError
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.nodes import shutdown_mode
 from kschedctl.simulation.replica_sets import get_pods_to_delete, scale_proportionally
 from kschedctl.simulation.store import pod_key
+from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads import Expansion, Workload, replica_count, workload_key
 from kschedctl.workloads.daemon_set import expand_daemon_set, pinned_node
 from kschedctl.workloads.deletion_order import job_deletion_order
@@ -22,8 +24,10 @@ from kschedctl.workloads.stateful_set_update import condemned_to_delete
 from kschedctl.workloads.workload import ReplicatedWorkload
 
 
-def scale(api_state: ApiState, workload: Workload, replicas: int) -> None:
-    """Set a workload's replica count. The remaining pods stay on their nodes.
+def scale(
+    api_state: ApiState, workload: Workload, replicas: int, place: Place | None = None, sender: str = ""
+) -> None:
+    """Set a workload's replica count, even if admission objects. The remaining pods stay on their nodes.
 
     Raises:
         UsageError: The kind cannot be scaled.
@@ -33,6 +37,11 @@ def scale(api_state: ApiState, workload: Workload, replicas: int) -> None:
         raise UsageError(f"cannot scale {key}: a {key.kind} has no replica count")
     replica_field = "parallelism" if isinstance(workload, Job) else "replicas"
     scaled_workload = replace(workload, spec=replace(workload.spec, **{replica_field: replicas}))
+    subresource = "" if isinstance(workload, Job) else "scale"
+    if embedded_template_path(workload) is None:  # otherwise it only stands for a custom resource
+        api_state.submit(
+            AdmissionRequest.write(scaled_workload, workload, subresource=subresource, place=place, sender=sender)
+        )
     api_state.put(scaled_workload)
     if (applied_workload := api_state.deployed.get(key)) is not None:
         api_state.deployed[key] = replace(applied_workload, scaled=True)

@@ -201,6 +201,7 @@ CHANGES = [
     blocks("--label 'b1 pool=other'"),
     blocks("--taint 'b1 dedicated:NoSchedule'"),
     blocks("--patch cordon-patch.json"),
+    blocks("--strategic-patch cordon-patch.json"),
     blocks("--changes changes.json"),
     unblocks("--delete shop/deployment/filler"),
     unblocks("--scale shop/deployment/filler=0"),

@@ -89,7 +89,7 @@ def test_manifests_are_read_from_stdin(run):
 
 def test_patch_file_is_applied_to_workload(run, tmp_path):
     patch = tmp_path / "patch.yaml"
-    patch.write_text("kind: Deployment\nmetadata: {name: web, namespace: shop}\nspec: {replicas: 1, selector: null}\n")
+    patch.write_text("kind: Deployment\nmetadata: {name: web, namespace: shop}\nspec: {replicas: 1, strategy: null}\n")
     result = run("simulate", *CLUSTER, "--patch", str(patch), "--rollout", "recreate", "-o", "json")
 
     assert json.loads(result.out)["wanted"] == 1

@@ -9,10 +9,11 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.admission.defaults import default_pod_spec
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.rejection import FieldProblem
 from kschedctl.admission.validation.claim_template import validate_claim_spec
-from kschedctl.admission.validation.document import template_document
+from kschedctl.admission.validation.document import pod_document, template_document
 from kschedctl.admission.validation.field import (
     Field,
     Problems,
@@ -26,12 +27,13 @@ from kschedctl.admission.validation.metadata import (
     validate_object_name,
     validate_shared_metadata,
 )
-from kschedctl.admission.validation.pod_spec import validate_pod_template
+from kschedctl.admission.validation.pod_spec import validate_pod, validate_pod_template
 from kschedctl.admission.validation.syntax import validate_dns_label
 from kschedctl.admission.validation.value_types import validate_value_types
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.meta import LabelSelector, TopLevel
 from kschedctl.objects.name_validation import dns_label_problems
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import SelectorError, parse_label_selector
 
 _COUNTS: Final = (
@@ -61,8 +63,13 @@ def manifest_problems(
         live: The object that it updates, if any.
         gates: The API server's feature gates and version differences.
     """
-    if (problems := list(validate_value_types(document))) or obj.kind not in _VALIDATORS:
-        return problems  # admission validates the rest of a pod
+    problems = list(validate_value_types(document))
+    if isinstance(obj, Pod) and live is not None and not problems:
+        pod_spec = default_pod_spec(obj.spec)
+        pod = pod_document(obj.metadata, pod_spec, gates)
+        return [*validate_shared_metadata(pod["metadata"], gates), *validate_pod(pod, pod_spec, gates)]
+    if problems or obj.kind not in _VALIDATORS:
+        return problems  # admission validates the rest of a new pod
     metadata, spec = Field("metadata", document.get("metadata")), Field("spec", document.get("spec"))
     problems += (*validate_object_name(metadata), *validate_shared_metadata(metadata, gates))
     if obj.kind == "PodDisruptionBudget":  # it gets only the metadata rules that all kinds share

@@ -6,7 +6,7 @@ derives it from the API's schema. A field or kind that it lacks may be that of a
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from functools import cache
 from pathlib import Path
 from typing import Any, Final
@@ -18,6 +18,7 @@ from kschedctl.admission.validation.field import Problems
 from kschedctl.objects.quantity import is_quantity
 
 TABLE_PATH: Final = Path(__file__).with_name("field_types.json")
+_TYPO_CUTOFF: Final = 0.85
 _LIST: Final = "[]"
 _MAP: Final = "map[string]"
 _JSON_TYPES: Final = {str: "string", bool: "bool", int: "number", float: "number", dict: "object", list: "array"}
@@ -37,6 +38,29 @@ def validate_value_types(document: Mapping[str, Any]) -> Problems:
 def without_unknown_fields(document: Mapping[str, Any]) -> Any:
     """Return a manifest without the fields that the API server drops, because they are misspelled or misplaced."""
     return _pruned(dict(document), _kind(document))
+
+
+def misspelled_fields(document: Mapping[str, Any]) -> Iterator[tuple[tuple[str | int, ...], str]]:
+    """Yield the path of each unknown field whose name is close to a known one, and that name."""
+    return _misspelled(dict(document), _kind(document), ())
+
+
+def _misspelled(
+    value: Any, type_name: str, path: tuple[str | int, ...]
+) -> Iterator[tuple[tuple[str | int, ...], str]]:
+    if isinstance(value, list):
+        for index, item in enumerate(value):
+            yield from _misspelled(item, type_name.removeprefix(_LIST), (*path, index))
+    elif isinstance(value, dict) and (fields := _table().get(type_name)):
+        for name, member in value.items():
+            if name in fields:
+                yield from _misspelled(member, fields[name], (*path, name))
+            elif not str(name).startswith("kschedctl"):
+                from difflib import get_close_matches
+
+                names = {known.lower(): known for known in fields}
+                for match in get_close_matches(str(name).lower(), names, 1, _TYPO_CUTOFF):
+                    yield (*path, name), names[match]
 
 
 def _kind(document: Mapping[str, Any]) -> str:

@@ -8,7 +8,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import FieldProblem, RuleViolation
-from kschedctl.admission.update_validation import update_problems
+from kschedctl.admission.update_validation import removal_problems, update_problems
 from kschedctl.admission.validation.field import Field
 from kschedctl.admission.validation.manifests import manifest_problems
 from kschedctl.admission.validation.value_types import validate_value_types, without_unknown_fields
@@ -16,9 +16,12 @@ from kschedctl.apiserver.plugin import AdmissionPhase, AdmissionPlugin
 from kschedctl.apiserver.request import AdmissionRequest, Verb
 from kschedctl.apiserver.state import KnownCluster
 from kschedctl.objects.apps import Deployment, Job, StatefulSet
+from kschedctl.objects.containers import ResourceRequirements
+from kschedctl.objects.field_digests import SUSPENDED_SPEC
 from kschedctl.objects.kueue import LocalQueue
+from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import Pod, PodTemplateSpec
 from kschedctl.objects.template_digest import compute_digest
 from kschedctl.products.deploy_tools import HOOK_ANNOTATIONS
 from kschedctl.workloads import Ownership, WorkloadKey, workload_key
@@ -27,6 +30,10 @@ from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import is_same_template
 
 _QUEUED_KINDS: Final = (Job, Deployment, StatefulSet)
+_RECREATION_STEP: Final = (
+    "If the change is intended, the object must be deleted and created again, which stops its pods and can delete "
+    "its data. To simulate that, use a json-patch with recreate: true"
+)
 
 
 class ObjectValidation(AdmissionPlugin):
@@ -37,7 +44,8 @@ class ObjectValidation(AdmissionPlugin):
 
     def handles(self, request: AdmissionRequest) -> bool:
         """See `AdmissionPlugin.handles`."""
-        is_written = request.document is not None or request.verb is Verb.UPDATE
+        is_update = request.verb is Verb.UPDATE and not request.subresource
+        is_written = request.document is not None or request.partial is not None or is_update
         return is_written and request.verb is not Verb.DELETE and not (request.sender or request.is_answered)
 
     def validate(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
@@ -53,8 +61,18 @@ class ObjectValidation(AdmissionPlugin):
         live = None if request.may_recreate else request.old_object
         for problem in manifest_problems(obj, document, live, self.inputs.gates) if document else ():
             yield RuleViolation.of(problem, rule="apply-rejected")
-        for problem in () if live is None else self._update_problems(live, obj, document):
-            yield RuleViolation.of(problem, rule="apply-rejected", is_immutable=True)
+        problems = [] if live is None else list(self._update_problems(live, obj, document))
+        if request.partial is not None and not document:
+            from kschedctl.apiserver.patch_validation import patch_violations
+
+            yield from patch_violations(obj, request.partial, live, self.inputs.gates)
+        if request.partial is not None and live is not None:
+            problems = problems or list(removal_problems(live, obj, self.inputs.gates))
+        for problem in problems:
+            if request.partial is not None:
+                yield RuleViolation.of(problem, rule="apply-rejected", next_step=_RECREATION_STEP)
+            else:
+                yield RuleViolation.of(problem, rule="apply-rejected", is_immutable=True)
         if _keeps_rolling_update(live, document):
             yield RuleViolation(
                 "spec.updateStrategy.rollingUpdate",
@@ -95,11 +113,27 @@ def _keeps_rolling_update(live: TopLevel | None, document: Mapping[str, Any]) ->
 
 def _changes_job_template(live_job: Job, applied_job: Job, document: Mapping[str, Any]) -> bool:
     """Return whether a Job's template changes in a way that is forbidden. A suspended Job allows some changes."""
+    if live_job.spec.template == applied_job.spec.template:
+        return False
     live, applied = live_job.spec.template, with_kueue_fields(applied_job, live_job).spec.template
-    if live_job.spec.suspend:
-        return [each.image for each in live.spec.containers] != [each.image for each in applied.spec.containers]
     stored = Field("", without_unknown_fields(document)).at("spec.template").mapping
+    if live_job.spec.suspend:
+        digest = (live_job.metadata.kschedctl_digests or {}).get(SUSPENDED_SPEC)
+        if digest and stored and not any(validate_value_types(document)):
+            specs = stored.get("spec"), document["spec"]["template"].get("spec")
+            if all(compute_digest({"spec": spec}) != digest for spec in specs):
+                return True
+        return not is_same_template(_fixed_while_suspended(applied), _fixed_while_suspended(live))
     if stored and not any(validate_value_types(document)) and compute_digest(stored) == live.kschedctl_digest:
         applied = replace(applied, kschedctl_digest=live.kschedctl_digest)  # the server dropped the other fields
     labels = {**live.metadata.labels, **applied.metadata.labels}
     return not is_same_template(replace(applied, metadata=replace(live.metadata, labels=labels)), live)
+
+
+def _fixed_while_suspended(template: PodTemplateSpec) -> PodTemplateSpec:
+    """Drop the scheduling directives, and the resources, which newer versions also let change."""
+    spec = without_manifest(template.spec).map_containers(lambda item: replace(item, resources=ResourceRequirements()))
+    affinity = spec.affinity and replace(spec.affinity, node_affinity=None)
+    return PodTemplateSpec(
+        spec=replace(spec, node_selector=None, affinity=affinity, tolerations=(), scheduling_gates=())
+    )

@@ -56,10 +56,12 @@ def suggestion_reports(
             one_pod_only=is_for_one_pod(fix, patch_target),
             change_in=change_in(fix, patch_target),
             depends_on_order=fix.verification.depends_on_order,
+            may_be_refused=definitions.may_refuse(step.changes),
         )
         for fix in suggestions
         if patch_target.can_apply(fix.changes)
         for step in [change_step(fix, patch_target, definitions)]
+        if not definitions.refuses(step.changes)
     ]
 
 

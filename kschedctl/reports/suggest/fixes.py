@@ -48,6 +48,7 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
 FIXES_DOC: Final = doc(
     "Fixes for the whole question as lists of changes, the preferred one first. Empty if the command suggests none."
 )
+IF_ADMITTED: Final = "assuming that admission accepts the change"
 
 
 def proof_text(proof: Proof) -> str:

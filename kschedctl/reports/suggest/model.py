@@ -69,3 +69,4 @@ class SuggestionReport(ReportObject, frozen=True, kw_only=True):
     )
     depends_on_order: Annotated[bool, doc("Whether it works in some orders of events only.")] = False
     unblocks: Annotated[str, doc("namespace/name of the PDB that no longer blocks the drain, if any.")] = ""
+    may_be_refused: Annotated[bool, doc("Whether admission could not be decided for one of the changes.")] = False

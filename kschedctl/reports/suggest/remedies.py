@@ -9,7 +9,7 @@ from kschedctl.advice.fix_kinds import Proof, Trait, has_trait
 from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.cause.model import RootCause
-from kschedctl.reports.suggest.fixes import not_verified, proof_text
+from kschedctl.reports.suggest.fixes import IF_ADMITTED, not_verified, proof_text
 from kschedctl.reports.suggest.sentences import after_own_step, comes_first
 
 _MAX_CHANGES: Final = 4
@@ -43,6 +43,7 @@ class RemedyReport(ReportObject, frozen=True, kw_only=True):
     remaining: Annotated[list[str], doc("The workloads that still lack pods.")] = []
     depends_on_order: Annotated[bool, doc("Whether it passes in some orders of events only.")] = False
     proof: Annotated[Proof | None, doc("In a failing `check`, how far they fix all of it, as in `fixes`.")] = None
+    may_be_refused: Annotated[bool, doc("Whether admission could not be decided for one of the changes.")] = False
 
 
 REMEDIES_DOC: Final = doc("Fixes for the whole question, best first. Empty if none was found.")
@@ -99,6 +100,8 @@ def _remedy_rows(remedies: Sequence[RemedyReport]) -> Iterator[tuple[str, str]]:
 def _verified_text(remedy: RemedyReport) -> str:
     if any(has_trait(change.kind, Trait.ASSUMED) for change in remedy.changes):
         return proof_text("assumed")
+    if remedy.may_be_refused:
+        return IF_ADMITTED
     if remedy.proof:
         return proof_text(remedy.proof)
     if remedy.remaining:

@@ -8,7 +8,7 @@ from kschedctl.advice.fix_kinds import Trait, has_trait
 from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.document import Block, FactList, Section, TextLines
-from kschedctl.reports.suggest.fixes import not_verified, proof_text
+from kschedctl.reports.suggest.fixes import IF_ADMITTED, not_verified, proof_text
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
@@ -74,8 +74,9 @@ def fix_rows(
 def _effect_text(fix: SuggestionReport) -> str:
     """Describe what to expect. "verified" sets a simulated fix apart from general advice."""
     is_verified = not fix.one_pod_only and not any(has_trait(change.kind, Trait.ASSUMED) for change in fix.changes)
+    proof = proof_text("some-orders" if fix.depends_on_order else "passes") if is_verified else ""
     effect_phrases = [
-        proof_text("some-orders" if fix.depends_on_order else "passes") if is_verified else "",
+        IF_ADMITTED if fix.may_be_refused else proof,
         fix.consequence if fix.risk == "safe" else f"{fix.risk}: {fix.consequence}",
         fix.change_in and f"change it in {fix.change_in}",
     ]

@@ -93,7 +93,7 @@ class HorizontalAutoscaler(Controller):
                 max(replicas, _replicas_before(api_state, workload, applied_workload))
             )
         if desired_replicas != replicas:
-            scale(api_state, workload, desired_replicas)
+            scale(api_state, workload, desired_replicas, sender="HorizontalPodAutoscaler")
             api_state.notes.append(
                 f"{user_facing_key(workload)}: replicas set to {desired_replicas} by {replica_bounds}"
             )

@@ -13,6 +13,7 @@ from kschedctl.errors import UsageError
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.sources.paths import check_input_path
 from kschedctl.whatif.changes.changes import Patch
+from kschedctl.whatif.changes.object_changes import StrategicPatch
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE
 
 
@@ -45,10 +46,20 @@ class ChangeContext(Struct, frozen=True):
         Raises:
             UsageError: It lacks `kind` or `metadata.name`.
         """
+        self._target_of(patch_document)
+        return Patch(dict(patch_document), self.rollout, self.namespace or DEFAULT_NAMESPACE)
+
+    def strategic_patch(self, patch_document: Mapping[str, Any]) -> StrategicPatch:
+        """Like `patch`, for a strategic merge patch."""
+        return StrategicPatch(self._target_of(patch_document), patch_document, self.rollout)
+
+    def _target_of(self, patch_document: Mapping[str, Any]) -> str:
         metadata = patch_document.get("metadata")
         if not patch_document.get("kind") or not isinstance(metadata, Mapping) or not metadata.get("name"):
             raise UsageError("a patch must be an object with kind and metadata.name")
-        return Patch(dict(patch_document), self.rollout, self.namespace or DEFAULT_NAMESPACE)
+        reference = f"{patch_document['kind']}/{metadata['name']}"
+        namespace = metadata.get("namespace")
+        return f"{namespace}/{reference}" if namespace else self.qualify_reference(reference)
 
     def resolve_path(self, file_path: str) -> str:
         """Resolve a path against `directory`."""

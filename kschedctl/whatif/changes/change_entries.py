@@ -23,7 +23,7 @@ from kschedctl.whatif.changes.changes import (
     Scale,
     TaintNodes,
 )
-from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, decode_node
+from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, StrategicPatch, decode_node
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE
 
 
@@ -44,7 +44,13 @@ def parse_entry(kind: str, argument: Any, context: ChangeContext) -> list[Change
                 if any(each["op"] != "remove" and "value" not in each for each in argument["patch"]):
                     raise parsers.MalformedChangeError("add and replace need a value")
                 reference = parsers.parse_reference(argument["object"], context)
-                return [JsonPatch(reference, argument["patch"], context.rollout)]
+                return [
+                    JsonPatch(reference, argument["patch"], context.rollout, recreate=argument.get("recreate", False))
+                ]
+            case "strategic-patch", {"object": reference, "patch": patch}:
+                return [StrategicPatch(parsers.parse_reference(reference, context), patch, context.rollout)]
+            case "strategic-patch", _:
+                return [context.strategic_patch(argument)]
             case "delete", _:
                 reference = parsers.parse_reference(argument["object"], context)
                 return [Delete(reference, after_manifests=argument.get("afterManifests", False))]
@@ -69,8 +75,10 @@ def describe_entry(kind: str, argument: Any, context: ChangeContext) -> str:
     """Describe an entry for a report."""
     if isinstance(argument, str):
         return describe_change_argument(kind, argument, context)
-    if kind == "patch":  # it is described even if it is malformed
-        return f"patch {argument.get('kind')}/{mapping_at(argument, 'metadata').get('name')}"
+    if kind == "patch" or (
+        kind == "strategic-patch" and "object" not in argument
+    ):  # it is described even if it is malformed
+        return f"{kind} {argument.get('kind')}/{mapping_at(argument, 'metadata').get('name')}"
     return describe_change(parse_entry(kind, argument, context)[0])
 
 
@@ -78,7 +86,10 @@ def change_entry(change: Change) -> Mapping[str, Any]:
     """Return the entry that `parse_entry` turns back into a change of a fix."""
     match change:
         case JsonPatch(reference, operations):
-            return {"json-patch": {"object": reference, "patch": [dict(operation) for operation in operations]}}
+            fields = {"object": reference, "patch": [dict(operation) for operation in operations]}
+            return {"json-patch": {**fields, "recreate": True} if change.recreate else fields}
+        case StrategicPatch(reference, patch):
+            return {"strategic-patch": {"object": reference, "patch": patch}}
         case AddObject(manifest):
             return {"add-object": manifest}
         case AddNode(count, like, template, name, labels, None):

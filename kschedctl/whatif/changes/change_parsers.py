@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import os
 import re
-from typing import Final
+from collections.abc import Callable
+from typing import Any, Final
+
+import msgspec
 
 from kschedctl.errors import UsageError
 from kschedctl.objects.name_validation import label_key_problems, label_value_problems
@@ -24,6 +27,7 @@ from kschedctl.whatif.changes.changes import (
     Scale,
     TaintNodes,
 )
+from kschedctl.whatif.changes.object_changes import StrategicPatch
 from kschedctl.workloads.limits import MAX_ADDED_NODES, MAX_REPLICAS
 
 _TAINT_EFFECTS: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
@@ -142,12 +146,45 @@ def parse_patch(argument_text: str, change_context: ChangeContext) -> list[Chang
     """Read a file with one patch per document."""
     if argument_text.startswith(("{", "[")):
         raise MalformedChangeError("inline patches are not supported; pass a file, or - for stdin")
-    changes: list[Change] = []
-    for document in load_documents(change_context.resolve_path(argument_text)):
+    return _read_patches(change_context.resolve_path(argument_text), change_context.patch)
+
+
+def parse_strategic_patch(argument_text: str, change_context: ChangeContext) -> list[Change]:
+    """Parse `FILE`, whose patches name their objects, or `KIND/NAME=FILE` or `KIND/NAME=JSON`."""
+    if argument_text.startswith(("{", "[")):
+        raise MalformedChangeError("an inline patch needs KIND/NAME= before it")
+    target, equals_sign, source = argument_text.partition("=")
+    is_inline = source.lstrip().startswith(("{", "["))
+    if not equals_sign or (not is_inline and os.path.exists(change_context.resolve_path(argument_text))):
+        return _read_patches(change_context.resolve_path(argument_text), change_context.strategic_patch)
+    reference = parse_reference(target, change_context)
+    if not source:
+        raise MalformedChangeError("missing patch")
+
+    def build(patch: Any) -> Change:
+        if not (patch and isinstance(patch, dict)):
+            raise MalformedChangeError("the patch must be an object with the fields to change")
+        return StrategicPatch(reference, patch, change_context.rollout)
+
+    if not is_inline:
+        return _read_patches(change_context.resolve_path(source), build)
+    try:
+        return [build(msgspec.json.decode(source))]
+    except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
+        raise MalformedChangeError(f"the patch is not valid JSON ({error})") from error
+
+
+def _read_patches(path: str, build: Callable[[dict[str, Any]], Change]) -> list[Change]:
+    changes = []
+    for document in load_documents(path):
         try:
-            changes.append(change_context.patch(document.data if isinstance(document.data, dict) else {}))
+            changes.append(
+                build(document.data if isinstance(document.data, dict) else {}).defined_at(document.place())
+            )
         except UsageError as error:
             raise UsageError(f"{document.place()}: {error.message}") from error
+    if not changes:
+        raise MalformedChangeError(f"{path} contains no patch")
     return changes
 
 

@@ -57,6 +57,12 @@ CHANGE_SYNTAXES: Final[Mapping[str, ChangeSyntax]] = MappingProxyType(
             "'NODE|SELECTOR KEY=VALUE|KEY-'", "n4 disk=ssd", "Set a node label; a trailing - removes it."
         ),
         "patch": ChangeSyntax("FILE", "patch.yaml", "Apply JSON merge patches to objects, by kind and metadata.name."),
+        "strategic-patch": ChangeSyntax(
+            "[KIND/NAME=]FILE|JSON",
+            "deployment/web=patch.yaml",
+            "Patch as kubectl patch does, merging lists such as containers by name. "
+            "Without KIND/NAME, each patch needs kind and metadata.name.",
+        ),
     }
 )
 """The syntax of each change, by option name."""

@@ -28,7 +28,7 @@ from kschedctl.whatif.changes.changes import (
     Scale,
     TaintNodes,
 )
-from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
+from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, StrategicPatch
 
 
 def parse_change(
@@ -58,6 +58,8 @@ def parse_change(
 
 def describe_change_argument(change_kind: str, argument_text: str, context: ChangeContext) -> str:
     """Describe a change for a report."""
+    if change_kind == "strategic-patch" and "{" in argument_text:  # an inline patch is long, and may hold secrets
+        argument_text = argument_text.partition("=")[0]
     is_unreachable = change_kind in ("fail-domain", "remove-node") and context.fail_mode is FailMode.UNREACHABLE
     return f"{change_kind} {argument_text} (unreachable)" if is_unreachable else f"{change_kind} {argument_text}"
 
@@ -94,6 +96,8 @@ def describe_change(change: Change) -> str:
             return f"patch {patch.get('kind')}/{(patch.get('metadata') or {}).get('name')}"
         case JsonPatch(reference):
             return f"json-patch {reference}"
+        case StrategicPatch(reference):
+            return f"strategic-patch {reference}"
         case AddObject():
             return f"add-object {change.reference}"
         case EvictPod(reference):
@@ -120,6 +124,7 @@ _PARSERS: Final[Mapping[str, Callable[[str, ChangeContext], list[Change]]]] = Ma
         "taint": parsers.parse_taint,
         "label": parsers.parse_label,
         "patch": parsers.parse_patch,
+        "strategic-patch": parsers.parse_strategic_patch,
     }
 )
 """The parser for each kind of change."""

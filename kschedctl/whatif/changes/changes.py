@@ -8,37 +8,30 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from functools import partial
+from typing import Any, Self
 
-import msgspec
 from msgspec.structs import replace
 
 from kschedctl.admission.defaults import default_node
+from kschedctl.apiserver.request import AdmissionRequest, Refused
 from kschedctl.autoscaling.instance_types.labels import ClusterLabels
 from kschedctl.errors import Place, UsageError
-from kschedctl.objects.apps import Deployment
-from kschedctl.objects.core import Namespace, PodDisruptionBudget, PriorityClass, ResourceQuota
-from kschedctl.objects.manifest_spec import with_dry_run_of
-from kschedctl.objects.merge_patch import merge_patch
+from kschedctl.objects.apps import Deployment, Job
+from kschedctl.objects.core import PriorityClass
+from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_selection import select_nodes
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim
-from kschedctl.objects.template_digest import ROLLOUT_KINDS, ignored_fields
+from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.well_known import HOSTNAME, ZONE
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
-from kschedctl.simulation.apply import apply_object, delete_workload
+from kschedctl.simulation.apply import delete_workload
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, is_healthy
 from kschedctl.simulation.modes import FailMode, ReplicaMode, RolloutMode
 from kschedctl.simulation.node_edits import with_cordon, with_label, with_taint, without_taint
 from kschedctl.simulation.nodes import add_nodes, evict_intolerant_pods, fail_domain, remove_nodes, shutdown_mode
 from kschedctl.simulation.replicas import scale
-from kschedctl.sources.auxiliary_objects import auxiliary_problems
-from kschedctl.sources.cluster_autoscaler import with_autoscaler_command
-from kschedctl.sources.line_map import path_text
-from kschedctl.sources.quantities import QuantityCheck, quantity_message
-from kschedctl.sources.unknown_fields import unknown_field_text
-from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.whatif.changes.priorities import check_priority, with_priority
 from kschedctl.whatif.changes.targets import (
     DEFAULT_NAMESPACE,
@@ -50,7 +43,6 @@ from kschedctl.whatif.changes.targets import (
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.references import ResolvedReference
-from kschedctl.workloads.replica_sets import with_changed_template
 from kschedctl.workloads.workload import Workload, WorkloadKey, workload_key
 
 
@@ -68,6 +60,16 @@ class Change(ABC):
             UsageError: Its target was not found.
         """
 
+    def defined_at(self, place: Place | None) -> Self:
+        """Set `place`, unless a file of its own defines it. It is no field, so that equal changes stay equal."""
+        object.__setattr__(self, "place", self.place or place)
+        return self
+
+    def _update(self, world: ApiState, old: TopLevel, new: TopLevel) -> None:
+        if new != old:  # kubectl sends nothing otherwise
+            world.submit(AdmissionRequest.write(new, old, place=self.place))
+        world.put(new)
+
 
 @dataclass(frozen=True, slots=True)
 class Cordon(Change):
@@ -79,7 +81,7 @@ class Cordon(Change):
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         for node in find_nodes(world, self.nodes):
-            world.put(with_cordon(node, self.cordoned))
+            self._update(world, node, with_cordon(node, self.cordoned))
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,9 +98,9 @@ class DrainNodes(Change):
         """See `Change.apply`."""
         nodes = find_nodes_to_drain(world, self.nodes)
         for node in nodes:
-            world.put(with_cordon(node, True))
+            self._update(world, node, with_cordon(node, True))
         pods = world.pods_on([node.name for node in nodes])
-        _evict(world, [pod for pod in pods if not is_daemon_set_pod(pod) and not is_static_pod(pod)])
+        _evict(world, [pod for pod in pods if not is_daemon_set_pod(pod) and not is_static_pod(pod)], self.place)
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,10 +114,11 @@ class EvictPod(Change):
         pod = find_object(world, self.reference)
         if not isinstance(pod, Pod) or is_static_pod(pod):
             raise UsageError(f"cannot evict {self.reference}: only pods other than static pods can be evicted")
-        _evict(world, [pod])
+        _evict(world, [pod], self.place)
 
 
-def _evict(world: ApiState, pods: Sequence[Pod]) -> None:
+def _evict(world: ApiState, pods: Sequence[Pod], place: Place | None) -> None:
+    pods = [pod for pod in pods if not isinstance(world.submit(AdmissionRequest.eviction(pod, place=place)), Refused)]
     disruption_budgets = DisruptionBudgets(world)
     for pod in pods:
         for pdb in (blocking_pdbs := disruption_budgets.request_eviction(pod)):
@@ -220,7 +223,7 @@ class Scale(Change):
                 f"{workload_key(workload)} was not scaled down: {owner} would undo it; scale that instead"
             )
         else:
-            scale(world, workload, self.replicas)
+            scale(world, workload, self.replicas, self.place)
 
 
 def _owning_deployment(world: ApiState, workload: Workload) -> WorkloadKey | None:
@@ -257,8 +260,12 @@ class Prioritize(Change):
         check_priority(self.priority, world.all(PriorityClass))
         target_object = find_object(world, self.reference)
         pods = world.pods_of(target_object) if isinstance(target_object, WORKLOAD_TYPES) else []
-        for pod_or_workload in (target_object, *pods):
-            world.put(with_priority(pod_or_workload, self.priority))
+        if isinstance(target_object, Pod | Job):  # no request can change their priority, so it is only supposed
+            world.put(with_priority(target_object, self.priority))
+        else:
+            self._update(world, target_object, with_priority(target_object, self.priority))
+        for pod in pods:
+            world.put(with_priority(pod, self.priority))
 
 
 @dataclass(frozen=True, slots=True)
@@ -274,6 +281,7 @@ class Delete(Change):
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         target_object = find_object(world, self.reference)
+        world.submit(AdmissionRequest.deletion(target_object, place=self.place))
         match target_object:
             case Node():
                 remove_nodes(world, [target_object])
@@ -303,7 +311,7 @@ class TaintNodes(Change):
         """See `Change.apply`."""
         nodes = find_nodes(world, self.nodes)
         for node in nodes:
-            world.put(without_taint(node, self.taint) if self.remove else with_taint(node, self.taint))
+            self._update(world, node, without_taint(node, self.taint) if self.remove else with_taint(node, self.taint))
         if self.taint.effect == "NoExecute" and not self.remove:
             evict_intolerant_pods(world, [node.name for node in nodes], self.taint, ShutdownMode.IMMEDIATE)
 
@@ -319,7 +327,7 @@ class LabelNodes(Change):
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
         for node in find_nodes(world, self.nodes):
-            world.put(with_label(node, self.key, self.value))
+            self._update(world, node, with_label(node, self.key, self.value))
 
 
 @dataclass(frozen=True, slots=True)
@@ -338,32 +346,14 @@ class Patch(Change):
 
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
+        from kschedctl.whatif.changes.dropped_fields import record_dropped_fields  # slow to import
+        from kschedctl.whatif.changes.patch_formats import with_merge_patch
+        from kschedctl.whatif.changes.patching import patch_object
+
         metadata = self.patch.get("metadata") or {}
-        namespace = metadata.get("namespace") or self.namespace
+        namespace = str(metadata.get("namespace") or self.namespace)
         reference = ResolvedReference(namespace, str(self.patch.get("kind")), str(metadata.get("name")))
         original = find_exact_object(world, reference)
-        unknown_field_error = unknown_field_text(self.patch, type(original))
-        if unknown_field_error is not None:
-            raise UsageError(f"cannot patch {reference}: {unknown_field_error}")
-        original_fields = msgspec.to_builtins(original)
-        type_meta = {key: original_fields[key] for key in ("apiVersion", "kind") if key in original_fields}
-        try:
-            patched = msgspec.convert(merge_patch(original_fields, {**self.patch, **type_meta}), type(original))
-        except msgspec.ValidationError as error:
-            raise UsageError(f"cannot patch {reference}: {error}") from error
-        for field_path, raw_quantity in QuantityCheck().find_invalid(patched):
-            raise UsageError(f"cannot patch {reference}: {quantity_message(field_path, raw_quantity)}")
-        for problem in auxiliary_problems(patched):
-            raise UsageError(f"cannot patch {reference}: {path_text(problem.path)}: {problem.message}")
-        patched = with_dry_run_of(original, patched)
-        if isinstance(patched, ROLLOUT_KINDS) and ignored_fields((self.patch.get("spec") or {}).get("template") or {}):
-            patched = with_changed_template(patched)
-        if isinstance(patched, Deployment) and "containers" in mapping_at(self.patch, "spec", "template", "spec"):
-            patched = with_autoscaler_command(msgspec.structs.replace(patched, kschedctl_autoscaler=None), self.patch)
-        is_bound_pod = isinstance(patched, Pod) and patched.spec.node_name
-        if is_bound_pod or isinstance(patched, Namespace | PodDisruptionBudget | ResourceQuota):
-            world.put(patched)
-        elif isinstance(patched, PersistentVolumeClaim) and not patched.spec.volume_name:
-            world.sync_claim(patched)  # unlike an apply, a patch can remove what controllers wrote
-        else:
-            apply_object(world, patched, RolloutMode(self.rollout))
+        patcher = partial(with_merge_patch, patch=self.patch)
+        patched = patch_object(world, original, patcher, self.rollout, f"cannot patch {reference}", self.place)
+        record_dropped_fields(world, original, self.patch, patched, self.place)

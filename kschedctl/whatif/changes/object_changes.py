@@ -2,90 +2,108 @@
 
 from __future__ import annotations
 
-import json
+import dataclasses
+from abc import abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from io import BytesIO
 from typing import TYPE_CHECKING, Any
 
-import msgspec
 from msgspec.structs import replace
 
-from kschedctl.errors import InputError, InputErrors, Place, UsageError
-from kschedctl.objects.json_patch import Operation, apply_operation, check_path, to_document
+from kschedctl.apiserver.partial_document import PartialDocument
+from kschedctl.apiserver.request import AdmissionRequest, Verb
+from kschedctl.errors import UsageError
+from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.kinds import object_key
 from kschedctl.objects.manifest_spec import with_dry_run_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.references import ObjectNames, object_names
 from kschedctl.products.deploy_tools import BUNDLE_DEPTH, BUNDLE_OPTIONS
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.apply import apply_object
 from kschedctl.simulation.modes import RolloutMode
-from kschedctl.sources.load import load
+from kschedctl.sources.load import LoadedObjects
 from kschedctl.sources.namespacing import with_default_namespace
 from kschedctl.whatif.changes.autoscaler_changes import AutoscalerChange
-from kschedctl.whatif.changes.changes import Change, Patch
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.decoding import check_field_names, check_workload, decode_manifest, unknown_field_error
+from kschedctl.whatif.changes.patch_formats import Original, with_json_patch, with_strategic_patch
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_object
+from kschedctl.whatif.changes.writes import write_request
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.workload import user_facing_key
+from kschedctl.workloads.manifest_set import ManifestSet, names_of
+from kschedctl.workloads.workload import key_of, user_facing_key
 
 if TYPE_CHECKING:
     from kschedctl.sources.custom_workloads import PodTemplates
+    from kschedctl.sources.unknown_fields import UnknownField
 
 
-class PatchPathError(UsageError):
-    """A JSON Patch names a field or a list entry that the object does not have."""
+class DefinitionPatch(Change):
+    """A patch that edits an object's manifest before the release is applied, or else the live object."""
+
+    reference: str
+    rollout: RolloutMode
+    recreate: bool = False
+
+    def apply(self, world: ApiState) -> None:
+        """See `Change.apply`."""
+        from kschedctl.whatif.changes.patching import patch_object  # slow to import
+
+        obj = find_object(world, self.reference)
+        patch_object(
+            world, obj, self.edit, self.rollout, f"cannot patch {self.reference}", self.place, recreate=self.recreate
+        )
+
+    @abstractmethod
+    def edit(self, original: Original) -> PartialDocument:
+        """Patch a copy of the object's document.
+
+        Raises:
+            UsageError: The patch does not apply, or has an unknown field.
+        """
 
 
 @dataclass(frozen=True, slots=True)
-class JsonPatch(Change):
+class JsonPatch(DefinitionPatch):
     """Apply a JSON Patch (RFC 6902). If the manifests have the object, they are patched before they are applied.
 
     Attributes:
         reference: The object, by its full name.
         operations: `add`, `replace` and `remove` operations.
         rollout: What happens to the running pods of a workload that is patched in the cluster.
+        recreate: Delete a live object and create it again with the patch, so that immutable fields can change.
     """
 
     reference: str
     operations: Sequence[Operation]
     rollout: RolloutMode = RolloutMode.ROLLING
+    recreate: bool = dataclasses.field(default=False, kw_only=True, repr=False)
 
-    def apply(self, world: ApiState) -> None:
-        """See `Change.apply`."""
-        obj = find_object(world, self.reference)
-        document = to_document(obj)
-        patch = _merge_patch_between(document, self.patched(document, is_complete=False))
-        metadata = {**patch.get("metadata", {}), "name": obj.name}
-        kind = reference_key(self.reference).kind
-        Patch({**patch, "kind": kind, "metadata": metadata}, self.rollout, obj.namespace).apply(world)
-
-    def patched(self, document: Any, *, is_complete: bool) -> Any:
-        """Return a patched copy of the object's document. See `check_path` for `is_complete`.
-
-        Raises:
-            PatchPathError: A path does not exist.
-        """
-        document = json.loads(json.dumps(document))  # unlike a deep copy, this separates YAML aliases
-        for operation in self.operations:
-            try:
-                check_path(document, operation, is_complete=is_complete)
-            except LookupError as error:
-                raise PatchPathError(
-                    f"cannot patch {self.reference}: cannot {operation['op']} {operation['path']}: path not found",
-                    place=self.place,
-                    hint="Correct the path, or add its parent first.",
-                ) from error
-            apply_operation(document, operation)
-        return document
+    def edit(self, original: Original) -> PartialDocument:
+        """See `DefinitionPatch.edit`."""
+        return with_json_patch(original, self.operations)
 
 
-def _merge_patch_between(old: Any, new: Any) -> Any:
-    if not (isinstance(old, dict) and isinstance(new, dict)):
-        return new
-    changed = {key: _merge_patch_between(old.get(key), value) for key, value in new.items() if old.get(key) != value}
-    return dict.fromkeys(old.keys() - new.keys()) | changed
+@dataclass(frozen=True, slots=True)
+class StrategicPatch(DefinitionPatch):
+    """Apply a strategic merge patch, as `kubectl patch` does. If the manifests have the object, they are patched.
+
+    Attributes:
+        reference: The object, by its full name.
+        patch: The fields to set, and any directives such as `$patch: delete`.
+        rollout: What happens to the running pods of a workload that is patched in the cluster.
+    """
+
+    reference: str
+    patch: Mapping[str, Any]
+    rollout: RolloutMode = RolloutMode.ROLLING
+
+    def edit(self, original: Original) -> PartialDocument:
+        """See `DefinitionPatch.edit`."""
+        return with_strategic_patch(original, self.patch)
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,11 +126,39 @@ class AddObject(Change):
 
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
-        objects = _decode(self.manifest, self.namespace, None, f"cannot add {self.reference}", self.place)
-        if not objects:
-            raise UsageError(f"cannot add {self.reference}: its kind is not simulated", hint="Pass it with -f.")
+        failure = f"cannot add {self.reference}"
+        loaded = decode_manifest(self.manifest, failure)
+        for field in loaded.unknown:
+            raise unknown_field_error(failure, field.place.field or "", field.hint)
+        check_field_names(None, {}, self.manifest, failure)
+        if not loaded.objects:
+            self._add_name(world, loaded, failure)
+        objects = [with_default_namespace(obj, self.namespace) for obj in loaded.objects]
+        if objects and objects[0].kind != self.manifest["kind"]:  # they stand for a custom resource's pod templates
+            self._submit_document(world, loaded, exists=False)
         for obj in objects:
+            check_workload(None, obj, failure)
+            old = world.find(type(obj), obj.name, object_key(obj)[0])
+            if obj.kind == self.manifest["kind"]:
+                world.submit(write_request(world, obj, old, document=self.manifest, place=self.place))
+                world.documents = {**world.documents, key_of(obj): (self.manifest, True)}
             apply_object(world, obj)
+
+    def _add_name(self, world: ApiState, loaded: LoadedObjects, failure: str) -> None:
+        """Record that a ServiceAccount, ConfigMap or Secret exists."""
+        if not (added := names_of(loaded.skipped_objects)):
+            raise UsageError(f"{failure}: its kind is not simulated", hint="Check apiVersion, or pass it with -f.")
+        namespace = reference_key(self.reference).namespace
+        empty = object_names(namespace, {})
+        record = world.find(ObjectNames, empty.name, namespace) or empty
+        self._submit_document(world, loaded, exists=added[0].names[0] in record.names)
+        world.put(replace(record, names=tuple(sorted({*record.names, *added[0].names}))))
+
+    def _submit_document(self, world: ApiState, loaded: LoadedObjects, *, exists: bool) -> None:
+        key = reference_key(self.reference)
+        for document in loaded.documents[:1]:  # that of a Secret has no data
+            verb = Verb.UPDATE if exists else Verb.CREATE
+            world.submit(AdmissionRequest(verb, key, document=document.data, place=self.place))
 
 
 def decode_node(manifest: Mapping[str, Any]) -> Node:
@@ -121,25 +167,11 @@ def decode_node(manifest: Mapping[str, Any]) -> Node:
     Raises:
         UsageError: It is invalid, or of another kind.
     """
-    match _decode(manifest, DEFAULT_NAMESPACE, None, "invalid node template", None):
+    match decode_manifest(manifest, "invalid node template").objects:
         case [Node() as node]:
+            check_field_names(Node, {}, manifest, "invalid node template")
             return node
     raise UsageError("the template is not a Node", hint="Set apiVersion: v1 and kind: Node.")
-
-
-def _decode(
-    manifest: Mapping[str, Any], namespace: str, pod_templates: PodTemplates | None, failure: str, place: Place | None
-) -> list[TopLevel]:
-    """Read a manifest as `-f` does. An error starts with `failure`."""
-    try:
-        stream = BytesIO(json.dumps(manifest).encode())
-        loaded = load(["-"], check_fields=True, pod_templates=pod_templates, stdin=stream)
-    except (InputError, InputErrors) as error:
-        problem = error.problems[0] if isinstance(error, InputErrors) else error
-        field = problem.place.field if problem.place else None
-        message = ": ".join(filter(None, [failure, field, problem.message]))
-        raise UsageError(message, place=place, hint=problem.hint) from error
-    return [with_default_namespace(obj, namespace) for obj in loaded.objects]
 
 
 def reference_key(reference: str) -> WorkloadKey:
@@ -166,41 +198,75 @@ def cluster_changes(manifests: Sequence[TopLevel], changes: Iterable[Change]) ->
         change
         for change in changes
         if not isinstance(change, AutoscalerChange)
-        if not isinstance(change, JsonPatch) or manifest_index(manifests, change.reference) is None
+        if not isinstance(change, DefinitionPatch) or manifest_index(manifests, change.reference) is None
     ]
 
 
 def with_patches(release: ManifestSet, changes: Iterable[Change], pod_templates: PodTemplates | None) -> ManifestSet:
-    """Return a release as if its files had been edited with the JSON Patches for its objects.
+    """Return a release as if its files had been edited with the patches for its objects.
 
     Raises:
         UsageError: A patch does not apply, or its result is invalid.
     """
     for change in changes:
-        if isinstance(change, JsonPatch) and (index := manifest_index(release.objects, change.reference)) is not None:
-            release = _with_patch(release, index, change, pod_templates)
+        if (
+            isinstance(change, DefinitionPatch)
+            and (index := manifest_index(release.objects, change.reference)) is not None
+        ):
+            try:
+                release = _with_patch(release, index, change, pod_templates)
+            except UsageError as error:
+                error.place = change.place
+                raise
     return release
 
 
-def _with_patch(release: ManifestSet, index: int, patch: JsonPatch, pod_templates: PodTemplates | None) -> ManifestSet:
+def _with_patch(
+    release: ManifestSet, index: int, patch: DefinitionPatch, pod_templates: PodTemplates | None
+) -> ManifestSet:
     objects = list(release.objects)
+    failure = f"cannot patch {patch.reference}"
     if release.raw_input is None:  # the objects were not read from files
-        obj = objects[index]
-        patched = msgspec.convert(patch.patched(to_document(obj), is_complete=False), type(obj))
-        objects[index] = with_dry_run_of(obj, patched)
+        from kschedctl.whatif.changes.patching import patched_object
+
+        objects[index] = patched_object(objects[index], patch.edit, failure, {})[0]
         return replace(release, objects=tuple(objects))
     documents = list(release.raw_input.documents)
     position, document = next(pair for pair in enumerate(documents) if index in pair[1].object_indexes)
-    data, failure = patch.patched(document.data, is_complete=True), f"cannot patch {patch.reference}"
-    new_objects = _decode(data, objects[index].namespace, pod_templates, failure, patch.place)
+    kind = type(objects[index]) if objects[index].kind == document.data.get("kind") else None
+    data = patch.edit(Original(document.data, kind, True, failure)).new
+    loaded = decode_manifest(data, failure, pod_templates)
+    new_objects = [with_default_namespace(obj, objects[index].namespace) for obj in loaded.objects]
     indexes = document.object_indexes
     if [obj.name for obj in new_objects] != [release.raw_input.objects[each].name for each in indexes]:
         message = f"{failure}: a patch cannot rename, add or remove objects or pod templates"
-        raise UsageError(message, place=patch.place, hint="Edit the manifest instead.")
-    for each, obj in zip(indexes, new_objects, strict=True):
-        old = objects[each].metadata  # its name may be generated
+        raise UsageError(message, hint="Edit the manifest instead.")
+    for target, obj in zip(indexes, new_objects, strict=True):
+        check_workload(objects[target], obj, failure)
+        old = objects[target].metadata  # its name may be generated
         marks = {key: old.annotations[key] for key in (BUNDLE_DEPTH, BUNDLE_OPTIONS) if key in old.annotations}
         metadata = replace(obj.metadata, name=old.name, annotations=obj.metadata.annotations | marks)
-        objects[each] = with_dry_run_of(objects[each], replace(obj, metadata=metadata))
+        objects[target] = with_dry_run_of(objects[target], replace(obj, metadata=metadata))
     documents[position] = replace(document, data=data)
-    return replace(release, objects=tuple(objects), raw_input=replace(release.raw_input, documents=tuple(documents)))
+    return replace(
+        release,
+        objects=tuple(objects),
+        unknown_fields=_remaining_unknown_fields(release, indexes, loaded, failure),
+        raw_input=replace(release.raw_input, documents=tuple(documents)),
+    )
+
+
+def _remaining_unknown_fields(
+    release: ManifestSet, indexes: Sequence[int], patched: LoadedObjects, failure: str
+) -> list[UnknownField]:
+    """Forget the unknown fields that a patch has removed, and reject any that it added to a pod template."""
+
+    def name_of(field: UnknownField) -> str:
+        return (field.place.field or "").rpartition(".")[2]
+
+    old_names = {name_of(field) for field in release.unknown_fields if field.index in indexes}
+    for field in patched.unknown:
+        if name_of(field) not in old_names:
+            raise unknown_field_error(failure, field.place.field or "", field.hint)
+    names = set(map(name_of, patched.unknown))
+    return [field for field in release.unknown_fields if field.index not in indexes or name_of(field) in names]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.errors import UsageError
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
@@ -68,6 +69,7 @@ def delete_before_apply(api_state: ApiState, manifests: Sequence[TopLevel], chan
             other_changes.append(change)  # a short name that means another object in the cluster
             continue
         if isinstance(live, Pod) and live.metadata.controller is None:
+            api_state.submit(AdmissionRequest.deletion(live, place=change.place))
             api_state.delete_pod(live)  # it is not lost
         else:
             change.apply(api_state)

@@ -59,17 +59,24 @@ def _parse_document(document: Document, context: ChangeContext) -> ChangesFile:
     for index, entry in enumerate(entries):
         ((kind, argument),) = entry.items()
         place = document.place(*prefix, index, kind)
+        if kind == "json-patch" and "description" in document.data and _recreates_pod(argument):
+            argument = {"recreate": True, **argument}
         try:
             changes = parse_entry(kind, argument, context)
         except UsageError as error:
             errors.append(InputError(error.message, place=place, hint=error.hint))
             continue
-        for change in changes:
-            object.__setattr__(change, "place", place)  # it is no field, so that equal changes stay equal
-        loaded.changes.extend(changes)
+        loaded.changes.extend(change.defined_at(place) for change in changes)
         loaded.texts.append(describe_entry(kind, argument, context))
     raise_all(errors)
     return loaded
+
+
+def _recreates_pod(argument: Mapping[str, Any]) -> bool:
+    """Recognize a Pod's fix as 0.7.0 saved it: with a description, and without saying that it recreates the pod."""
+    paths = [operation["path"] for operation in argument["patch"]]
+    mutable = ("/metadata/", "/spec/schedulingGates", "/spec/tolerations")
+    return "/Pod/" in argument["object"] and not all(path.startswith(mutable) for path in paths)
 
 
 def _schema() -> dict[str, Any]:

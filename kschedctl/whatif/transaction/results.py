@@ -59,3 +59,19 @@ class Removed(Struct, frozen=True):
 
     pod: str
     node: str | None
+
+
+class Objection(Struct, frozen=True):
+    """Why the API server would refuse a change.
+
+    Attributes:
+        object: The object that the change writes.
+        code: The id of the finding that a report would have.
+        message: The reason.
+        is_certain: False if the input lacks what decides it.
+    """
+
+    object: str
+    code: str
+    message: str
+    is_certain: bool

@@ -31,7 +31,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.transaction.arguments import check_quantities, pod_from_manifest
 from kschedctl.whatif.transaction.diagnosis import Diagnosis, diagnosis_from_decision
-from kschedctl.whatif.transaction.results import Filled, PlacementAnswer, Removed
+from kschedctl.whatif.transaction.results import Filled, Objection, PlacementAnswer, Removed
 
 PodLike = Pod | Removed | str | Mapping[str, Any]
 """A `Pod`, a manifest, a removed pod, or the `NAMESPACE/NAME` of a pending pod."""
@@ -110,12 +110,23 @@ class Transaction:
 
     # Controllers
 
-    def apply(self, *changes: Change) -> None:
-        """Apply changes such as `Scale` or `DrainNodes`. The pods that they create stay pending until `settle`."""
+    def apply(self, *changes: Change) -> list[Objection]:
+        """Apply changes such as `Scale` or `DrainNodes`, and return what admission objects to.
+
+        A refused change is made anyway, except for an eviction. New pods stay pending until `settle`.
+        """
         self._check_open()
+        api_state = self._simulator.api_state
+        earlier_count = len(api_state.objections)
         for change in changes:
-            change.apply(self._simulator.api_state)
+            change.apply(api_state)
         self._simulator.informer.sync()
+        return [
+            Objection(str(response.request.key), violation.rule, str(violation), violation.is_certain)
+            for response in api_state.objections[earlier_count:]
+            for violation in response.request.violations
+            if violation.rule and violation.rule not in self._session.admission_inputs.accepted
+        ]
 
     def settle(self) -> list[PlacementAnswer]:
         """Run the controllers and the scheduler as `simulate` does, and return the result for each pending pod."""

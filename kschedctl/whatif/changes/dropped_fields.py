@@ -1,0 +1,62 @@
+"""Find what a JSON merge patch loses by replacing a list."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from kschedctl.apiserver.partial_document import PartialDocument
+from kschedctl.errors import Place
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.strategic_merge import merge_key
+from kschedctl.objects.template_digest import normalized
+from kschedctl.simulation.api_state import ApiState, DroppedFields
+from kschedctl.sources.line_map import FieldPath, path_text
+from kschedctl.whatif.changes.known_fields import has_whole_template, template_path
+from kschedctl.workloads.workload import key_of
+
+
+def record_dropped_fields(
+    world: ApiState, old: TopLevel, patch: Any, patched: PartialDocument, place: Place | None
+) -> None:
+    """Record what a patch has dropped, for the report."""
+    groups = group_pairs((is_mergeable, name) for name, is_mergeable in _dropped_fields(patched.old, patch))
+    replaces_containers = (*template_path(old), "spec", "containers") in patched.whole_paths
+    if replaces_containers and not (
+        groups or any(has_whole_template(old, data) for data in (patched.old, patched.new))
+    ):
+        groups[False] = ["any env, probes and mounts that it does not repeat"]
+    world.dropped_fields += (DroppedFields(key_of(old), names, flag, place) for flag, names in groups.items())
+
+
+def _dropped_fields(old: Any, patch: Any, path: FieldPath = ()) -> Iterator[tuple[str, bool]]:
+    """Yield each lost field, and whether a strategic merge patch would keep it. An empty list is taken to be meant."""
+    if isinstance(old, dict) and isinstance(patch, dict):
+        for name, value in patch.items():
+            yield from _dropped_fields(old.get(name), value, (*path, name))
+    elif isinstance(old, list) and isinstance(patch, list) and patch:
+        if merge_key(path) is not None:
+            yield from ((name, True) for name in _missing(old, patch, path, str(path[-1])))
+        elif count := sum(entry not in patch for entry in old):
+            yield f"{count} of the {len(old)} entries in {path_text(path)}", False
+
+
+def _missing(old: Any, new: Any, path: FieldPath, title: str) -> Iterator[str]:
+    if isinstance(old, dict) and isinstance(new, dict):
+        for name, value in old.items():
+            if name in new:
+                yield from _missing(value, new[name], (*path, name), f"{title}.{name}")
+            elif normalized(value, name) is not None:
+                yield f"{title}.{name}"
+    elif isinstance(old, list) and isinstance(new, list) and new and (key := merge_key(path)) is not None:
+        entries = {_name(entry, key): entry for entry in new}
+        for entry in old:
+            if (name := _name(entry, key)) in entries:
+                yield from _missing(entry, entries[name], (*path, 0), f"{title}[{name}]")
+            else:
+                yield f"{title}[{name}]"
+
+
+def _name(entry: Any, key: str) -> str:
+    return str(entry.get(key) if isinstance(entry, dict) else entry)

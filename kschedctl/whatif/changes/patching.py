@@ -1,0 +1,118 @@
+"""Patch an object in the simulated cluster: edit its known fields, decode them, and send the update."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from msgspec.structs import replace
+
+from kschedctl.apiserver.partial_document import PartialDocument
+from kschedctl.apiserver.request import AdmissionRequest
+from kschedctl.errors import Place, UsageError
+from kschedctl.objects.core import Namespace, PodDisruptionBudget, ResourceQuota
+from kschedctl.objects.field_digests import with_field_digests
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.apply import apply_object
+from kschedctl.simulation.modes import RolloutMode
+from kschedctl.sources.auxiliary_objects import auxiliary_problems
+from kschedctl.sources.line_map import path_text
+from kschedctl.sources.quantities import QuantityCheck, quantity_message
+from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
+from kschedctl.whatif.changes.decoding import check_workload
+from kschedctl.whatif.changes.known_fields import (
+    has_whole_template,
+    known_document,
+    template_path,
+    with_summaries,
+    without_summaries,
+)
+from kschedctl.whatif.changes.patch_formats import Original, Patcher
+from kschedctl.whatif.changes.writes import write_request
+from kschedctl.workloads.workload import ReplicatedWorkload, key_of
+
+
+def patch_object(
+    world: ApiState,
+    old: TopLevel,
+    patcher: Patcher,
+    rollout: RolloutMode,
+    failure: str,
+    place: Place | None,
+    *,
+    recreate: bool = False,
+) -> PartialDocument:
+    """Apply a patch, even if admission refuses it, and return the object's fields before and after.
+
+    With `recreate`, admission sees a deletion and a creation instead of an update.
+
+    Raises:
+        UsageError: The patch or its result is malformed. The message starts with `failure`.
+    """
+    written, is_complete = _last_write(world, old)
+    old = with_field_digests(old, written) if is_complete else old
+    new, patched = patched_object(old, patcher, failure, written)
+    if recreate:
+        world.submit(AdmissionRequest.deletion(old, place=place))
+    if not (recreate and isinstance(new, Pod)):  # a new pod is admitted when it is created
+        document = patched.new if is_complete else None
+        world.submit(
+            write_request(world, new, None if recreate else old, place=place, document=document, partial=patched)
+        )
+    world.documents = {**world.documents, key_of(new): (patched.new, is_complete)}
+    is_bound_pod = isinstance(new, Pod) and new.spec.node_name
+    if is_bound_pod or isinstance(new, Namespace | PodDisruptionBudget | ResourceQuota):
+        world.put(new)
+    elif isinstance(new, PersistentVolumeClaim) and not new.spec.volume_name:
+        world.sync_claim(new)  # unlike an apply, a patch can remove what controllers wrote
+    else:
+        apply_object(world, new, RolloutMode(rollout))
+    return patched
+
+
+def _last_write(world: ApiState, obj: TopLevel) -> tuple[Mapping[str, Any], bool]:
+    key = key_of(obj)
+    if key in world.documents:
+        return world.documents[key]
+    if world.admission_inputs is not None:
+        release = world.admission_inputs.release
+        manifest = next((other for other in reversed(release.objects) if key_of(other) == key), None)
+        if manifest is not None and (document := release.documents_by_id().get(id(manifest))):
+            return document, True
+    return {}, False
+
+
+def patched_object(
+    old: TopLevel, patcher: Patcher, failure: str, written: Mapping[str, Any]
+) -> tuple[TopLevel, PartialDocument]:
+    """Return the result of a patch, and its fields. `written` is the object's last document, if it has one.
+
+    Raises:
+        UsageError: The patch or its result is malformed.
+    """
+    document = known_document(old, written)
+    patched = patcher(Original(document, type(old), False, failure))
+    try:
+        new = decode(patched.new, type(old))
+    except SchemaMismatchError as error:
+        raise UsageError(f"{failure}: {path_text(error.mismatches[0].path)}: {error.mismatches[0].message}") from error
+    if (key_of(new), new.kind) != (key_of(old), document["kind"]):
+        raise UsageError(f"{failure}: a patch cannot change the kind, name or namespace", hint="Use add-object.")
+    for path, quantity in QuantityCheck().find_invalid(new):
+        raise UsageError(f"{failure}: {quantity_message(path, quantity)}")
+    for problem in auxiliary_problems(new):
+        raise UsageError(f"{failure}: {path_text(problem.path)}: {problem.message}")
+    check_workload(old, new, failure)
+    if (
+        isinstance(new, ReplicatedWorkload)
+        and new.spec.replicas is None
+        and ("spec", "replicas") in patched.whole_paths
+    ):
+        new = replace(new, spec=replace(new.spec, replicas=1))  # the default; only an apply keeps the live count
+    new = with_summaries(old, new, patched)
+    if has_whole_template(old, document):
+        patched = replace(patched, whole_paths=(*patched.whole_paths, template_path(old)))
+    return new, replace(patched, old=without_summaries(patched.old), new=without_summaries(patched.new))
