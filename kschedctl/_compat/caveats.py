@@ -219,8 +219,8 @@ def empty_cluster_caveat(cluster: Any, *, pods_absent: bool) -> Caveat | None:
 
 
 def multi_attach_caveat(pod: Any, node: int, cluster: Any, users: Any = None) -> Caveat | None:
-    conflict = (users or ClaimUsers(cluster)).attached_elsewhere(pod, node) if node < cluster.nodes.count else None
-    return caveat_of(volumes.multi_attach(pod, node, cluster, *conflict)) if conflict else None
+    conflict = (users or ClaimUsers(cluster)).conflict(pod, node) if node < cluster.nodes.count else None
+    return caveat_of(volumes.multi_attach(conflict)) if conflict else None
 
 
 def multi_attach_caveats(pods: Any, cluster: Any) -> list[Caveat]:

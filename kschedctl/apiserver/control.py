@@ -43,6 +43,10 @@ class AdmissionControl:
         recent.appendleft(cls(AdmissionState(inputs, objects, kinds)))
         return recent[0]
 
+    def handles(self, request: AdmissionRequest) -> bool:
+        """Return whether any plugin takes part in a request."""
+        return any(plugin.handles(request) for plugin in self.plugins)
+
     def mutate(self, request: AdmissionRequest) -> AdmissionRequest:
         """Return a request as the validating plugins get it."""
         for plugin in self._mutators:

@@ -50,7 +50,10 @@ class AdmissionPlugin:
         return True
 
     def handles(self, request: AdmissionRequest) -> bool:
-        """Return whether it takes part in a request. By default, it sees only new pods."""
+        """Return whether it takes part in a request. By default, it sees only new pods.
+
+        A drain asks once for all evictions in a namespace, so leave their names and labels to `validate`.
+        """
         return request.creates_pod
 
     def mutate(self, request: AdmissionRequest) -> AdmissionRequest:

@@ -27,6 +27,7 @@ SIMULATION_TOPICS: Final = frozenset(
         "orders",
         "patches",
         "rollouts",
+        "trials",
         "upgrades",
     }
 )

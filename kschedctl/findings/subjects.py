@@ -397,6 +397,15 @@ class Disruptions(Subject, frozen=True):
     restarted: Collection[WorkloadKey] | None = None
     unjudged: Mapping[WorkloadKey, Pod] = {}
     """A pod of each workload that got no result, because a scheduling gate or another scheduler decides."""
+    objections: Sequence[AdmissionResponse] = ()
+    """What admission said to requests of trials other than `drains`."""
+
+    @cached_property
+    def drained_nodes(self) -> list[Node]:
+        """The nodes of `drains`."""
+        from kschedctl.whatif.changes.targets import find_nodes_to_drain
+
+        return find_nodes_to_drain(self.result.api_state, *(drain.nodes for drain in self.drains))
 
     @cached_property
     def displaced(self) -> list[PodRecord]:
@@ -406,10 +415,7 @@ class Disruptions(Subject, frozen=True):
     @cached_property
     def _affected_pods(self) -> list[PodRecord]:
         api_state, cluster = self.result.api_state, self.result.session.cluster
-        drain_targets = (drain.nodes for drain in self.drains)
-        from kschedctl.whatif.changes.targets import find_nodes_to_drain
-
-        nodes = api_state.nodes if self.survival.is_required else find_nodes_to_drain(api_state, *drain_targets)
+        nodes = api_state.nodes if self.survival.is_required else self.drained_nodes
         rows = (cluster.nodes.row_of[node.name] for node in nodes)
         bound_pods = (cluster.pods.records[pod_id] for row in rows for pod_id in cluster.usage.pods[row])
         pods = [each for each in bound_pods if not (each.pod.is_terminating or is_static_pod(each.pod))]

@@ -129,9 +129,12 @@ def consolidate(
         prepared.settled(simulation, Effects(drains=True, changes=True))
         for simulation in (*result.drains[:1], result.simulation)
     ]
+    objections = [response for drain in result.drains[1:] for response in drain.api_state.objections]
     report_header = prepared.checked(
         *settled_clusters,
-        Disruptions(cluster.input, result.simulation, requirements.survival, release=prepared.release),
+        Disruptions(
+            cluster.input, result.simulation, requirements.survival, release=prepared.release, objections=objections
+        ),
         *ignored_flag_caveat,
     )
     kept_pods = result.simulation.api_state.pods_on(list(result.keep_reasons))

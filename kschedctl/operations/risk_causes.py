@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from kschedctl.causes.reasons import SHORTAGES, ReasonGroup, main_reason
 from kschedctl.findings.checks.failures import spread_step
 from kschedctl.findings.checks.jobs import JOB_FAILS
+from kschedctl.findings.checks.volumes import MULTI_ATTACH, RECREATE_STEP
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
@@ -26,19 +27,22 @@ from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.drain.build import blocking_pdb_reports
 from kschedctl.reports.drain.model import HeldByBudget
 from kschedctl.reports.model import BlockedCause, Caveat
-from kschedctl.reports.next_steps import SHARED_VOLUME_ROLLOUT
+from kschedctl.reports.next_steps import REFUSED_REQUEST, SHARED_VOLUME_ROLLOUT
 from kschedctl.reports.quota_increases import increases_for_blocked_pods
 from kschedctl.reports.simulate.build import kubelet_rejected_groups, not_created_groups, pending_groups
 from kschedctl.reports.simulate.pending_inspection import Inspector
 from kschedctl.reports.simulate.problems import pending_problems, rejected_problems, uncreated_problems
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.simulation.stages import BlockCode
+from kschedctl.scheduler.volumes.multi_attach import are_revisions
+from kschedctl.simulation.attachments import waiting_for_volumes
+from kschedctl.simulation.drain_requests import refused_write
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod, workload_reason
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
 from kschedctl.whatif.disruption.drain import DrainSimulation, return_setting
-from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.disruption import Disruption, refused_restarts
 from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
 from kschedctl.whatif.risks.search import RiskImpact
 from kschedctl.whatif.scenarios.baseline import by_workload
@@ -152,7 +156,7 @@ class Diagnoser:
 
     def _obstacle(self, key: WorkloadKey, pods: Sequence[TrackedPod], result: SimulationResult) -> Obstacle | None:
         if (reason := blocked_by(workload_reason(pods))) is None:
-            return next((_stuck_rollout(each.stuck) for each in result.stuck_rollouts if each.workload == key), None)
+            return _obstacle_of_scheduled(key, result)
         if reason.code in _UNJUDGED_CODES:
             self.unjudged[key] = next(pod.pod for pod in pods if pod.reason and pod.reason.code == reason.code)
             return None
@@ -186,13 +190,22 @@ def _confining_code(reasons: Sequence[ReasonGroup]) -> str:
     return main_reason(other_reasons).cause.code if other_reasons and is_confined else ""
 
 
-def _stuck_rollout(reason: str) -> Obstacle:
-    if reason.endswith("(Multi-Attach)"):
-        from kschedctl.findings.checks.volumes import RECREATE_STEP
+def _obstacle_of_scheduled(key: WorkloadKey, result: SimulationResult) -> Obstacle | None:
+    """Return what blocks a workload although all its new pods have a node."""
+    if refused := refused_restarts(result).get(key):
+        return _refusal_obstacle(refused_write(refused, "restart", Stage.APPLY))
+    for conflict in waiting_for_volumes(result.session, (pod for pod in result.tasks if pod.workload == key)).values():
+        if not are_revisions(conflict.pod, conflict.holder):
+            return replace(Obstacle.of(MULTI_ATTACH.id, str(conflict), MULTI_ATTACH.next_step), is_fixable=False)
+        obstacle = Obstacle.of(MULTI_ATTACH.id, str(conflict), RECREATE_STEP, [Setting(path="/spec/strategy")])
+        return replace(obstacle, facts=[str(conflict), SHARED_VOLUME_ROLLOUT])
+    reasons = (rollout.stuck for rollout in result.stuck_rollouts if rollout.workload == key)
+    return next((replace(Obstacle.of(BlockCode.ROLLOUT_STUCK, reason), key=reason) for reason in reasons), None)
 
-        obstacle = Obstacle.of("multi-attach", reason, RECREATE_STEP, [Setting(path="/spec/strategy")])
-        return replace(obstacle, facts=[reason, SHARED_VOLUME_ROLLOUT])
-    return replace(Obstacle.of(BlockCode.ROLLOUT_STUCK, reason), key=reason)
+
+def _refusal_obstacle(reason: BlockReason) -> Obstacle:
+    obstacle = Obstacle.of(reason.code, reason.text, REFUSED_REQUEST, reason.settings)
+    return replace(obstacle, key=(reason.code, reason.stage, reason.blocker), is_fixable=False)
 
 
 def _eviction_obstacles(result: SimulationResult) -> dict[WorkloadKey, Obstacle]:
@@ -213,7 +226,7 @@ def _eviction_obstacles(result: SimulationResult) -> dict[WorkloadKey, Obstacle]
     workloads = {pod.pod.full_name: pod.workload for pod in result.pdb_blocked_pods}
     for pdb in reversed(blocking_pdb_reports(result)):
         obstacles |= dict.fromkeys((workloads[name] for name in pdb.pods), _pdb_obstacle(pdb))
-    return obstacles
+    return obstacles | {key: _refusal_obstacle(refusal.reason) for key, refusal in result.refused_workloads.items()}
 
 
 def _pdb_obstacle(pdb: HeldByBudget) -> Obstacle:

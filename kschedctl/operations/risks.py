@@ -135,7 +135,9 @@ class ClusterRisks:
         """The findings about the trials so far. A blocker that names its workloads has become their risk."""
         # Autoscalers note what they had to assume only during the trials.
         unjudged = self._diagnoser.unjudged
-        assumptions = Disruptions(self.cluster.input, self.settled, FailureTolerance(), unjudged=unjudged)
+        assumptions = Disruptions(
+            self.cluster.input, self.settled, FailureTolerance(), unjudged=unjudged, objections=self.search.objections
+        )
         found = [*self._findings, *self._diagnoser.caveats, *self.cluster.caveats(assumptions)]
         is_covered = ("all-replicas-lost", "pods-not-replaced")
         return [each for each in found if not (each.blocks and each.workloads) and each.code not in is_covered]
@@ -144,7 +146,12 @@ class ClusterRisks:
     def _diagnoser(self) -> Diagnoser:
         named = ((named_workload(name), each) for each in self._findings if each.blocks for name in each.workloads)
         refusals = {WorkloadKey(key.kind, key.namespace or "", key.name): each for key, each in named}
+        # A finding may name a Deployment, while its risks are those of the custom resource that owns it.
+        refusals = {self._top_owner(key): finding for key, finding in refusals.items()}
         return Diagnoser(self.cluster, refusals, diagnoses=not self._is_review)
+
+    def _top_owner(self, key: WorkloadKey) -> WorkloadKey:
+        return next(map(self._store.workload_of, self._store.descendant_pods(key)), key)
 
     @cached_property
     def search(self) -> RiskSearch[Obstacle]:

@@ -41,6 +41,7 @@ from kschedctl.workloads import Workload, WorkloadKey, with_generated_claims
 from kschedctl.workloads.claim_cleanup import owned_generated_claims, released_claims
 from kschedctl.workloads.limits import check_generated_pod_count
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.names import with_unused_name
 from kschedctl.workloads.readiness import is_ready, is_starting, revision_of, unready_revisions
 from kschedctl.workloads.release import ReleaseStep
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
@@ -300,6 +301,7 @@ class ApiState(Store):
         """
         self._new_pod_count += 1
         check_generated_pod_count(self._new_pod_count)
+        pod = with_unused_name(pod, self.pod_names_in(pod.namespace)) if pod_key(pod) in self._pods else pod
         tracked_pod = TrackedPod(pod, None, self.workload_of(pod), origin)
         self._request_pod(tracked_pod, pod, is_admitted=is_admitted, after=after)
         return tracked_pod
@@ -426,6 +428,7 @@ class ApiState(Store):
                 tracked_pod.withdrawn = True
                 self.tracked_pods.pop(tracked_pod, None)
         if is_deleted and (waiting := self._waiting_for_name.pop(key, None)) is not None:
+            waiting.pod = with_unused_name(waiting.pod, self.pod_names_in(pod.namespace))
             self._request_pod(waiting, waiting.pod, is_admitted=waiting.origin is not PodOrigin.NEW)
         elif deletion.origin is not None:
             # A replacement that waits for a stuck pod is requested now, so that reports show it as not created.

@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from kschedctl.objects.manifest_spec import without_manifest
-from kschedctl.objects.pod import PodTemplateSpec
+from kschedctl.objects.pod import Pod, PodTemplateSpec
 
 ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
 """Kubernetes' alphabet for generated names, which has no vowels or easily confused characters."""
@@ -34,6 +34,18 @@ def generated_names(prefix: str, taken: Container[str] = frozenset()) -> Iterato
         name = truncated_prefix + _suffix((start_offset + attempt * _STRIDE) % _SUFFIX_COUNT)
         if name not in taken:
             yield name
+
+
+def with_unused_name(pod: Pod, taken: Container[str]) -> Pod:
+    """Generate another name if a pod's was taken after its controller planned it, as the API server would."""
+    owner = pod.metadata.controller
+    if (
+        owner is None
+        or owner.kind not in ("DaemonSet", "ReplicaSet", "ReplicationController")
+        or pod.name not in taken
+    ):
+        return pod
+    return replace(pod, metadata=replace(pod.metadata, name=next(generated_names(f"{owner.name}-", taken))))
 
 
 def template_hash(template: PodTemplateSpec) -> str:

@@ -6,19 +6,28 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
+from msgspec.structs import replace
+
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, PlannedNodes, SettledCluster, SinglePod
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.storage import CsiNode
 from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.volumes.attachments import AttachmentError, attachable_volumes
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.csi_migration import COUNTED_PLUGINS
-from kschedctl.scheduler.volumes.multi_attach import ClaimUsers, are_revisions, requires_attachment
+from kschedctl.scheduler.volumes.multi_attach import (
+    AttachConflict,
+    ClaimUsers,
+    are_revisions,
+    attach_conflicts,
+    requires_attachment,
+)
 from kschedctl.scheduler.volumes.unscheduled_claims import claim_awaiting_scheduler
+from kschedctl.simulation.attachments import waiting_for_volumes
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.stages import Stage
@@ -79,22 +88,17 @@ def _never_bound(pod_record: PodRecord, claim: str, workloads: Sequence[Workload
 def shared_volumes(created: CreatedPods) -> Iterator[Finding]:
     """Yield one finding per PVC that scheduled pods use on two nodes."""
     cluster = created.session.cluster
-    node_rows = cluster.pods.node
-    pods_with_volumes = [record for record in created.pods if record.pod.spec.volumes and node_rows[record.id] >= 0]
-    if not pods_with_volumes:
-        return
-    claim_users, reported_claims = ClaimUsers(cluster), set[tuple[str, str]]()
-    for record in pods_with_volumes:
-        node_row = int(node_rows[record.id])
-        conflict = claim_users.attached_elsewhere(record, node_row)
-        if conflict is not None and (record.namespace, conflict[0]) not in reported_claims:
-            reported_claims.add((record.namespace, conflict[0]))
-            source_pod, simulator = record.pod.source, created.simulator
-            workloads = [simulator.api_state.workload_of(source_pod)] if simulator and source_pod else []
-            # When copies are only counted, those on the volume's node can start and may be enough.
-            attached_row = node_rows[conflict[1].id]
-            some_start = simulator is None and any(node_rows[other.id] == attached_row for other in pods_with_volumes)
-            yield multi_attach(record, node_row, cluster, *conflict, may_resolve=some_start, workloads=workloads)
+    simulator = created.simulator
+    conflicts = attach_conflicts(cluster, created.pods)
+    for conflict, *_ in group_pairs(((found.pod.namespace, found.claim), found) for found in conflicts).values():
+        source_pod = conflict.pod.pod.source
+        workloads = [simulator.api_state.workload_of(source_pod)] if simulator and source_pod else []
+        # When copies are only counted, those on the volume's node can start and may be enough.
+        attached_row = cluster.pods.node[conflict.holder.id]
+        some_start = simulator is None and any(
+            pod.pod.spec.volumes and cluster.pods.node[pod.id] == attached_row for pod in created.pods
+        )
+        yield multi_attach(conflict, may_resolve=some_start, workloads=workloads)
 
 
 @runs_on(SinglePod)
@@ -103,42 +107,52 @@ def shared_volume_of_pod(single_pod: SinglePod) -> Iterator[Finding]:
     decision = single_pod.decision
     if decision is None or (node_row := decision.selected) is None:
         return
-    cluster, record = decision.cluster, decision.pod
+    cluster = decision.cluster
     # An extender can select a node that does not exist.
-    has_claims = node_row < cluster.nodes.count and any(
-        volume.persistent_volume_claim for volume in record.pod.spec.volumes
-    )
-    if has_claims and (conflict := ClaimUsers(cluster).attached_elsewhere(record, node_row)):
+    if node_row < cluster.nodes.count and (conflict := ClaimUsers(cluster).conflict(decision.pod, node_row)):
         # The pod of a manifest may replace the other one, and kube-scheduler may take another of the tied nodes.
-        may_resolve = single_pod.may_replace_pods or cluster.pods.node[conflict[1].id] in decision.ties
-        yield multi_attach(record, node_row, cluster, *conflict, may_resolve=may_resolve)
+        may_resolve = single_pod.may_replace_pods or cluster.pods.node[conflict.holder.id] in decision.ties
+        yield multi_attach(conflict, may_resolve=may_resolve)
 
 
 def multi_attach(
-    pod: PodRecord,
-    node_row: int,
-    cluster_state: ClusterState,
-    claim: str,
-    claim_user: PodRecord,
-    *,
-    may_resolve: bool = False,
-    workloads: Sequence[WorkloadKey] = (),
+    conflict: AttachConflict, *, may_resolve: bool = False, workloads: Sequence[WorkloadKey] = ()
 ) -> Finding:
-    """Describe a pod on the node in `node_row` whose PVC is in use by a pod on another node."""
-    from kschedctl.simulation.nodes import is_unreachable
-
-    attached_node = cluster_state.nodes.objects[int(cluster_state.pods.node[claim_user.id])]
-    is_leaving = claim_user.pod.is_terminating and not is_unreachable(attached_node)
-    needs_attachment = requires_attachment(cluster_state, pod.namespace, claim)
+    """Return the finding for a conflict."""
     return MULTI_ATTACH.finding(
-        f"PVC {claim} is ReadWriteOnce and in use by {claim_user.full_name} on {attached_node.name}: "
-        f"kube-scheduler places {pod.full_name} on {cluster_state.nodes.names[node_row]}, "
+        f"PVC {conflict.claim} is ReadWriteOnce and in use by {conflict.holder.full_name} on {conflict.holder_node}: "
+        f"kube-scheduler places {conflict.pod.full_name} on {conflict.node}, "
         "where its volume cannot be attached until that pod terminates (Multi-Attach)",
-        [WorkloadKey("PersistentVolumeClaim", pod.namespace, claim)],
-        weight=blocker_if(bool(needs_attachment) and not (may_resolve or is_leaving)),
+        [WorkloadKey("PersistentVolumeClaim", conflict.pod.namespace, conflict.claim)],
+        weight=blocker_if(conflict.is_certain and not may_resolve),
         blocks=workloads,
-        next_step=RECREATE_STEP if are_revisions(pod, claim_user) else "",
+        next_step=RECREATE_STEP if are_revisions(conflict.pod, conflict.holder) else "",
     )
+
+
+@runs_on(Disruptions)
+def separated_volume_users(disruptions: Disruptions) -> Iterator[Finding]:
+    """Repeat the trials that move pods which share a volume. Those trials ask only whether pods are scheduled."""
+    survival = disruptions.survival
+    if not (survival.is_required or disruptions.drains):
+        return
+    for node in ClaimUsers(disruptions.result.session.cluster).nodes_with_shared_claims():
+        from kschedctl.whatif.risks.disruption import Disruption
+        from kschedctl.whatif.risks.effects import RiskEvent
+
+        is_drained = any(drained.name == node for drained in disruptions.drained_nodes)
+        if not is_drained and not (survival.is_required and survival.mode is FailMode.GONE):
+            continue
+        with disruptions.result.simulator.fork() as fork:
+            Disruption(RiskEvent.DRAIN if is_drained else RiskEvent.NODE_LOSS, node).simulate(fork)
+            conflicts = waiting_for_volumes(fork.session, (pod for pod in fork.tasks if pod.running_on))
+        selected = disruptions.restarted
+        for pod, conflict in conflicts.items():
+            # The trials of `check` report the certain ones as risks.
+            if selected is None or (pod.workload in selected and not conflict.is_certain):
+                finding = multi_attach(conflict, workloads=[pod.workload])
+                yield replace(finding, message=f"without {node}, {finding.message}")
+                break
 
 
 @runs_on(Disruptions)
@@ -154,10 +168,10 @@ def volumes_of_unreachable_nodes(disruptions: Disruptions) -> Iterator[Finding]:
         if (
             record.pod_class.controller is not None
             and not tolerates_forever(record.pod.spec, UNREACHABLE_NO_EXECUTE)
-            and (conflict := claim_users.attached_elsewhere(record, -1))
+            and (conflict := claim_users.conflict(record, -1))
             and not is_replaced_after_termination(running_pod(record.pod, ""), api_state.find)
         ):
-            claim_by_pod[record.full_name] = WorkloadKey("PersistentVolumeClaim", record.namespace, conflict[0])
+            claim_by_pod[record.full_name] = WorkloadKey("PersistentVolumeClaim", record.namespace, conflict.claim)
     if claim_by_pod:
         claims = claim_by_pod.values()
         yield MULTI_ATTACH.finding(

@@ -30,6 +30,7 @@ HoldName = Literal[
     "price",
     "bare-pod",
     "budget",
+    "admission",
     "room",
     "return",
     "failure",

@@ -9,7 +9,14 @@ from msgspec.structs import replace
 from kschedctl.causes.base import named
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.report_object import Setting
-from kschedctl.reports.drain.model import SEVERAL_BUDGETS, Drain, DrainedPod, HeldByBudget, WaitsForRemoval
+from kschedctl.reports.drain.model import (
+    SEVERAL_BUDGETS,
+    DeniedRequest,
+    Drain,
+    DrainedPod,
+    HeldByBudget,
+    WaitsForRemoval,
+)
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.free_capacity.build import node_capacities_before_after
 from kschedctl.reports.free_capacity.fragmentation import measure_fragmentation
@@ -65,6 +72,7 @@ def drain_report(
             workload_placements(_tasks(drain_result), {}, _other_reasons(drain_result)), header.cluster
         ),
         deadlocks=[_with_awaited_cause(pdb, awaited_pods) for pdb in deadlocks],
+        denied=[DeniedRequest(refusal.node, refusal.pod, refusal.reason.text) for refusal in drain_result.refusals],
         groups=pod_group_reports(drain_result.tasks, drain_result.session.cluster, drain_result.group_messages),
         pending=pending_groups(drain_result.unscheduled),
         waits_for_removal=[
@@ -113,7 +121,7 @@ def _other_reasons(drain_result: DrainSimulation) -> dict[WorkloadKey, BlockReas
             reason_by_workload[drained.workload] = BlockReason(
                 Stage.EVICT, BlockCode.DISRUPTION_BUDGET, workload_key(pdb.source), message, (), _pdb_settings(drained)
             )
-    return reason_by_workload
+    return reason_by_workload | {key: refusal.reason for key, refusal in drain_result.refused_workloads.items()}
 
 
 def _pdb_settings(pod: PodOnDrainedNode) -> tuple[Setting, ...]:

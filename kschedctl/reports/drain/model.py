@@ -90,6 +90,14 @@ class HeldByBudget(ReportObject, frozen=True):
     facts: Annotated[list[str], doc("The parts of `why`, the main one first.")] = []
 
 
+class DeniedRequest(ReportObject, frozen=True):
+    """A cordon, eviction or deletion that admission refuses."""
+
+    node: Annotated[str, doc("The node.")]
+    pod: Annotated[str, doc("namespace/name of the pod that stays. Empty for a cordon.")]
+    message: Annotated[str, doc("The rule and its message.")]
+
+
 class WaitsForRemoval(ReportObject, frozen=True, kw_only=True):
     """A pod that stays pending until the drained nodes are deleted."""
 
@@ -122,6 +130,7 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
         list[WorkloadPlacement], doc("The workloads that get new pods, then those with pods that cannot be evicted.")
     ] = []
     deadlocks: Annotated[list[HeldByBudget], doc("PDBs that block evictions indefinitely.")]
+    denied: Annotated[list[DeniedRequest], doc("The requests of the drain that admission refuses.")] = []
     groups: Annotated[
         list[GroupOfPods], doc("PodGroups of the replacement pods. Empty if gang scheduling is disabled.")
     ] = []
@@ -161,13 +170,13 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
     @property
     def undecided(self) -> bool:
         """Whether the verdict depends only on pods that could not be evaluated."""
-        has_blocker = self.deadlocks or self.not_created or self.refused or self.returning or self.treated("refuse")
+        has_blocker = self.blocked or self.not_created or self.refused or self.returning
         return bool(self.not_judged) and not has_blocker and self.without_node == len(self.not_judged)
 
     @property
     def blocked(self) -> bool:
         """Whether some pods cannot be evicted, so that the drain never finishes."""
-        return bool(self.deadlocks or self.treated("refuse"))
+        return bool(self.deadlocks or self.denied or self.treated("refuse"))
 
     @property
     def without_node(self) -> int:
@@ -194,7 +203,9 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
         failures = list(workload_failures(self.workloads, self.cluster))
-        return failures or [failure("drain-blocked", "the nodes cannot be emptied", "evict")]
+        return (
+            failures if failures or self.denied else [failure("drain-blocked", "the nodes cannot be emptied", "evict")]
+        )
 
     def causes(self) -> Mapping[str, BlockedCause]:
         """See `DiagnosedReport.causes`."""

@@ -46,6 +46,7 @@ def _drain_verdict(report: Drain) -> str:
     blockers = _count_phrases(
         (len(report.treated("refuse")), "pod", "without a controller"),
         (len(blocked_pods), "pod", "blocked by a PodDisruptionBudget"),
+        (len(report.denied), "request", "refused by admission"),
     )
     if not blockers and (clauses := _outcome_after_emptying(report)):
         return f"{nodes_text} can be emptied, but {' and '.join(clauses)}"
@@ -61,6 +62,7 @@ def _drain_verdict(report: Drain) -> str:
         (sum(group.count for group in report.refused), "pod", "would be rejected by the kubelet"),
     )
     blocked_nodes = {pod.node for pod in report.pods if pod.full_name in blocked_pods or pod.treatment == "refuse"}
+    blocked_nodes.update(request.node for request in report.denied)
     if not others and 0 < len(blocked_nodes) < len(report.nodes):
         nodes_text = f"{len(blocked_nodes)} of {len(report.nodes)} nodes ({join_names(sorted(blocked_nodes), 2)})"
     return f"{nodes_text} cannot be {'' if blockers else 'safely '}drained: {', '.join([*blockers, *others])}"

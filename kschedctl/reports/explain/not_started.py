@@ -43,17 +43,17 @@ def not_started_report(pod_record: PodRecord, cluster: ClusterState, claim_users
         for container in containers
         if container.waiting_reason
     ]
-    attach_conflict = claim_users.attached_elsewhere(pod_record, node_row) if node_row >= 0 else None
+    attach_conflict = claim_users.conflict(pod_record, node_row) if node_row >= 0 else None
     return NotStarted(
         node=pod_record.pod.node_name,
         node_found=node_row >= 0,
         # PodInitializing only says that a container waits for an earlier one.
         containers=[container for container in waiting_containers if container.reason != _INITIALIZING]
         or waiting_containers[:1],
-        pvc=attach_conflict[0] if attach_conflict else None,
-        pvc_user=attach_conflict[1].full_name if attach_conflict else None,
-        pvc_node=cluster.nodes.names[int(cluster.pods.node[attach_conflict[1].id])] if attach_conflict else None,
-        replaces_pvc_user=attach_conflict is not None and are_revisions(pod_record, attach_conflict[1]),
+        pvc=attach_conflict.claim if attach_conflict else None,
+        pvc_user=attach_conflict.holder.full_name if attach_conflict else None,
+        pvc_node=attach_conflict.holder_node if attach_conflict else None,
+        replaces_pvc_user=attach_conflict is not None and are_revisions(pod_record, attach_conflict.holder),
         unbound_pvc=claim_awaiting_scheduler(cluster, pod_record) or None,
         node_ready=node_row < 0 or not cluster.nodes.objects[node_row].is_down,
         node_cordoned=node_row >= 0 and cluster.nodes.objects[node_row].spec.unschedulable,

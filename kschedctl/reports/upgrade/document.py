@@ -47,6 +47,8 @@ def upgrade_verdict(report: Drain, upgrade: UpgradeReport) -> str:
     problems_text = ", ".join(
         f"{plural(count, 'pod')} {problem}" for problem, count in pod_count_by_problem.items() if count
     )
+    if report.denied:
+        problems_text = f"{plural(len(report.denied), 'request')} refused by admission"
     if upgrade.karpenter_blockers:
         problems_text = "Karpenter is blocked"
     verdict_opening = (

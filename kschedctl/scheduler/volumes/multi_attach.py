@@ -2,62 +2,131 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from functools import cached_property
 from typing import Final
 
 import numpy as np
+from msgspec import Struct
 
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.storage import CsiDriver, PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.objects.storage import (
+    CsiDriver,
+    PersistentVolume,
+    PersistentVolumeClaim,
+    StorageClass,
+    VolumeAttachment,
+)
+from kschedctl.objects.well_known import UNREACHABLE_TAINT
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.volumes.claims import ClaimKey
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 
 _READ_WRITE_ONCE: Final = "ReadWriteOnce"
 _SHARED_ACCESS_MODES: Final = frozenset(("ReadWriteMany", "ReadOnlyMany"))
-_MAX_NODES_PER_CLAIM: Final = 2
+
+
+class AttachConflict(Struct, frozen=True):
+    """A pod that cannot start on `node`, because `holder` uses its PVC on `holder_node`.
+
+    It is certain if the volume is known to attach, and the holder is not about to release it.
+    """
+
+    pod: PodRecord
+    node: str
+    claim: str
+    holder: PodRecord
+    holder_node: str
+    is_certain: bool
+
+    def __str__(self) -> str:
+        return (
+            f"{self.pod.name} cannot start on {self.node}: PVC {self.claim} is ReadWriteOnce and in use by "
+            f"{self.holder.name} on {self.holder_node} (Multi-Attach)"
+        )
+
+
+def attach_conflicts(cluster: ClusterState, pods: Iterable[PodRecord]) -> Iterator[AttachConflict]:
+    """Yield the conflicts of the bound pods among some."""
+    users = ClaimUsers(cluster)
+    for pod in pods:
+        row = int(cluster.pods.node[pod.id]) if pod.pod.spec.volumes else -1
+        if row >= 0 and (conflict := users.conflict(pod, row)):
+            yield conflict
 
 
 class ClaimUsers:
-    """The running pods that currently use each PVC."""
+    """The bound pods that use each PVC. The cluster must not change while this object is in use."""
 
     def __init__(self, cluster: ClusterState) -> None:
         self._cluster = cluster
-        pod_classes = cluster.pods.classes
-        claims_by_class = {
-            class_index: claims
-            for class_index in range(len(pod_classes))
-            if (claims := _claim_keys(pod_classes[class_index].spec, pod_classes[class_index].namespace))
-        }
-        self._first_pod_by_node: dict[tuple[str, str], dict[int, int]] = defaultdict(dict)
-        """For each PVC, the first pod on up to two nodes. That is enough to find a user on any other node."""
-        has_claims = np.isin(cluster.pods.pod_class, np.array(list(claims_by_class), np.int64))
-        for pod in np.flatnonzero(has_claims & (cluster.pods.node >= 0)).tolist():
-            row = int(cluster.pods.node[pod])
-            for claim_key in claims_by_class[int(cluster.pods.pod_class[pod])]:
-                pod_by_row = self._first_pod_by_node[claim_key]
-                if len(pod_by_row) < _MAX_NODES_PER_CLAIM:
-                    pod_by_row.setdefault(row, pod)
+        self._holders_by_claim: dict[ClaimKey, dict[int, PodRecord]] = {}
 
-    def attached_elsewhere(self, pod: PodRecord, node: int) -> tuple[str, PodRecord] | None:
-        """Return a PVC of the pod that is in use on a node other than row `node`, and its user, if any.
-
-        The pod must be unassigned or on `node`.
-        """
+    def conflict(self, pod: PodRecord, node: int) -> AttachConflict | None:
+        """Return why a volume cannot be attached to row `node`. The pod must be unassigned or on that node."""
         cluster = self._cluster
-        for claim_key in _claim_keys(pod.pod.spec, pod.namespace):
-            claim = cluster.objects.find(PersistentVolumeClaim, claim_key[1], claim_key[0])
-            if claim is None:
-                continue
-            # Upstream's IsMultiAttachAllowed reads the modes of the PersistentVolume, which may exceed the PVC's.
-            volume = cluster.objects.find(PersistentVolume, claim.spec.volume_name)
-            access_modes = (volume and volume.spec.access_modes) or claim.spec.access_modes
-            is_exclusive = _READ_WRITE_ONCE in access_modes and not _SHARED_ACCESS_MODES & set(access_modes)
-            if not is_exclusive or requires_attachment(cluster, *claim_key) is False:
-                continue
-            for row, other_pod_id in self._first_pod_by_node.get(claim_key, {}).items():
+        for key in _claim_keys(pod.pod.spec, pod.namespace):
+            for row, holder in self._holders(key).items():
                 if row != node:
-                    return claim_key[1], cluster.pods.records[other_pod_id]
+                    holder_node = cluster.nodes.objects[row]
+                    is_unreachable = any(taint.key == UNREACHABLE_TAINT for taint in holder_node.spec.taints)
+                    is_leaving = holder.pod.is_terminating and not is_unreachable
+                    is_certain = bool(requires_attachment(cluster, *key)) and not is_leaving
+                    node_name = cluster.nodes.names[node] if node >= 0 else ""
+                    return AttachConflict(pod, node_name, key.name, holder, holder_node.name, is_certain)
         return None
+
+    def nodes_with_shared_claims(self) -> list[str]:
+        """Return the nodes that hold a volume for several pods, whose replacements may be separated."""
+        pods = self._cluster.pods
+        counts = np.bincount(pods.pod_class[pods.node >= 0], minlength=len(pods.classes)).tolist()
+        user_counts = Counter[ClaimKey]()
+        for pod_class in pods.classes.since(0):
+            for key in _claim_keys(pod_class.spec, pod_class.namespace):
+                user_counts[key] += counts[pod_class.index]
+        rows = {row for key, count in user_counts.items() if count > 1 for row in self._holders(key)}
+        return sorted(self._cluster.nodes.names[row] for row in rows)
+
+    def _holders(self, key: ClaimKey) -> dict[int, PodRecord]:
+        if key not in self._holders_by_claim:
+            self._holders_by_claim[key] = self._find_holders(key)
+        return self._holders_by_claim[key]
+
+    def _find_holders(self, key: ClaimKey) -> dict[int, PodRecord]:
+        """Return a pod for each node row that may have an exclusive volume. One that waits for it holds nothing."""
+        cluster = self._cluster
+        claim = cluster.objects.find(PersistentVolumeClaim, key.name, key.namespace)
+        if claim is None or not _is_exclusive(cluster, claim):
+            return {}
+        users = [cluster.pods.records[pod_id] for pod_id in ClusterStorage.of(cluster).volume_users.pods_using(key)]
+        if len(users) > 1:
+            existing = [user for user in users if (user.pod.source or user.pod).spec.node_name]
+            attached = [user for user in existing if (claim.spec.volume_name, user.pod.node_name) in self._attachments]
+            started = [user for user in existing if user.pod.status.phase != "Pending"]
+            # Any of the pods that already wait may get it. Among new pods, the first does.
+            users = attached or started or (users if existing else users[:1])
+        holders: dict[int, PodRecord] = {}
+        for user in sorted(users, key=lambda user: (user.pod.is_terminating, user.id)):
+            holders.setdefault(int(cluster.pods.node[user.id]), user)
+        return holders
+
+    @cached_property
+    def _attachments(self) -> set[tuple[str | None, str]]:
+        return {
+            (attachment.spec.source.persistent_volume_name, attachment.spec.node_name)
+            for attachment in self._cluster.objects.all(VolumeAttachment).values()
+            if attachment.status.attached
+        }
+
+
+def _is_exclusive(cluster: ClusterState, claim: PersistentVolumeClaim) -> bool:
+    """Follow upstream's IsMultiAttachAllowed, which reads the PersistentVolume's modes. They may exceed the PVC's."""
+    volume = cluster.objects.find(PersistentVolume, claim.spec.volume_name)
+    access_modes = (volume and volume.spec.access_modes) or claim.spec.access_modes
+    is_single_node = _READ_WRITE_ONCE in access_modes and _SHARED_ACCESS_MODES.isdisjoint(access_modes)
+    return is_single_node and requires_attachment(cluster, claim.namespace, claim.name) is not False
 
 
 def requires_attachment(cluster: ClusterState, namespace: str, name: str) -> bool | None:
@@ -82,10 +151,10 @@ def requires_attachment(cluster: ClusterState, namespace: str, name: str) -> boo
     return True if volume is not None else None
 
 
-def _claim_keys(spec: PodSpec, namespace: str) -> list[tuple[str, str]]:
-    """Return the claims that a pod names, as namespace and name."""
+def _claim_keys(spec: PodSpec, namespace: str) -> list[ClaimKey]:
+    """Return the claims that a pod names."""
     claim_sources = (volume.persistent_volume_claim for volume in spec.volumes)
-    return [(namespace, claim_source.claim_name) for claim_source in claim_sources if claim_source is not None]
+    return [ClaimKey(namespace, claim_source.claim_name) for claim_source in claim_sources if claim_source is not None]
 
 
 def are_revisions(pod: PodRecord, other: PodRecord) -> bool:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Sequence
 
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.volumes.multi_attach import ClaimUsers
+from kschedctl.scheduler.volumes.multi_attach import AttachConflict
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.attachments import waiting_for_volumes
 from kschedctl.simulation.controllers.rollout import WorkloadRollout
 from kschedctl.simulation.replica_sets import (
     add_replicas,
@@ -72,7 +73,7 @@ class DeploymentRollout(WorkloadRollout):
         for pods, size in zip(replica_sets, sizes, strict=True) if evicted else ():
             size.available += sum(pod_key(pod) in evicted for pod in pods)
         *old_sets, new_set = sizes
-        new_set.available -= len(list(self._multi_attach_errors()))
+        new_set.available -= len(self._attach_conflicts())
         if self._scaled_from is not None:
             by_age = sorted(range(len(sizes)), key=lambda index: replica_set_age_key(api_state, replica_sets[index]))
             scale(self._deployment, self._scaled_from, [sizes[index] for index in by_age])
@@ -107,25 +108,8 @@ class DeploymentRollout(WorkloadRollout):
 
     def _blocking_reason(self, old_pods: Sequence[Pod]) -> str:
         message = f"deleting the remaining {len(old_pods)} old pods would exceed maxUnavailable"
-        return next(self._multi_attach_errors(), message) if old_pods else ""
+        return str(next(iter(self._attach_conflicts()), message)) if old_pods else ""
 
-    def _multi_attach_errors(self) -> Iterator[str]:
-        """Describe each scheduled new pod that cannot start because its volume is attached to another node."""
-        if not self._has_claims or self._api_state.session is None:
-            return
-        cluster = self._api_state.session.cluster
-        claim_users = ClaimUsers(cluster)
-        for tracked_pod in self._created_pods:
-            node_row = cluster.row_of(tracked_pod.node or "")
-            if (
-                tracked_pod.record
-                and node_row is not None
-                and (attach_conflict := claim_users.attached_elsewhere(tracked_pod.record, node_row))
-            ):
-                claim, attached_pod = attach_conflict
-                yield (
-                    f"{tracked_pod.record.name} cannot start on {tracked_pod.node}: "
-                    f"PVC {claim} is ReadWriteOnce and in use by "
-                    f"{attached_pod.name} on {cluster.nodes.names[int(cluster.pods.node[attached_pod.id])]} "
-                    "(Multi-Attach)"
-                )
+    def _attach_conflicts(self) -> Collection[AttachConflict]:
+        session = self._api_state.session
+        return waiting_for_volumes(session, self._created_pods).values() if session and self._has_claims else ()

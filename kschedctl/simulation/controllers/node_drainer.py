@@ -14,6 +14,7 @@ from kschedctl.products.node_upgrades import drain_controller
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, PdbState
+from kschedctl.simulation.drain_requests import DrainRefusal, DrainRequests
 from kschedctl.simulation.nodes import shutdown_mode
 from kschedctl.simulation.tracked_pod import Deletion, TrackedPod
 from kschedctl.workloads import WorkloadKey
@@ -82,6 +83,7 @@ class PodOnDrainedNode(Struct, eq=False):
         wave: The wave that evicts it, starting at 1, or 0 if none does.
         blocking_pdbs: The PDBs that delayed or blocked its eviction.
         deletion: Its deletion, once it is evicted.
+        refusal: Why admission keeps it on the node.
     """
 
     pod: Pod
@@ -90,6 +92,7 @@ class PodOnDrainedNode(Struct, eq=False):
     wave: int = 0
     blocking_pdbs: list[PdbState] = field(default_factory=list)
     deletion: Deletion | None = None
+    refusal: DrainRefusal | None = None
 
     @property
     def node(self) -> str:
@@ -123,9 +126,13 @@ class NodeDrainer(Controller):
             if options.pod_selector.matches(pod.metadata.labels) and not drain_controller(pod.metadata.labels)
         ]
         self.waves, self._drain_options = waves, options
+        requests = DrainRequests(api_state, disable_eviction=options.disable_eviction)
+        for drained_pod in self.pods:  # admission comes before the PDBs, and kubectl does not retry after a refusal
+            if drained_pod.action is not DrainAction.REFUSE:
+                drained_pod.refusal = requests.request_removal(drained_pod.pod)
         # kubectl evicts concurrently, so any of a PDB's pods may be the one that it lets go.
         self._pods_to_evict = api_state.order.shuffled(
-            (drained_pod for drained_pod in self.pods if drained_pod.is_evictable),
+            (drained_pod for drained_pod in self.pods if drained_pod.is_evictable and not drained_pod.refusal),
             name=lambda drained_pod: drained_pod.pod.full_name,
         )
         self._pdbs = DisruptionBudgets(api_state)

@@ -125,7 +125,7 @@ class StagedRollout(DeploymentRollout):
         while self._sizes:
             replica_sets = [*pods_by_replica_set(self._api_state, self._old_pods()), self._updated_pods()]
             old_count, new_count = sum(map(len, replica_sets[:-1])), len(replica_sets[-1])
-            available = len(self._split_by_readiness(replica_sets[-1])[1]) - len(list(self._multi_attach_errors()))
+            available = len(self._split_by_readiness(replica_sets[-1])[1]) - len(self._attach_conflicts())
             new_size, old_size = self._sizes[0] if old_count else (self._sizes[-1][0], 0)
             if (new_count, old_count) == (new_size, old_size):
                 if available < new_size:

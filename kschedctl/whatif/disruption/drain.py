@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -16,14 +16,16 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.controllers.node_drainer import DrainAction, DrainOptions, NodeDrainer, PodOnDrainedNode
 from kschedctl.simulation.disruption_budgets import PdbState
+from kschedctl.simulation.drain_requests import DrainRefusal, DrainRequests
 from kschedctl.simulation.modes import EffectsModel
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.changes.changes import Change, Cordon
+from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.targets import find_nodes_to_drain
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
+from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _KUBECTL_DEFAULTS: Final = DrainOptions()
@@ -58,6 +60,7 @@ class DrainSimulation(SimulationResult):
         waves: The number of eviction waves.
         duration: The seconds that the drain takes if every pod uses its whole grace period.
         unscheduled_per_batch: The pods left unscheduled by the drain, after each node or after all.
+        refusals: The cordons and evictions that admission refuses.
     """
 
     def __init__(
@@ -72,8 +75,7 @@ class DrainSimulation(SimulationResult):
     ) -> None:
         self._begin(simulator, options)
         self.nodes, start_seconds = tuple(nodes), simulator.loop.seconds
-        for node_name in nodes:
-            Cordon(node_name).apply(self.api_state)
+        self._cordon(nodes)
         for node_batch in [[node_name] for node_name in nodes] if one_by_one else [nodes]:
             self._evict(node_batch)
             self.unscheduled_per_batch.append(self.unscheduled)
@@ -86,11 +88,18 @@ class DrainSimulation(SimulationResult):
         self.tasks, self.evictions = simulator.tasks, simulator.api_state.evictions
         self.pods, self.waves, self.unscheduled_per_batch = (list[PodOnDrainedNode](), 0, list[list[TrackedPod]]())
         self._already_pending_pods = {pod for pod in self.tasks if pod.was_pending and not pod.placed}
+        self.refusals: list[DrainRefusal] = []
+
+    def _cordon(self, nodes: Iterable[str]) -> None:
+        requests = DrainRequests(self.api_state)
+        for node_name in nodes:
+            self.refusals += requests.cordon(node_name)
 
     def _evict(self, nodes: Sequence[str]) -> list[PodOnDrainedNode]:
         drainer = NodeDrainer(self.api_state, nodes, self.drain_options, self.waves)
         self.simulator.settle(drainer)
         self.pods += drainer.pods
+        self.refusals += (pod.refusal for pod in drainer.pods if pod.refusal)
         self.waves, self.tasks = drainer.waves, self.simulator.tasks
         return drainer.pods
 
@@ -117,7 +126,17 @@ class DrainSimulation(SimulationResult):
     @property
     def pdb_blocked_pods(self) -> list[PodOnDrainedNode]:
         """The pods that PDBs never allow to be evicted."""
-        return [pod for pod in self.pods if pod.is_evictable and not pod.wave]
+        return [pod for pod in self.pods if pod.is_evictable and not (pod.wave or pod.refusal)]
+
+    @property
+    def refused_workloads(self) -> dict[WorkloadKey, DrainRefusal]:
+        """The workloads that admission keeps on a node. A refused cordon keeps all."""
+        cordons = {refusal.node: refusal for refusal in self.refusals if not refusal.pod}
+        return {
+            pod.workload: refusal
+            for pod in (self.pods if self.refusals else ())
+            if (refusal := pod.refusal or (cordons.get(pod.node) if pod.is_evictable else None))
+        }
 
     @property
     def returning_pods(self) -> list[TrackedPod]:
@@ -131,16 +150,20 @@ class DrainSimulation(SimulationResult):
     @property
     def succeeds(self) -> bool:
         """Whether the nodes become empty and every replacement pod is scheduled."""
-        return not (self.unmanaged_pods or self.pdb_blocked_pods or self.unscheduled or self.returning_pods)
+        return not (
+            self.refusals or self.unmanaged_pods or self.pdb_blocked_pods or self.unscheduled or self.returning_pods
+        )
 
     @property
     def held_back(self) -> int:
         """See `SimulationResult.held_back`."""
-        return len(self.pdb_blocked_pods) + len(self.returning_pods)
+        return len(self.refusals) + len(self.pdb_blocked_pods) + len(self.returning_pods)
 
     @property
     def obstacle(self) -> str:
         """See `SimulationResult.obstacle`."""
+        if self.refusals:
+            return self.refusals[0].reason.text
         if returning_pods := self.returning_pods:
             return f"{returning_pods[0].name} returns to a drained node"
         if blocking_pdbs := self.blocking_pdbs:

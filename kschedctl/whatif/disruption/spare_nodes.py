@@ -34,6 +34,7 @@ from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
 from kschedctl.simulation.api_state import ShutdownMode
 from kschedctl.simulation.controllers.kueue import admission_of
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, selector_keys
+from kschedctl.simulation.drain_requests import DrainRequests
 from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, shutdown_mode, tolerates_forever
 from kschedctl.simulation.operator_budgets import lifting_rule
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
@@ -107,7 +108,9 @@ class SpareNodes:
         A PDB that allows each eviction now allows it again in a later wave, once the replacement pods are ready.
         """
         displaced_pods, api_state = self._displaced_pods(nodes), self._simulator.api_state
-        return displaced_pods is not None and all(
+        if displaced_pods is None or any(map(self._requests.first_refusal, nodes)):
+            return False
+        return all(
             replacement.completes_drain
             and pod.namespace not in self._namespaces_with_shifting_pdbs
             and shutdown_mode(api_state, pod) is ShutdownMode.GRACEFUL
@@ -136,6 +139,10 @@ class SpareNodes:
             and not (pod.spec.node_name or self._simulator.informer.pod_creation.hooks.selects(pod))
             and self._feasible_nodes(pod) >= needed_nodes
         )
+
+    @cached_property
+    def _requests(self) -> DrainRequests:
+        return DrainRequests(self._simulator.api_state)
 
     @cached_property
     def _pdbs(self) -> DisruptionBudgets:

@@ -19,7 +19,6 @@ from kschedctl.simulation.nodes import add_nodes, remove_nodes
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
-from kschedctl.whatif.changes.changes import Cordon
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradePool
 from kschedctl.whatif.simulate import SimulationSpec
@@ -138,7 +137,7 @@ class UpgradeSimulation(DrainSimulation):
                 *_add_node_copies(self.api_state, node_batch[:early_replacements]),
             ]
             if strategy.cordons_all and batch_index == (0 if surge_nodes else 1):
-                _cordon(self.api_state, pool.nodes)
+                self._cordon(map(_node_name, pool.nodes))
             self._drain(pool, added_nodes, node_batch, removes_surge=False)
             if strategy.in_place:
                 take_nodes_down, finish_replacement = partial(_shut_down, node_batch), partial(_reimage, node_batch)
@@ -147,7 +146,7 @@ class UpgradeSimulation(DrainSimulation):
                 finish_replacement = partial(_replace_nodes, node_batch, node_batch[early_replacements:])
             if not self._complete_step(take_nodes_down, finish_replacement):
                 return False
-        _cordon(self.api_state, surge_nodes)
+        self._cordon(map(_node_name, surge_nodes))
         for node_batch in pool.batches(surge_nodes):
             self._drain(pool, (), node_batch, removes_surge=True)
             delete_surge_nodes = partial(_replace_nodes, node_batch, ())
@@ -161,7 +160,7 @@ class UpgradeSimulation(DrainSimulation):
         self._observer.progress("drains", len(self.steps), self.step_count)
         simulator, api_state = self.simulator, self.api_state
         simulator.settle()
-        _cordon(api_state, nodes)
+        self._cordon(map(_node_name, nodes))
         self.nodes, start_seconds = tuple(node.name for node in nodes), simulator.loop.seconds
         pods = self._evict(self.nodes)
         if NODE_POOL in nodes[0].metadata.labels:
@@ -198,6 +197,7 @@ class UpgradeSimulation(DrainSimulation):
         strategy = upgrade_step.pool.strategy  # in place, a returning pod would be down for as long as its node
         if (
             self.pdb_blocked_pods
+            or self.refusals
             or self.unmanaged_pods
             or (returning_pods and (strategy.needs_empty_node or strategy.in_place))
         ):
@@ -240,12 +240,6 @@ def _exhausted_pdbs(api_state: ApiState, pools: Sequence[UpgradePool]) -> list[s
 
 def _add_node_copies(api_state: ApiState, nodes: Sequence[Node]) -> list[Node]:
     return [new_node for node in nodes for new_node in add_nodes(api_state, node, 1, node)]
-
-
-def _cordon(api_state: ApiState, nodes: Sequence[Node]) -> None:
-    for node in nodes:
-        if api_state.find(Node, node.name) is not None:
-            Cordon(node.name).apply(api_state)
 
 
 def _replace_nodes(nodes: Sequence[Node], nodes_to_recreate: Sequence[Node], api_state: ApiState) -> None:

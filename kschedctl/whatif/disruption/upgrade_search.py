@@ -148,7 +148,7 @@ def simulate_upgrade(
 
 def _fails_with_any_surge(upgrade_result: UpgradeSimulation) -> bool:
     """Return whether an eviction is blocked for a reason other than a lack of nodes."""
-    return bool(upgrade_result.unmanaged_pods or upgrade_result.karpenter_blockers) or any(
+    return bool(upgrade_result.refusals or upgrade_result.unmanaged_pods or upgrade_result.karpenter_blockers) or any(
         blocking_pdb.overlaps_other_pdbs
         or (not blocking_pdb.pending_pods and blocking_pdb.pdb_name in upgrade_result.exhausted_pdbs)
         for blocking_pdb in upgrade_result.blocking_pdbs

@@ -19,6 +19,7 @@ from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.attachments import blocked_by_volumes
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
@@ -263,6 +264,8 @@ def _first_undrainable_node(drain_result: DrainSimulation, failure_tolerance: Fa
     """Return the first node whose drain fails. If none does, delete the nodes and check that failures are survived."""
     undrainable_nodes = {pod.node for pod in (*drain_result.unmanaged_pods, *drain_result.pdb_blocked_pods)}
     undrainable_nodes |= {pod.running_on for pod in drain_result.returning_pods}
+    undrainable_nodes |= {pod.running_on for pod in blocked_by_volumes(drain_result.session, drain_result.tasks)}
+    undrainable_nodes |= {refusal.node for refusal in drain_result.refusals}
     for node_name, unscheduled_pods in zip(drain_result.nodes, drain_result.unscheduled_per_batch, strict=True):
         if unscheduled_pods or node_name in undrainable_nodes:
             return node_name

@@ -7,9 +7,12 @@ from collections.abc import Mapping
 import numpy as np
 from msgspec import Struct
 
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.scheduler.cache.arrays import Floats
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.simulation.replacement import replacement_pod, running_pod
 from kschedctl.simulation.session import Session, as_unbound
 from kschedctl.whatif.node_planning.lower_bound import PackingProblem, cost_lower_bound
 from kschedctl.whatif.node_planning.node_fit import pods_per_node, request_matrix, usable_capacity, usable_nodes
@@ -84,6 +87,21 @@ def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) 
     return KeptNodesBound(
         cost_bound.cost, list(zip(equivalent_rows, cost_bound.nodes.tolist(), strict=True)), coverage_by_row
     )
+
+
+def replacements_need_less(session: Session) -> bool:
+    """Return whether admission gives some replacement pod a lower request or a looser selector than its predecessor."""
+    for old_pod in (class_pods[0].pod for class_pods in _movable_pods(session.cluster)[0]):
+        new_pod = session.admit(replacement_pod(running_pod(old_pod, "")), existing=True)
+        if isinstance(new_pod, AdmissionRejection):
+            continue
+        requests = pod_requests(new_pod.spec)
+        if (old_pod.spec.node_selector or {}).items() - (new_pod.spec.node_selector or {}).items() or any(
+            amount.nano > (requests[name].nano if name in requests else 0)
+            for name, amount in pod_requests(old_pod.spec).items()
+        ):
+            return True
+    return False
 
 
 def _movable_pods(cluster: ClusterState) -> tuple[list[list[PodRecord]], Floats]:

@@ -18,7 +18,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Cordon, RemoveNode
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure, unscheduled_after_node_loss
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
-from kschedctl.whatif.node_planning.consolidation_bound import KeptNodesBound, kept_nodes_lower_bound
+from kschedctl.whatif.node_planning.consolidation_bound import kept_nodes_lower_bound, replacements_need_less
 from kschedctl.whatif.node_planning.lower_bound import meets_requirements
 from kschedctl.whatif.node_planning.node_fit import cannot_fit, free_capacity_per_node, request_matrix
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
@@ -74,9 +74,10 @@ class RemovalSearch:
         # Save half of the remaining walks for later rounds.
         self._max_orders = walks + max((most_walks - walks) // 2, 1)
         row_of = session.cluster.nodes.row_of
-        self.lower_bound: KeptNodesBound | None = kept_nodes_lower_bound(
-            session, {row_of[node_name]: price for node_name, price in price.items()}
-        )
+        # The bounds count what the running pods need.
+        self._has_bounds = not replacements_need_less(session)
+        price_by_row = {row_of[node_name]: price for node_name, price in price.items()}
+        self.lower_bound = kept_nodes_lower_bound(session, price_by_row) if self._has_bounds else None
         self._uncounted_nodes: set[str] = set()
         self._coverage = np.sum(list(self.lower_bound.coverage_by_row.values()) if self.lower_bound else [], axis=0)
 
@@ -117,7 +118,9 @@ class RemovalSearch:
         }
 
     def _keep_reason(self, fork: Simulator, node_name: str) -> KeepReason:
-        is_needed = not self._has_capacity_without([node_name]) or _lacks_capacity(fork, node_name, [node_name])
+        is_needed = not self._has_capacity_without([node_name]) or (
+            self._has_bounds and _lacks_capacity(fork, node_name, [node_name])
+        )
         tracked_pods = _evict_all_pods(fork, node_name, until_pending=is_needed)
         pending_pods = [pod for pod in tracked_pods if not pod.placed]
         fork.explain(pending_pods[:1])
@@ -213,7 +216,7 @@ class RemovalSearch:
     ) -> bool:
         """Empty the last node of `removed_nodes`, and keep the result if all requirements still hold."""
         leaving_nodes = {*cordoned_nodes, *removed_nodes}
-        if _lacks_capacity(removal_fork, removed_nodes[-1], leaving_nodes):
+        if self._has_bounds and _lacks_capacity(removal_fork, removed_nodes[-1], leaving_nodes):
             return False
         with removal_fork.fork() as forked_simulator:
             tracked_pods = _evict_all_pods(forked_simulator, removed_nodes[-1])

@@ -11,6 +11,7 @@ from msgspec import Struct
 from kschedctl.objects.node import Node
 from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.drain_requests import DrainRequests
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
@@ -33,6 +34,8 @@ class KeepReasonCode(StrEnum):
     """It runs a pod that has no controller."""
     BUDGET = "budget"
     """A PDB permanently blocks the eviction of one of its pods."""
+    ADMISSION = "admission"
+    """Admission refuses its cordon, or the eviction of one of its pods."""
     NO_CAPACITY = "room"
     """Its pods would be unschedulable elsewhere."""
     PODS_RETURN = "return"
@@ -93,11 +96,16 @@ def find_unremovable_nodes(
         waived: The reasons to ignore.
     """
     scale_down_rules = ScaleDownRules(api_state)
+    requests = DrainRequests(api_state)
     keep_reason_by_node = {}
     for node in api_state.nodes:
         reasons = _keep_reasons(node, scale_down_rules, nodes_to_keep, unpriced_nodes)
         if reason := next((each for each in reasons if each.code not in waived), None):
             keep_reason_by_node[node.name] = reason
+        elif refusal := requests.first_refusal(node.name):
+            text = refusal.reason.text
+            pods = (refusal.pod,) if refusal.pod else ()
+            keep_reason_by_node[node.name] = KeepReason(KeepReasonCode.ADMISSION, text[0].upper() + text[1:], pods)
     return keep_reason_by_node
 
 

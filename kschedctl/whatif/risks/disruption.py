@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.apiserver.request import AdmissionRequest, Refused
 from kschedctl.objects.apps import (
     CronJob,
     DaemonSet,
@@ -33,6 +35,8 @@ from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_si
 from kschedctl.workloads import Workload, WorkloadKey, daemon_set_update, stateful_set_update
 from kschedctl.workloads.paused_deployments import is_paused
 from kschedctl.workloads.replica_sets import with_changed_template
+
+_RESTARTED: Final = {"kubectl.kubernetes.io/restartedAt": "1970-01-01T00:00:00Z"}
 
 
 class Disruption(Struct, frozen=True):
@@ -66,6 +70,8 @@ class Disruption(Struct, frozen=True):
             case RiskEvent.POD_DELETION:
                 self._delete_pods(api_state)
             case RiskEvent.ROLLOUT if self.workload and (workload := api_state.ownership.workload(self.workload)):
+                if request := restart_request(workload):
+                    api_state.submit(request)
                 apply_object(api_state, self._restarted(workload, len(api_state.pods_of(workload))))
         simulator.settle()
         return SimulationResult(simulator, spec, simulator.session)
@@ -102,6 +108,24 @@ class Disruption(Struct, frozen=True):
             strategy = DaemonSetUpdateStrategy(rolling_update=rolling)
             workload = replace(workload, spec=replace(workload.spec, update_strategy=strategy))
         return with_changed_template(workload) if isinstance(workload, ROLLOUT_KINDS) else workload
+
+
+def restart_request(workload: Workload | None) -> AdmissionRequest | None:
+    """Return the update that `kubectl rollout restart` sends. A CronJob's next run needs none."""
+    if not isinstance(workload, ROLLOUT_KINDS):
+        return None
+    template = workload.spec.template
+    metadata = replace(template.metadata, annotations={**template.metadata.annotations, **_RESTARTED})
+    spec = replace(workload.spec, template=replace(template, metadata=metadata))
+    return AdmissionRequest.write(replace(workload, spec=spec), workload)
+
+
+def refused_restarts(result: SimulationResult) -> dict[WorkloadKey, Refused]:
+    """Return the workload of a trial whose update admission has refused, if any."""
+    refused = (response for response in result.api_state.objections if isinstance(response, Refused))
+    return {
+        response.request.key: response for response in refused if isinstance(response.request.object, ROLLOUT_KINDS)
+    }
 
 
 def has_rollouts(workload: Workload | None) -> bool:

@@ -11,10 +11,12 @@ from typing import Final, Generic, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.apiserver.request import AdmissionResponse, Refused
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.products.pod_controllers import is_node_agent
+from kschedctl.simulation.attachments import blocked_by_volumes
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
@@ -24,7 +26,7 @@ from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.failure_tolerance import FailureUnit, failure_domains
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import is_worth_repeating
-from kschedctl.whatif.risks.disruption import Disruption, Refusals, has_rollouts
+from kschedctl.whatif.risks.disruption import Disruption, Refusals, has_rollouts, refused_restarts, restart_request
 from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
@@ -61,7 +63,10 @@ class RiskImpact(Struct, Generic[T], frozen=True):
 def affected_workloads(result: SimulationResult) -> list[WorkloadKey]:
     """Return the workloads that lack pods, or whose rollout or eviction does not finish."""
     keys = [pod.workload for pod in result.unscheduled] + [rollout.workload for rollout in result.stuck_rollouts]
+    keys += (pod.workload for pod in blocked_by_volumes(result.session, result.tasks))
+    keys += refused_restarts(result)
     if isinstance(result, DrainSimulation):
+        keys += result.refused_workloads
         keys += (pod.workload for pod in (*result.pdb_blocked_pods, *result.unmanaged_pods))
         keys += (pod.workload for pod in result.returning_pods)
     return list(dict.fromkeys(keys))
@@ -104,6 +109,9 @@ class RiskSearch(Generic[T]):
         simulator.api_state.commit_claims()  # once, not in every fork
         simulator.sync()
         self._spare_nodes = SpareNodes(simulator)
+        self._admission = simulator.session.admission_control
+        self.objections: list[AdmissionResponse] = []
+        """What admission has said against the restarts so far."""
 
     def impacts(self, event: RiskEvent, observer: Observer = SILENT) -> Iterator[RiskImpact[T]]:
         """Yield the impacts of all disruptions of one kind."""
@@ -176,13 +184,17 @@ class RiskSearch(Generic[T]):
         workload = self._simulator.api_state.ownership.workload(key)
         if not has_rollouts(workload) or not (self.running[key] or key.kind == "CronJob"):
             return []
+        rollout = Disruption(RiskEvent.ROLLOUT, workload=key)
+        if (request := restart_request(workload)) and (response := self._admission.admit(request)).request.violations:
+            self.objections.append(response)
+            if isinstance(response, Refused):
+                return self._trial(rollout)
         if (
             isinstance(workload, Deployment)
             and key not in self._refusals
             and self._spare_nodes.covers_rollout(workload)
         ):
             return []
-        rollout = Disruption(RiskEvent.ROLLOUT, workload=key)
         if key.kind != "DaemonSet":
             return self._repeated_trial(rollout)
         # Each of its pods has its own node, so only a quota can make the size of the batches matter.
@@ -224,6 +236,9 @@ class RiskSearch(Generic[T]):
             for key in affected_workloads(result)
             if key in self.running
         }
+        for pod in blocked_by_volumes(result.session, result.tasks) if running else ():
+            if running.get(pod.workload):
+                running[pod.workload] -= 1
         # A pod that was pending may take the place of the lost one.
         is_counted = event in (RiskEvent.NOW, RiskEvent.DRAIN, RiskEvent.ROLLOUT)
         keys = [key for key, count in running.items() if is_counted or count < len(self.running[key])]

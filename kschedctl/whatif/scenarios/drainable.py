@@ -134,6 +134,8 @@ def _title(expectation: DrainableExpectation, nodes: Sequence[str]) -> str:
 
 def _blockers(drain_result: DrainSimulation, pdbs: Mapping[str, PodDisruptionBudget]) -> Iterator[_DrainBlocker]:
     workload_by_pod = {pod.pod.full_name: pod.workload for pod in drain_result.pods}
+    for text, refusal in {refusal.reason.text: refusal for refusal in drain_result.refusals}.items():
+        yield _DrainBlocker(text, refusal.workload, amounts={text: 1})
     if unmanaged_pods := drain_result.unmanaged_pods:
         names = format_names([pod.pod.full_name for pod in unmanaged_pods], _MAX_NAMES)
         message = f"no controller manages {names}, so kubectl drain requires --force"

@@ -57,8 +57,8 @@ def test_read_write_once_pvc_in_use_on_another_node_is_a_caveat(modes, on, told)
     ]
     decision = decide(session(objects), pod("new", cpu="2", volumes=_MOUNTED))
     assert decision.selected_node == "n2"
-    conflict = ClaimUsers(decision.cluster).attached_elsewhere(decision.pod, decision.selected)
-    assert (conflict and (conflict[0], conflict[1].full_name)) == (("data", "default/old") if told else None)
+    conflict = ClaimUsers(decision.cluster).conflict(decision.pod, decision.selected)
+    assert (conflict and (conflict.claim, conflict.holder.full_name)) == (("data", "default/old") if told else None)
 
 
 @pytest.mark.parametrize(
@@ -79,6 +79,26 @@ def test_first_pod_using_the_pvc_on_another_node_is_named(on, asked, expected):
     decision = decide(loaded, pod("new", volumes=_MOUNTED))
     row = decision.cluster.nodes.row_of[asked]
 
-    result = ClaimUsers(decision.cluster).attached_elsewhere(decision.pod, row)
+    result = ClaimUsers(decision.cluster).conflict(decision.pod, row)
 
-    assert (None if result is None else result[1].name) == expected
+    assert (None if result is None else result.holder.name) == expected
+
+
+@pytest.mark.parametrize(("phase", "is_attached"), [("Running", False), ("Pending", True)])
+def test_pod_that_waits_for_a_volume_does_not_hold_it(phase, is_attached):
+    attachment = {
+        "apiVersion": "storage.k8s.io/v1",
+        "kind": "VolumeAttachment",
+        "metadata": {"name": "pv"},
+        "spec": {"attacher": "d", "nodeName": "n2", "source": {"persistentVolumeName": "pv"}},
+        "status": {"attached": is_attached},
+    }
+    waiting = pod("waiting", "n1", volumes=_MOUNTED) | {"status": {"phase": "Pending"}}
+    holder = pod("holder", "n2", volumes=_MOUNTED) | {"status": {"phase": phase}}
+    storage = [_claim("ReadWriteOnce"), _volume("ReadWriteOnce"), attachment]
+    decision = decide(session([node("n1"), node("n2"), waiting, holder, *storage]), pod("new", volumes=_MOUNTED))
+    users = ClaimUsers(decision.cluster)
+    row_of = decision.cluster.nodes.row_of
+
+    assert users.conflict(decision.pod, row_of["n2"]) is None
+    assert users.conflict(decision.pod, row_of["n1"]).holder.name == "holder"

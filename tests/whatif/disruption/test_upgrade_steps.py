@@ -35,7 +35,7 @@ def test_small_surges_are_all_tried_and_large_ones_bisected(surge, unavailable, 
     class Scripted(UpgradeTrials, frozen=True):
         def run(self, settings):
             surges.append(settings.max_surge)
-            obstacles = dict.fromkeys(("unmanaged_pods", "karpenter_blockers", "blocking_pdbs"), ())
+            obstacles = dict.fromkeys(("refusals", "unmanaged_pods", "karpenter_blockers", "blocking_pdbs"), ())
             return SimpleNamespace(
                 pools=upgrade_pools(NODES, "", settings), succeeds=surges[-1] >= needed, **obstacles
             )
