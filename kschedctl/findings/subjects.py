@@ -22,6 +22,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.handwritten import Omissions
 from kschedctl.simulation.replacement import is_guessed, rebuild_from_template, replacement_pod, running_pod
+from kschedctl.simulation.session import as_unbound
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -479,17 +480,22 @@ class CheckedScenario(Subject, frozen=True):
             if outcome.upgrade is not None:
                 yield UpgradedPools(upgrade := outcome.upgrade)
                 # `Disruptions` covers the evicted pods, but new nodes also need new DaemonSet pods.
-                pods = [task.record for task in upgrade.tasks if task.record and is_daemon_set_pod(task.pod)]
-                yield CreatedPods(
-                    self.cluster,
-                    upgrade.session,
-                    pods,
-                    with_groups=True,
-                    with_resizes=True,
-                    is_trial=True,
-                    release=self.release,
-                    refused=_refused_pods(task for task in upgrade.tasks if is_daemon_set_pod(task.pod)),
-                )
+                with upgrade.session.cluster.fork():  # their records ended with the fork of the upgrade
+                    pods = [
+                        upgrade.session.cluster.add_pod(as_unbound(task.record).pod)
+                        for task in upgrade.tasks
+                        if task.record and is_daemon_set_pod(task.pod)
+                    ]
+                    yield CreatedPods(
+                        self.cluster,
+                        upgrade.session,
+                        pods,
+                        with_groups=True,
+                        with_resizes=True,
+                        is_trial=True,
+                        release=self.release,
+                        refused=_refused_pods(task for task in upgrade.tasks if is_daemon_set_pod(task.pod)),
+                    )
             if outcome.with_new_nodes is not None:
                 yield PlannedNodes(self.cluster, outcome.with_new_nodes)
         drains = [expected.drainable] if expected.drainable else []

@@ -128,6 +128,8 @@ class Baseline(Struct, frozen=True, dict=True):
             return own_caveats is None or not claims.isdisjoint(_claims(*own_caveats, *(premises if changed else ())))
 
         def is_excused(caveat: Caveat) -> bool:
+            if caveat.blocks and caveat.stage == "apply" and not changed.isdisjoint(_keys(caveat)):
+                return False  # the change itself is refused
             is_refusal = caveat.code in _HELM_FAILURES or (caveat.blocks and caveat.stage == "apply")
             if caveat.is_open and caveat.code in ("config-missing", "service-account-missing"):
                 is_refusal = _keys(caveat) <= unchanged  # the chart has it, but in the wrong phase

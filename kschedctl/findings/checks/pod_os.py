@@ -14,17 +14,20 @@ from kschedctl.findings.subjects import CreatedPods
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod import PodTemplateSpec
+from kschedctl.objects.security_fields import security_template
 from kschedctl.objects.well_known import OS
-from kschedctl.scheduler.cache.mutation.existing_pods import owner_chain
+from kschedctl.scheduler.cache.mutation.existing_pods import find_workload, owner_chain
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.daemon_set import should_run_on
+from kschedctl.workloads.daemon_set import pinned_node, should_run_on
+from kschedctl.workloads.workload import pod_template
 
 POD_OS_MISMATCH = register(
     "pod-os-mismatch",
     Stage.START,
     Weight.BLOCKER,
-    "A manifest's pod is scheduled to a node with another operating system. Uncertain if it only may be.",
+    "A new pod is scheduled to a node with another operating system. Uncertain if it only may be.",
     "the kubelet would reject the pods of {}",
     "Add the nodeSelector kubernetes.io/os to the pod template, or correct its operating system",
 )
@@ -32,7 +35,7 @@ NODE_PRESSURE = register(
     "node-pressure",
     Stage.START,
     Weight.UNKNOWN,
-    "A manifest's pod goes to a node with disk or PID pressure, whose kubelet admits only critical pods.",
+    "A new pod goes to a node with disk or PID pressure, whose kubelet admits only critical pods.",
     "the kubelet may reject the pods of {}",
     "Free disk space or process IDs on the node before the release",
 )
@@ -49,17 +52,20 @@ def pod_os_mismatches(created: CreatedPods) -> Iterator[Finding]:
     reported_keys = set()
     for records in pods_by_class.values():
         pod = records[0].pod
-        for setting, os_name, reason in _requirements(pod):
+        for setting, os_name, reason in _requirements(created, pod):
             if (key := _workload(created, pod)) in reported_keys:
                 continue
             rows = [cluster.pods.node[record.id] for record in records]
             used_nodes = {cluster.nodes.names[row]: cluster.nodes.objects[row] for row in rows if row >= 0}
             nodes = list(used_nodes.values())
             if not (nodes and (pod.node_name or key.kind == "DaemonSet")):  # these have no other choice
+                # The node that a trial has added is gone, but it was a copy of one that the DaemonSet selects.
+                is_node_gone = key.kind == "DaemonSet" and pinned_node(pod) not in cluster.nodes.row_of
+                spec = _template(created, pod).spec if is_node_gone else pod.spec
                 nodes += (
                     node
                     for node in cluster.nodes.objects
-                    if node.name not in used_nodes and not node.spec.unschedulable and should_run_on(pod.spec, node)
+                    if node.name not in used_nodes and not node.spec.unschedulable and should_run_on(spec, node)
                 )
             wrong_names = {node.name for node in nodes if node.metadata.labels.get(OS, os_name) != os_name}
             if not wrong_names:
@@ -82,8 +88,8 @@ def node_pressure(created: CreatedPods) -> Iterator[Finding]:
     nodes = enumerate(cluster.nodes.objects)
     names = {row: node.name for row, node in nodes if any(taint.key in _PRESSURE_TAINTS for taint in node.spec.taints)}
     for record in (each for each in created.pods if each.priority < _CRITICAL_PRIORITY) if names else ():
-        row, source = cluster.pods.node[record.id], record.pod.source
-        if row in names and source and isinstance(source.spec, ManifestPodSpec):
+        row = cluster.nodes.row_of.get(pinned_node(record.pod), cluster.pods.node[record.id])
+        if row in names and record.pod.source:
             names_by_workload.setdefault(_workload(created, record.pod), set()).add(names[row])
     for key, node_names in names_by_workload.items():
         nodes_text = format_names(sorted(node_names), 2)
@@ -102,14 +108,27 @@ def unready_nodes(created: CreatedPods) -> Iterator[Finding]:
             yield RECORDED_START_FAILURE.finding(text, next_step=f"Repair or cordon node {node.name}")
 
 
-def _requirements(pod: AdmittedPod) -> Iterator[tuple[str, str, str]]:
+def _requirements(created: CreatedPods, pod: AdmittedPod) -> Iterator[tuple[str, str, str]]:
     """Yield each setting that names an operating system, its value and the kubelet's reason for a rejection."""
-    if pod.source is None or not isinstance(pod.source.spec, ManifestPodSpec):
+    if pod.source is None:
         return
     if OS in pod.labels:
         yield f"the label {OS}", pod.labels[OS], "PodOSSelectorNodeLabelDoesNotMatch"
-    if os_name := Field("", pod.source.spec.written).at("spec.os.name").text:
+    if isinstance(pod.source.spec, ManifestPodSpec):
+        fields = pod.source.spec.written
+    else:
+        template = _template(created, pod)
+        fields = (security_template(template) or {}) if '"os"' in template.kschedctl_security else {}
+    if os_name := Field("", fields).at("spec.os.name").text:
         yield "spec.os.name", os_name, "PodOSNotSupported"
+
+
+def _template(created: CreatedPods, pod: AdmittedPod) -> PodTemplateSpec:
+    """Return the template of a pod's nearest known controller, or else its own spec."""
+    assert pod.source is not None
+    objects = created.session.cluster.objects
+    controllers = filter(None, (find_workload(key, objects) for key in owner_chain(pod.source, objects)))
+    return next(map(pod_template, controllers), PodTemplateSpec(spec=pod.spec))
 
 
 def _workload(created: CreatedPods, pod: AdmittedPod) -> WorkloadKey:

@@ -54,7 +54,9 @@ def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) 
     class_fits_node = np.zeros(running.shape, bool)
     for class_index, class_pods in enumerate(pods_by_class):
         np.add.at(running[class_index], cluster.pods.node[[pod_record.id for pod_record in class_pods]], 1)
-        class_fits_node[class_index] = usable_nodes(session, as_unbound(class_pods[0]))[0]
+        # An ephemeral volume ties only the running pod to its zone.
+        gets_new_volume = any(volume.ephemeral for volume in class_pods[0].pod.spec.volumes)
+        class_fits_node[class_index] = gets_new_volume or usable_nodes(session, as_unbound(class_pods[0]))[0]
     # A running pod may stay on its node even if it could not be scheduled there now.
     class_fits_node |= running > 0
     usable = np.maximum(capacity, running.T @ class_requests)
@@ -90,7 +92,7 @@ def kept_nodes_lower_bound(session: Session, price_by_row: Mapping[int, float]) 
 
 
 def replacements_need_less(session: Session) -> bool:
-    """Return whether admission gives some replacement pod a lower request or a looser selector than its predecessor."""
+    """Return whether admission gives some replacement pod a lower request or a looser node selector."""
     for old_pod in (class_pods[0].pod for class_pods in _movable_pods(session.cluster)[0]):
         new_pod = session.admit(replacement_pod(running_pod(old_pod, "")), existing=True)
         if isinstance(new_pod, AdmissionRejection):
