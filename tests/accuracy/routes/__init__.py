@@ -1,0 +1,1 @@
+"""One obstacle, and every way to ask about it. See docs/accuracy.md."""
