@@ -42,7 +42,8 @@ def with_webhook_changes(request: AdmissionRequest, predecessor: Pod, state: Adm
     selector = {**(request.pod.spec.node_selector or {}), **(spec.node_selector or {})}
     spec = replace(
         spec,
-        node_selector={key: value for key, value in selector.items() if key not in keys} or None,
+        node_selector={key: value for key, value in selector.items() if key not in keys}
+        or (None if keys else spec.node_selector),
         tolerations=tuple(toleration for toleration in spec.tolerations if toleration not in tolerations),
     )
     if tolerations:  # a class's toleration takes the place of a narrower one

@@ -43,6 +43,11 @@ class PodNodeSelector(AdmissionPlugin):
         is_annotated = any(_ANNOTATIONS.keys() & namespace.metadata.annotations.keys() for namespace in namespaces)
         return is_annotated or bool(self.inputs.platform.selector_annotation)
 
+    def handles(self, request: AdmissionRequest) -> bool:
+        """See `AdmissionPlugin.handles`. Without the Namespace, the old pod shows best which selector applies."""
+        has_namespace = self.state.objects.find(Namespace, request.key.namespace) is not None
+        return request.creates_pod and (has_namespace or request.predecessor is None)
+
     def mutate(self, request: AdmissionRequest) -> AdmissionRequest:
         """See `AdmissionPlugin.mutate`."""
         pod = request.pod

@@ -15,7 +15,7 @@ from kschedctl.objects.admission_policies import MutatingAdmissionPolicyBinding
 from kschedctl.objects.apps import CronJob
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.extensions import MutatingWebhookConfiguration
-from kschedctl.objects.manifest_spec import ManifestPodSpec
+from kschedctl.objects.manifest_spec import ManifestPodSpec, PatchedPodSpec
 from kschedctl.objects.security_fields import security_template
 from kschedctl.scheduler.cache.mutation.existing_pods import find_workload
 from kschedctl.scheduler.cache.mutation.workload_sample import selecting_webhooks
@@ -79,7 +79,8 @@ class PodSecurity(AdmissionPlugin):
             return None if manifest is not None and embedded_template_path(manifest) is not None else spec.written
         # In a List that an earlier release wrote, only the Deployment shows that the fields were dropped.
         owners = (owner for owner in self._live_owners(request) if type(owner) is not CronJob)
-        if request.controller is None or not all(pod_template(owner).kschedctl_security for owner in owners):
+        is_stored = all(pod_template(owner).kschedctl_security for owner in owners)
+        if request.controller is None or not (is_stored or isinstance(spec, PatchedPodSpec)):
             return None
         return security_template(pod_template(request.controller))
 

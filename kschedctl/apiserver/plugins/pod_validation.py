@@ -50,7 +50,8 @@ class PodDefaults(AdmissionPlugin):
             request.pod.spec, pod_level_resources=gates.pod_level_resources, pod_level_limits=gates.pod_level_limits
         )
         # Of a mount, only `bindMountOptions` is ever read.
-        if not gates.bind_mount_options and any(container.volume_mounts for container in spec.all_containers):
+        drops_mounts = not gates.bind_mount_options and request.predecessor is None
+        if drops_mounts and any(container.volume_mounts for container in spec.all_containers):
             spec = spec.map_containers(lambda container: replace(container, volume_mounts=()))
         return request.with_spec(spec)
 

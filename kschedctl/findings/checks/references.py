@@ -16,7 +16,7 @@ from kschedctl.findings.subjects import CreatedPods, SettledCluster
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.core import PriorityClass, RuntimeClass
 from kschedctl.objects.kinds import is_upstream_group, object_key
-from kschedctl.objects.manifest_spec import ManifestPodSpec
+from kschedctl.objects.manifest_spec import ManifestPodSpec, PatchedPodSpec
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import PodTemplateSpec
 from kschedctl.objects.references import required_references, stored_form
@@ -83,10 +83,11 @@ def _configuration(request: AdmissionRequest) -> dict[str, str]:
     """Return the ConfigMaps and Secrets that a pod requires, each with its field if a manifest shows that."""
     template = PodTemplateSpec() if request.controller is None else pod_template(request.controller)
     if isinstance(spec := request.pod.spec, ManifestPodSpec):
-        references = required_references(spec.written).items()
-        return {name: path for name, path in references if not name.startswith("ServiceAccount/")}
-    # A snapshot has only digests of the names of Secrets.
-    return {name: "" for name in sorted(template.kschedctl_references) if name.startswith("ConfigMap/")}
+        references = required_references(spec.written)
+    else:  # a snapshot has only digests of the names of Secrets
+        references = {name: "" for name in sorted(template.kschedctl_references) if name.startswith("ConfigMap/")}
+        references |= required_references(spec.known) if isinstance(spec, PatchedPodSpec) else {}
+    return {name: path for name, path in references.items() if not name.startswith("ServiceAccount/")}
 
 
 @runs_on(SettledCluster)

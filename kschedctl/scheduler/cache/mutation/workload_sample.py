@@ -207,7 +207,8 @@ def built_in_constraints(
 
     A class can be edited, so it explains whatever the template lacks, unless a webhook receives the pod.
     """
-    keys = set(selector_labels(namespace_selector(pod.namespace, platform, store)))
+    has_namespace = store.find(Namespace, pod.namespace) is not None
+    keys = set(selector_labels(namespace_selector(pod.namespace, platform, store)) if has_namespace else ())
     tolerations = set[Toleration]()
     if (runtime_class := store.find(RuntimeClass, pod.spec.runtime_class_name or "")) is not None:
         scheduling = runtime_class.scheduling or RuntimeClassScheduling()
