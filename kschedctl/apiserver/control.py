@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.apiserver.plugin import AdmissionPlugin
 from kschedctl.apiserver.plugins.registry import PLUGINS
 from kschedctl.apiserver.request import AdmissionRequest, AdmissionResponse, Admitted, Refused, Undecided
 from kschedctl.apiserver.state import AdmissionInputs, AdmissionState
@@ -28,8 +29,10 @@ class AdmissionControl:
         plugins = (plugin_type(state) for plugin_type in PLUGINS)
         self.plugins = [plugin for plugin in plugins if plugin.is_enabled]
         # kube-apiserver runs the built-in plugins again after a webhook changes the object. Only that pass matters.
-        self._mutators = sorted(self.plugins, key=lambda plugin: not plugin.is_webhook)
-        self._validators = sorted(self.plugins, key=attrgetter("phase"))
+        mutators = (plugin for plugin in self.plugins if type(plugin).mutate is not AdmissionPlugin.mutate)
+        self._mutators = sorted(mutators, key=lambda plugin: not plugin.is_webhook)
+        validators = (plugin for plugin in self.plugins if type(plugin).validate is not AdmissionPlugin.validate)
+        self._validators = sorted(validators, key=attrgetter("phase"))
 
     @classmethod
     def of(cls, inputs: AdmissionInputs, objects_of: ObjectsOfKind) -> AdmissionControl:

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.admitted_pod import AdmittedPod, MutationNote
 from kschedctl.admission.chain import AdmissionChain, without_per_replica_fields
 from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
 from kschedctl.apiserver.control import AdmissionControl
@@ -45,14 +45,11 @@ def pod_request(pod: Pod, objects: ObjectStore, inputs: AdmissionInputs, *, is_r
     """
     owner = pod.metadata.controller
     owners = () if owner is None else owner_chain(pod, objects)
-    controller = next(filter(None, (find_workload(key, objects) for key in owners)), None)
+    controller, is_current = _controller_of(pod, objects, inputs, is_replacement)
     submitted = pod
-    if is_replacement and controller is not None:
-        if key_of(controller) == owners[0] and not _is_below_partition(pod, controller):
-            own_fields = {name: getattr(pod.spec, name) for name in _PER_REPLICA_FIELDS}
-            submitted = replace(pod, spec=replace(pod_template(controller).spec, **own_fields))
-        else:  # it is of an earlier revision, to which the live template comes closest
-            controller = find_workload(key_of(controller), inputs.cluster.store) or controller
+    if is_replacement and is_current and controller is not None:
+        own_fields = {name: getattr(pod.spec, name) for name in _PER_REPLICA_FIELDS}
+        submitted = replace(pod, spec=replace(pod_template(controller).spec, **own_fields))
     return AdmissionRequest.write(
         submitted,
         sender="" if owner is None else owner.kind,
@@ -61,6 +58,21 @@ def pod_request(pod: Pod, objects: ObjectStore, inputs: AdmissionInputs, *, is_r
         predecessor=pod if is_replacement else None,
         is_answered=_has_dry_run(submitted, owners, inputs),
     )
+
+
+def _controller_of(
+    pod: Pod, objects: ObjectStore, inputs: AdmissionInputs, is_replacement: bool
+) -> tuple[Workload | None, bool]:
+    """Return the nearest owner that has a template, and whether the pod is known to be made from that."""
+    if (owner := pod.metadata.controller) is None:
+        return None, False
+    controller = find_workload(WorkloadKey(owner.kind, pod.namespace, owner.name), objects)
+    if controller is not None and not _is_below_partition(pod, controller):
+        return controller, True
+    controller = controller or find_workload(owner_chain(pod, objects)[-1], objects)
+    if is_replacement and controller is not None:  # the live template comes closest to that of an earlier revision
+        controller = find_workload(key_of(controller), inputs.cluster.store) or controller
+    return controller, False
 
 
 def _is_below_partition(pod: Pod, controller: Workload) -> bool:
@@ -78,11 +90,13 @@ def _has_dry_run(pod: Pod, owners: Sequence[WorkloadKey], inputs: AdmissionInput
 
 
 class _Answer(NamedTuple):
-    """What pods that differ only in name share. `request` keeps the objects alive whose ids are in its key."""
+    """What pods that differ only in name share. It holds the controller, since its key has the template's id."""
 
-    request: AdmissionRequest
+    controller: Workload | None
+    owners: tuple[WorkloadKey, ...]
     spec: PodSpec
     labels: dict[str, str] | None
+    notes: tuple[MutationNote, ...]
     violations: tuple[RuleViolation, ...]
     reasons: tuple[RuleViolation, ...]
 
@@ -98,7 +112,8 @@ class PodAdmission:
         self._object_responses: dict[WorkloadKey, AdmissionResponse] = {}
         self._last: tuple[object, _Answer] | None = None
         self._reads_names = any(plugin.reads_name for plugin in control.plugins)
-        self._reads_names |= control.state.objects.has_any(VerticalPodAutoscaler) or bool(self._inputs.release.dry_run)
+        self._reads_names |= control.state.objects.has_any(VerticalPodAutoscaler)
+        self._has_dry_runs = bool(self._inputs.release.dry_run or self._inputs.ask_server)
 
     @classmethod
     def of(cls, control: AdmissionControl, chain: AdmissionChain) -> PodAdmission:
@@ -112,33 +127,36 @@ class PodAdmission:
         self, pod: Pod, objects: ObjectStore, *, is_replacement: bool = False
     ) -> AdmittedPod | AdmissionRejection:
         """Admit a pod, after the ReplicaSet, Job or PVCs that are created for it. See `pod_request`."""
-        is_shared = (bool(pod.metadata.owner_references) or not self._reads_names) and not name_problems(pod.metadata)
+        has_valid_name = is_replacement or not name_problems(pod.metadata)
+        is_shared = has_valid_name and (bool(pod.metadata.owner_references) or not self._reads_names)
         # Replicas follow each other and share their parts, so comparing is cheaper than encoding.
         signature = objects, is_replacement, replace(pod.metadata, name=""), pod.spec
         if is_shared and self._last is not None and self._last[0] == signature:
             answer = self._last[1]
         else:
-            answer = self._with_prerequisites(self._answer(pod, objects, is_replacement, is_shared), pod, objects)
-            has_own_claims = any(volume.ephemeral is not None for volume in pod.spec.volumes)
+            answer = self._answer(pod, objects, is_replacement, is_shared)
+            if pod.spec.volumes or not is_replacement:  # the controller of a replacement exists
+                answer = self._with_prerequisites(answer, pod, objects)
+            has_own_claims = pod.spec.volumes and any(volume.ephemeral is not None for volume in pod.spec.volumes)
             self._last = (signature, answer) if is_shared and _is_reusable(answer) and not has_own_claims else None
-        if errors := tuple(reason for reason in answer.reasons if reason.is_invalid):
+        if answer.reasons and (errors := tuple(reason for reason in answer.reasons if reason.is_invalid)):
             return AdmissionRejection(errors, answer.violations)
         metadata = pod.metadata if answer.labels is None else replace(pod.metadata, labels=answer.labels)
-        notes = answer.request.notes
+        notes = answer.notes
         admitted = AdmittedPod(metadata, answer.spec, pod.status, pod.spec.node_name, pod, notes, answer.violations)
         return AdmissionRejection(answer.reasons, answer.violations, admitted) if answer.reasons else admitted
 
     def _answer(self, pod: Pod, objects: ObjectStore, is_replacement: bool, is_shared: bool) -> _Answer:
-        request = pod_request(pod, objects, self._inputs, is_replacement=is_replacement)
+        controller, is_current = _controller_of(pod, objects, self._inputs, is_replacement)
         spec = without_per_replica_fields(pod.spec) if is_replacement else pod.spec
         # The pods of a DaemonSet differ only in the node that they are pinned to.
-        pin = None if request.is_answered or self._inputs.ask_server else split_node_pin(spec.affinity)
+        pin = None if self._has_dry_runs else split_node_pin(spec.affinity)
         if pin is not None and not dns_subdomain_problems(pin[0]):
             spec = replace(spec, affinity=pin[1])
-        template = request.controller and pod_template(request.controller)
-        key = is_replacement, bool(pin), id(template), metadata_key(pod), spec_key(spec, pod.name)
+        template = controller and pod_template(controller)
+        key = is_replacement, is_current, bool(pin), id(template), metadata_key(pod), spec_key(spec, pod.name)
         if not is_shared or (answer := self._answers.get(key)) is None:
-            answer = self._ask(request)
+            answer = self._ask(pod_request(pod, objects, self._inputs, is_replacement=is_replacement))
             if len(self._answers) >= _MAX_CACHE_SIZE:
                 self._answers.clear()
             if is_shared and _is_reusable(answer):
@@ -155,10 +173,18 @@ class PodAdmission:
         labels = None if pod.metadata is request.pod.metadata else pod.metadata.labels
         is_invalid = any(reason.is_invalid for reason in reasons)
         spec = pod.spec if is_invalid else self._chain.shared_spec(pod.spec)
-        return _Answer(response.request, spec, labels, response.request.violations, reasons)
+        return _Answer(
+            request.controller,
+            request.owners,
+            spec,
+            labels,
+            response.request.notes,
+            response.request.violations,
+            reasons,
+        )
 
     def _with_prerequisites(self, answer: _Answer, pod: Pod, objects: ObjectStore) -> _Answer:
-        for request in self._prerequisites(pod, answer.request.owners, objects):
+        for request in self._prerequisites(pod, answer.owners, objects):
             response = self._object_responses.get(request.key)
             if response is None or response.request.submitted != request.submitted:
                 response = self._object_responses[request.key] = self._control.admit(request)
@@ -175,10 +201,11 @@ class PodAdmission:
         self, pod: Pod, owners: tuple[WorkloadKey, ...], objects: ObjectStore
     ) -> Iterator[AdmissionRequest]:
         """Yield the requests for the objects that controllers create before a pod."""
-        for obj, creator in generated_objects(pod, objects):
-            if self._inputs.cluster.store.find(type(obj), obj.name, obj.namespace) is None and (
-                self._inputs.manifest_of([key_of(obj)]) is None
-            ):
+        for obj, creator in _generated_objects(pod, objects):
+            # The PVC of an ephemeral volume is created again with each pod of that name.
+            is_recreated = creator == "Pod" and not pod.metadata.creation_timestamp
+            is_live = self._inputs.cluster.store.find(type(obj), obj.name, obj.namespace) is not None
+            if is_recreated or not (is_live or self._inputs.manifest_of([key_of(obj)])):
                 own_owners = tuple(key for key in owners if key != key_of(obj))
                 controller = find_workload(own_owners[0], objects) if own_owners else None
                 yield AdmissionRequest.write(obj, sender=creator, owners=own_owners, controller=controller)
@@ -193,7 +220,7 @@ def admit_in_context(chain: AdmissionChain, pod: Pod) -> AdmittedPod | Admission
     return PodAdmission(AdmissionControl.of(inputs, cluster.store.all), chain).admit(pod, cluster.store)
 
 
-def generated_objects(pod: Pod, objects: ObjectStore) -> Iterator[tuple[TopLevel, str]]:
+def _generated_objects(pod: Pod, objects: ObjectStore) -> Iterator[tuple[TopLevel, str]]:
     """Yield a pod's ReplicaSet or Job, and its own PVCs, each with the kind whose controller creates it."""
     owner = pod.metadata.controller
     controller = None if owner is None else find_workload(WorkloadKey(owner.kind, pod.namespace, owner.name), objects)
@@ -209,7 +236,7 @@ def generated_objects(pod: Pod, objects: ObjectStore) -> Iterator[tuple[TopLevel
 
 def _is_reusable(answer: _Answer) -> bool:
     """Notes and next steps name a pod that has no controller."""
-    return bool(answer.request.owners) or not (answer.request.notes or answer.violations)
+    return bool(answer.owners) or not (answer.notes or answer.violations)
 
 
 def _latest(_: AdmissionState) -> list[PodAdmission]:

@@ -30,7 +30,7 @@ def with_webhook_changes(request: AdmissionRequest, predecessor: Pod, state: Adm
     spec = request.pod.spec
     old_spec = predecessor.spec
     values = zip(PodSpec.__struct_fields__, astuple(old_spec), strict=False)
-    spec = replace(spec, **{name: value for name, value in values if value not in (None, "", (), {})})
+    spec = replace(spec, **{name: value for name, value in values if value or value == 0})
     template = None if request.controller is None else pod_template(request.controller).spec
     spec = _without_resolved_priority(spec, template, state)
     if spec.runtime_class_name in state.context.runtime_classes:

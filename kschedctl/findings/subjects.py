@@ -435,7 +435,7 @@ class Disruptions(Subject, frozen=True):
             pods = []
             refused = []
             for sample in samples.values():
-                copied = replacement_pod(running_pod(sample, ""))
+                copied = replacement_pod(running_pod(sample, sample.node_name))
                 rebuilt = rebuild_from_template(self.result.api_state, self.result.api_state.loaded, copied)
                 admitted = session.admit(rebuilt or copied, existing=rebuilt is None)
                 if isinstance(admitted, AdmissionRejection):

@@ -9,16 +9,16 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 import msgspec
 from msgspec.structs import replace
 
-from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.constraints import Affinity
 from kschedctl.objects.containers import Container
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.pod import PodSpec, PodTemplateSpec
 from kschedctl.objects.quantity import QuantityError, parse_quantity
 from kschedctl.objects.references import required_references, stored_form
 from kschedctl.objects.security_fields import security_fields
@@ -73,6 +73,8 @@ class _Workload(msgspec.Struct):
 
 def with_digest(obj: _T, raw_workload: Mapping[str, Any] | msgspec.Raw | memoryview | None) -> _T:
     """Return a workload with the digest and references of its source's template, and any other object unchanged."""
+    if isinstance(obj, CronJob) and raw_workload is not None:
+        return cast("_T", _with_job_template_fields(obj, raw_workload))
     if not isinstance(obj, (*ROLLOUT_KINDS, Job, ReplicaSet)) or obj.spec.template.kschedctl_digest:
         return obj
     # A Deployment has the digest itself. A custom resource is not stored, so its active ReplicaSets have it.
@@ -88,16 +90,38 @@ def with_digest(obj: _T, raw_workload: Mapping[str, Any] | msgspec.Raw | memoryv
                 source = raw_workload["spec"]["template"]
             else:
                 source = msgspec.json.decode(raw_workload, type=_Workload).spec.template
-            names = (name for name in required_references(source) if not name.startswith("ServiceAccount/"))
-            template = replace(
-                template,
-                kschedctl_digest=compute_digest(source) if has_digest else "",
-                kschedctl_references=tuple(map(stored_form, names)) or template.kschedctl_references,
-                kschedctl_security=template.kschedctl_security or security_fields(source),
-            )
+            digest = compute_digest(source) if has_digest else ""
+            template = replace(_with_admission_fields(template, source), kschedctl_digest=digest)
     except (KeyError, TypeError, ValueError, RecursionError):
         return obj
     return replace(obj, spec=replace(obj.spec, template=template))
+
+
+def _with_job_template_fields(cron_job: CronJob, raw: Mapping[str, Any] | msgspec.Raw | memoryview) -> CronJob:
+    """A CronJob needs no digest, since each run starts from its current template."""
+    job_template = cron_job.spec.job_template
+    try:
+        source = (raw if isinstance(raw, Mapping) else msgspec.json.decode(raw))["spec"]["jobTemplate"]["spec"][
+            "template"
+        ]
+        # The API server sets dnsPolicy, so without it this comes from a List that has dropped the other fields.
+        is_whole = "dnsPolicy" in source["spec"] or "securityContext" in security_fields(source)
+        if not (is_whole or cron_job.metadata.is_handwritten):
+            return cron_job
+        template = _with_admission_fields(job_template.spec.template, source)
+    except (KeyError, TypeError, ValueError, RecursionError):
+        return cron_job
+    job_template = replace(job_template, spec=replace(job_template.spec, template=template))
+    return replace(cron_job, spec=replace(cron_job.spec, job_template=job_template))
+
+
+def _with_admission_fields(template: PodTemplateSpec, source: Mapping[str, Any]) -> PodTemplateSpec:
+    names = (name for name in required_references(source) if not name.startswith("ServiceAccount/"))
+    return replace(
+        template,
+        kschedctl_references=tuple(map(stored_form, names)) or template.kschedctl_references,
+        kschedctl_security=template.kschedctl_security or security_fields(source),
+    )
 
 
 def compute_digest(template: Mapping[str, Any]) -> str:

@@ -13,6 +13,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.objects.apps import CronJobSpec
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import ContainerStatus, PodSpec, PodStatus
 from kschedctl.objects.pod_requests import RESIZE_EVALUATED
@@ -67,6 +68,9 @@ def _without_later_entries(release: ReleaseNumber, api_struct: Struct) -> Struct
         case PodSpec() if release < (0, 7, 0):
             volumes = tuple(volume for volume in api_struct.volumes if volume.has_source or volume.is_local_storage)
             return replace(api_struct, volumes=volumes)
+        case CronJobSpec(job_template=job) if release <= (0, 7, 0):
+            template = replace(job.spec.template, kschedctl_references=(), kschedctl_security="")
+            return replace(api_struct, job_template=replace(job, spec=replace(job.spec, template=template)))
         case PodStatus() if release < (0, 4, 0):
             return replace(
                 api_struct,

@@ -129,12 +129,14 @@ def name_problems(metadata: ObjectMeta) -> list[FieldProblem]:
 def metadata_key(pod: Pod) -> Hashable:
     """Return what pods share if their metadata differs only in name."""
     metadata = replace(pod.metadata, name="", generate_name="", uid="")
-    return _encode(metadata), _document_key(manifest_metadata(pod.spec))
+    return _encode(metadata), type(pod.spec) is PodSpec or _document_key(manifest_metadata(pod.spec))
 
 
 def spec_key(spec: PodSpec, pod_name: str) -> Hashable:
     """Return what equal specs share. The PVC of an ephemeral volume is named after the pod."""
     name = pod_name if any(volume.ephemeral is not None for volume in spec.volumes) else ""
+    if type(spec) is PodSpec:
+        return _encode(spec), name
     document = spec.written.get("spec") if isinstance(spec, ManifestPodSpec) else None
     return _encode(without_manifest(spec)), name, _document_key(document)
 

@@ -24,6 +24,7 @@ from kschedctl.objects.dra import ResourceClaimTemplate
 from kschedctl.objects.kinds import KIND_BY_TYPE, is_upstream_group
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
@@ -146,7 +147,11 @@ class PodCandidates(Struct, frozen=True):
         for api_object in self.other_objects:
             apply_without_pods(api_state, api_object)
         for api_object in self.generated_objects:
-            if api_state.find(type(api_object), api_object.name, api_object.namespace) is None:
+            live_object = api_state.find(type(api_object), api_object.name, api_object.namespace)
+            if _is_owned_by_pod(api_object) and live_object and _is_owned_by_pod(live_object):
+                api_state.drop(live_object)  # it goes with the pod whose name the new one takes
+                api_state.create(api_object)
+            elif live_object is None:
                 api_state.create(api_object)
         if get_session is None or not (api_state.tracked_pods or api_state.changed_nodes):
             PersistentVolumeController().reconcile(api_state)
@@ -154,6 +159,11 @@ class PodCandidates(Struct, frozen=True):
         simulator = Simulator.start(api_state, get_session(), get_session().scheduler.options, pending=False)
         simulator.settle()
         return simulator.objects()
+
+
+def _is_owned_by_pod(obj: TopLevel) -> bool:
+    owner = obj.metadata.controller
+    return isinstance(obj, PersistentVolumeClaim) and owner is not None and owner.kind == "Pod"
 
 
 def candidates_from_manifests(
