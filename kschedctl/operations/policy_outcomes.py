@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
+from functools import cache, partial
+from kschedctl.apiserver.policies.bindings import BoundPolicy
 from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
@@ -46,32 +48,42 @@ def with_policy_outcomes(stored: Snapshot, original: Snapshot) -> Snapshot:
         return stored
     outcomes: dict[str, str] = {}
     for stored_object, original_object in _subjects(stored.objects, original.objects):
-        for stored_views, views in zip(reader.probes(stored_object), writer.probes(original_object), strict=False):
-            for digest, outcome in _outcomes(reader, stored_views, writer, views):
-                if outcomes.setdefault(digest, outcome.value) != outcome:
-                    outcomes[digest] = PolicyOutcome.UNKNOWN.value
+        for requests in zip(reader.requests(stored_object), writer.requests(original_object), strict=False):
+            _add_outcomes(outcomes, reader, writer, *requests)
     outcomes = (stored.header.policy_outcomes or {}) | outcomes
     return replace(stored, header=replace(stored.header, policy_outcomes=dict(sorted(outcomes.items()))))
 
 
-def _outcomes(
-    reader: _Prober, stored_views: RequestViews, writer: _Prober, views: RequestViews
-) -> Iterator[tuple[str, PolicyOutcome]]:
-    """Yield what the writer of a snapshot knows about a request and its reader will not, by the reader's digest."""
+def _add_outcomes(
+    outcomes: dict[str, str], reader: _Prober, writer: _Prober, stored_request: AdmissionRequest, request: AdmissionRequest
+) -> None:
+    """Add what the writer of a snapshot knows about a request and its reader may not, by the reader's digest."""
+    stored_views = cache(partial(reader.views, stored_request))
+    views = cache(partial(writer.views, request))
     for stored_bound, bound in zip(reader.policies.bound, writer.policies.bound, strict=False):
-        if not stored_bound.may_cover(stored_views):
+        indexes = list(_validations_that_need_more(stored_bound, request))
+        if not (indexes and stored_bound.may_cover(stored_views())):
             continue
-        (view,) = stored_views.alternatives
-        results = reader.policies.evaluate(stored_bound, stored_views, view)
-        undecided = [index for index, refusal in results.items() if not refusal.is_evident]
-        refusals = writer.policies.refusals(bound, views) if undecided else {}
+        (view,) = stored_views().alternatives
+        if not view.matches(stored_bound.policy.spec, stored_bound.binding.spec):
+            continue
         # Without the expressions, the reader would take the answer for one running pod to hold for its siblings.
-        is_about_one_pod = views.request.key.kind == "Pod" and not views.request.creates_pod
+        is_about_one_pod = request.key.kind == "Pod" and not request.creates_pod
         if stored_bound.reads.is_redacted and is_about_one_pod and READS_NAME.search(bound.reads.text):
             continue
-        for index in undecided:
-            if digest := next(outcome_digests(reader.inputs, stored_bound, index, view, stored_views.request), None):
-                yield digest, PolicyOutcome.of(refusals.get(index))
+        refusals = cache(lambda bound: writer.policies.refusals(bound, views()))
+        for index in indexes:
+            digest = next(outcome_digests(reader.inputs, stored_bound, index, view, stored_views().request), None)
+            if digest is not None and digest not in outcomes:
+                outcomes[digest] = PolicyOutcome.of(refusals(bound).get(index)).value
+
+
+def _validations_that_need_more(bound: BoundPolicy, request: AdmissionRequest) -> Iterator[int]:
+    obj = request.object or request.old_object
+    if obj is not None and "Deny" in bound.binding.spec.validation_actions:
+        for index, reads in enumerate(bound.validation_reads):
+            if bound.policy.spec.param_kind or reads.unstored_fields(type(obj)):
+                yield index
 
 
 def _subjects(stored: Sequence[TopLevel], original: Sequence[TopLevel]) -> Iterator[tuple[TopLevel, TopLevel]]:
@@ -101,11 +113,13 @@ class _Prober:
         self._control = AdmissionControl.of(self.inputs, self.inputs.cluster.store.all)
         self.policies = ValidatingPolicies(self._control.state)
 
-    def probes(self, obj: TopLevel) -> Iterator[RequestViews]:
-        """Yield the requests about a pod or workload, after all mutations."""
-        requests = self._of_workload(obj) if isinstance(obj, WORKLOAD_TYPES) else self._of_pod(obj)
-        for request in requests:
-            yield RequestViews(self._control.state, self._control.mutate(request))
+    def requests(self, obj: TopLevel) -> Iterator[AdmissionRequest]:
+        """Yield the requests about a pod or workload."""
+        return self._of_workload(obj) if isinstance(obj, WORKLOAD_TYPES) else self._of_pod(obj)
+
+    def views(self, request: AdmissionRequest) -> RequestViews:
+        """Return what policies see of a request, after all mutations."""
+        return RequestViews(self._control.state, self._control.mutate(request))
 
     def _of_pod(self, pod: TopLevel) -> Iterator[AdmissionRequest]:
         assert isinstance(pod, Pod)
