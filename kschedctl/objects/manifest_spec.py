@@ -40,6 +40,8 @@ class PatchedPodSpec(PodSpec, frozen=True):
 
     known: dict[str, Any] = {}
     """The template's stored fields and those that patches wrote. Unlike in a manifest, others may exist."""
+    edits: tuple[tuple[Any, tuple[tuple[str | int, ...], ...]], ...] = ()
+    """For each patch, `known` as it left it and the paths that it wrote. They can be replayed on a full template."""
 
 
 def without_manifest(spec: PodSpec) -> PodSpec:

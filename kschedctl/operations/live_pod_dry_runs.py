@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.dry_run import DryRunAnswer, DryRunOutcome, ObjectName, depends_on
 from kschedctl.apiserver.policies import documents
+from kschedctl.apiserver.policies.patches import patched_fields, with_patches
 from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.live.dry_run import DryRunClient, Reply
 from kschedctl.objects.kinds import KIND_BY_TYPE
@@ -76,6 +77,9 @@ class LivePodDryRuns:
                     outcome = DryRunOutcome.SKIPPED if reply.status in (403, 404) else DryRunOutcome.FAILED
                     return DryRunAnswer(outcome, reply.message)
                 source = documents.part_for(request, kind.kind, reply.stored)
+                source, unknown_fields = with_patches(source, patched_fields(request))
+                if unknown_fields:
+                    return DryRunAnswer(DryRunOutcome.SKIPPED, f"a patch of {min(unknown_fields)} cannot be replayed")
             if source is None or (pod := documents.full_document(request.pod, source)) is None:
                 return DryRunAnswer(DryRunOutcome.SKIPPED, "the cluster has no template for them")
             metadata = {name: value for name, value in pod["metadata"].items() if name in _SENT_METADATA}

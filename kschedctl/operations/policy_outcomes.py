@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from functools import cache, partial
-from kschedctl.apiserver.policies.bindings import BoundPolicy
 from collections.abc import Iterator, Sequence
+from functools import cache, partial
 
 from msgspec.structs import replace
 
 from kschedctl.apiserver.control import AdmissionControl
 from kschedctl.apiserver.pod_requests import pod_request
+from kschedctl.apiserver.policies.bindings import BoundPolicy
 from kschedctl.apiserver.policies.documents import GENERATED_KEY, pod_key
 from kschedctl.apiserver.policies.evaluators import ValidatingPolicies
 from kschedctl.apiserver.policies.outcomes import READS_NAME, PolicyOutcome, outcome_digests
@@ -19,9 +19,11 @@ from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.errors import KschedError
 from kschedctl.objects.apps import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.cluster import Cluster
 from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.simulation.node_edits import with_cordon
 from kschedctl.simulation.replacement import replacement_pod
 from kschedctl.sources.load import LoadedObjects
 from kschedctl.sources.provenance import Provenance
@@ -55,7 +57,11 @@ def with_policy_outcomes(stored: Snapshot, original: Snapshot) -> Snapshot:
 
 
 def _add_outcomes(
-    outcomes: dict[str, str], reader: _Prober, writer: _Prober, stored_request: AdmissionRequest, request: AdmissionRequest
+    outcomes: dict[str, str],
+    reader: _Prober,
+    writer: _Prober,
+    stored_request: AdmissionRequest,
+    request: AdmissionRequest,
 ) -> None:
     """Add what the writer of a snapshot knows about a request and its reader may not, by the reader's digest."""
     stored_views = cache(partial(reader.views, stored_request))
@@ -87,11 +93,13 @@ def _validations_that_need_more(bound: BoundPolicy, request: AdmissionRequest) -
 
 
 def _subjects(stored: Sequence[TopLevel], original: Sequence[TopLevel]) -> Iterator[tuple[TopLevel, TopLevel]]:
-    """Yield both forms of each workload, and of one of each set of equivalent pods. Redaction keeps their order."""
+    """Yield both forms of each workload and node, and of one pod of each template. Redaction keeps their order."""
     workloads = ([obj for obj in objects if isinstance(obj, WORKLOAD_TYPES)] for objects in (stored, original))
     for stored_workload, workload in zip(*workloads, strict=True):
         if not (isinstance(workload, ReplicaSet) and workload.spec.replicas == 0 and workload.metadata.controller):
             yield stored_workload, workload
+    nodes = ([obj for obj in objects if type(obj) is Node] for objects in (stored, original))
+    yield from zip(next(nodes), next(nodes), strict=True)
     seen = set()
     pods = ([obj for obj in objects if type(obj) is Pod] for objects in (stored, original))
     for stored_pod, pod in zip(*pods, strict=True):
@@ -114,7 +122,9 @@ class _Prober:
         self.policies = ValidatingPolicies(self._control.state)
 
     def requests(self, obj: TopLevel) -> Iterator[AdmissionRequest]:
-        """Yield the requests about a pod or workload."""
+        """Yield the requests about a pod, node or workload."""
+        if isinstance(obj, Node):
+            return iter([AdmissionRequest.write(with_cordon(obj, not obj.spec.unschedulable), obj)])
         return self._of_workload(obj) if isinstance(obj, WORKLOAD_TYPES) else self._of_pod(obj)
 
     def views(self, request: AdmissionRequest) -> RequestViews:

@@ -16,7 +16,6 @@ from tests.support.findings import BASE, SPEC, YES, live_deployment, outcome, re
 from tests.support.reference_cluster import policy, webhook
 
 DENIED, UNKNOWN, MUTATED = (1, {"admission-policy"}), (2, {"admission-policy"}), (2, {"mutation-unknown"})
-NO_PODS = 1, {"admission-policy", "schedulable"}
 WEB = m.deployment("web", 2, SPEC)
 IS_ADMIN = "request.userInfo.username == 'admin'"
 PARAMETERS = {"paramKind": {"apiVersion": "v1", "kind": "ConfigMap"}}
@@ -49,9 +48,9 @@ def gate(run_on, policies, release=(WEB,)):
         ("deployments", "object.metadata.name.indexOf('e') == 1", YES),
         ("deployments", "", UNKNOWN),
         ("deployments", "((", UNKNOWN),
-        ("replicasets", "!('pod-template-hash' in object.metadata.labels)", NO_PODS),
+        ("replicasets", "!('pod-template-hash' in object.metadata.labels)", DENIED),
         ("pods", "request.userInfo.username.endsWith(':replicaset-controller')", YES),
-        ("pods", "object.spec.serviceAccountName != 'default'", NO_PODS),
+        ("pods", "object.spec.serviceAccountName != 'default'", DENIED),
         ("services", "false", YES),
     ],
 )
@@ -104,7 +103,7 @@ def test_webhook_may_prevent_a_denial(run_on, expression, expected):
 def test_policy_in_the_release_is_certain_only_if_it_is_already_in_force(run_on):
     policies = policy("p", ["pods"], "false")
     assert gate(run_on, [], [WEB, *policies]) == UNKNOWN
-    assert gate(run_on, policy("p", ["pods"], "false", failurePolicy="Fail"), [WEB, *policies]) == NO_PODS
+    assert gate(run_on, policy("p", ["pods"], "false", failurePolicy="Fail"), [WEB, *policies]) == DENIED
 
 
 @pytest.mark.parametrize(
@@ -134,7 +133,7 @@ def test_other_kinds(run_on, manifest, expression, expected):
 def test_replacement_pod_has_all_fields_of_a_dump(run_on, question, expression, expected):
     cluster = [*BASE, *live_deployment(), *policy("p", ["pods"], expression)]
     code, ids = outcome(run_on, question, cluster, [service()])
-    assert (code, ids - {"admission-rejected", "drainable"}) == expected
+    assert (code, ids - {"drain-blocked", "drainable"}) == expected
 
 
 @pytest.mark.parametrize(

@@ -83,6 +83,14 @@ def test_parameter_is_decided(form, prefix, expected):
     assert form == "dump" or "hunter2" not in Path("c.json").read_text()
 
 
+@pytest.mark.parametrize("form", ["dump", "snapshot", "redacted"])
+@pytest.mark.parametrize(("spec", "expected"), [(SPEC, {"blocker"}), (PROBED, set())])
+def test_restart_is_decided(form, spec, expected):
+    expression = HAS_PROBE.replace("spec", "spec.template.spec")
+    store([*live_deployment(spec=spec), *policy("p", ["deployments", "replicasets"], expression)], form)
+    assert weights("check") == expected
+
+
 def test_secret_is_never_a_parameter():
     store([*live_deployment(), *registry_policy("example.", "Secret")], "dump")
     assert weights("drain", "a1") == {"unknown"}
@@ -100,6 +108,32 @@ def test_outcome_holds_until_a_change_touches_what_the_policy_reads(form, expect
     store([*live_deployment(), *registry_policy("example.")], form)
     assert with_patch("resources/requests/cpu", "100m") == set()
     assert with_patch("image", "other.example/app:1") == expected
+
+
+@pytest.mark.parametrize("resource", ["pods", "deployments"])
+@pytest.mark.parametrize(
+    ("form", "spec", "fields", "expected"),
+    [
+        ("dump", PROBED, {"readinessProbe": None}, {"blocker"}),
+        ("dump", SPEC, {"readinessProbe": {"tcpSocket": {"port": 80}}}, set()),
+        ("dump", PROBED, {"env": [{"name": "A", "value": "b"}]}, set()),
+        ("snapshot", PROBED, {"readinessProbe": None}, {"unknown"}),
+        ("snapshot", PROBED, {"env": [{"name": "A", "value": "b"}]}, set()),
+    ],
+)
+def test_patch_of_an_omitted_field(resource, form, spec, fields, expected):
+    expression = HAS_PROBE if resource == "pods" else HAS_PROBE.replace("spec", "spec.template.spec")
+    store([*live_deployment(spec=spec), *policy("p", [resource], expression)], form)
+    patch = {"spec": {"template": {"spec": {"containers": [{"name": SPEC["containers"][0]["name"], **fields}]}}}}
+    assert weights("simulate", "--strategic-patch", f"{WEB}={json.dumps(patch)}") == expected
+
+
+@pytest.mark.parametrize(("name", "expected"), [("rules", {"unknown"}), ("other", set())])
+def test_change_of_a_parameter_is_an_unknown(name, expected):
+    store([*live_deployment(), *registry_policy("example.")])
+    config_map = m.manifest("v1", "ConfigMap", name, m.NAMESPACE, data={"prefix": "mirror."})
+    Path("changes.json").write_text(json.dumps([{"add-object": config_map}]))
+    assert weights(*SCALE, "--changes", "changes.json") == expected
 
 
 def test_outcome_does_not_hold_for_another_policy():

@@ -11,15 +11,13 @@ from msgspec import json, to_builtins
 from kschedctl.admission.validation.field import Field
 from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.objects.kinds import KIND_BY_TYPE
-from kschedctl.objects.manifest_spec import ManifestPodSpec, with_pod_spec, without_manifest
+from kschedctl.objects.manifest_spec import ManifestPodSpec, pod_spec_of, with_pod_spec, without_manifest
 from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.pod import Pod
 from kschedctl.sources.full_objects import Key, source_key
 from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
-from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.pod_template import template_path
-from kschedctl.workloads.workload import pod_template
 
 Document = dict[str, Any]
 
@@ -38,13 +36,6 @@ _TOKEN_MOUNT: Final = {
     "name": "kube-api-access-x7k2p", "readOnly": True, "mountPath": "/var/run/secrets/kubernetes.io/serviceaccount",
 }  # fmt: skip
 _CONTAINER_LISTS: Final = ("containers", "initContainers")
-
-
-def pod_spec_of(obj: TopLevel | None) -> PodSpec | None:
-    """Return the spec of a pod or of a workload's template."""
-    if isinstance(obj, WORKLOAD_TYPES):
-        return pod_template(obj).spec
-    return obj.spec if isinstance(obj, Pod) else None
 
 
 def written_template(obj: TopLevel | None) -> Document | None:
@@ -133,7 +124,8 @@ def template_key(request: AdmissionRequest, *, is_replica: bool) -> Hashable:
     fields = json.encode((pod.name, entries, without_manifest(pod.spec)))
     if is_replica:
         fields = _NODE_PIN.sub(b"", fields.replace(f'{pod.name}"'.encode(), b'"'))
-    return *origins(request), fields, request.predecessor is None, id(written_template(request.submitted))
+    edits = getattr(pod_spec_of(request.submitted), "edits", None)
+    return *origins(request), fields, id(edits), request.predecessor is None, id(written_template(request.submitted))
 
 
 def part_for(request: AdmissionRequest, origin_kind: str, origin: Mapping[str, Any]) -> Mapping[str, Any] | None:

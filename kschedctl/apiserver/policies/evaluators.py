@@ -15,7 +15,7 @@ from kschedctl.admission.rejection import RuleViolation
 from kschedctl.apiserver.policies.bindings import BoundPolicy, bound_policies
 from kschedctl.apiserver.policies.documents import template_key
 from kschedctl.apiserver.policies.outcomes import READS_NAME, PolicyOutcome, outcome_digests, read_fields
-from kschedctl.apiserver.policies.parameters import parameters_of
+from kschedctl.apiserver.policies.parameters import overwrites_parameter, parameters_of
 from kschedctl.apiserver.policies.views import RequestViews
 from kschedctl.apiserver.policies.witnesses import is_admitted_under, witness_of
 from kschedctl.apiserver.request import AdmissionRequest, Verb
@@ -26,6 +26,7 @@ from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads.workload import key_of, setting_of
 
 _ASK_SERVER: Final = "Ask the API server with --server-dry-run"
+_ASK_KUBECTL: Final = "Ask the API server by making the same request with kubectl and --dry-run=server"
 _READS_IDENTITY: Final = re.compile(
     f"{READS_NAME.pattern}|resourceNames|hostname|claimName|matchFields|pod-name|-index|topology[.]"
 )
@@ -51,9 +52,7 @@ class PolicyEvaluator:
             if len(self._answers) >= _MAX_CACHED:
                 self._answers.clear()
             views = RequestViews(self.state, request)
-            violations = filter(
-                None, (self._violation(bound, views) for bound in self.bound if bound.may_cover(views))
-            )
+            violations = filter(None, (self._violation(bound, views) for bound in self.bound))
             by_policy: dict[object, RuleViolation] = {}
             for violation in sorted(violations, key=lambda violation: not violation.is_certain):
                 by_policy.setdefault(violation.culprit, violation)
@@ -79,7 +78,7 @@ class MutatingPolicies(PolicyEvaluator):
     types = (api.MutatingAdmissionPolicy, api.MutatingAdmissionPolicyBinding)
 
     def _violation(self, bound: BoundPolicy, views: RequestViews) -> RuleViolation | None:
-        if not (bound.lacks_policy or policies.may_change_scheduling(bound.policy.spec)):
+        if not bound.may_cover(views) or not (bound.lacks_policy or policies.may_change_scheduling(bound.policy.spec)):
             return None
         view = bound.masked(views.alternatives[0])
         if not policies.may_mutate(bound.policy.spec, bound.binding.spec, view):
@@ -113,7 +112,12 @@ class ValidatingPolicies(PolicyEvaluator):
         self._outcomes = [header.policy_outcomes for header in self._cluster.headers if header.is_reduced]
 
     def _violation(self, bound: BoundPolicy, views: RequestViews) -> RuleViolation | None:
-        if bound.lacks_policy:
+        if overwrites_parameter(bound, views.request):
+            text = "its new parameters are not simulated for later requests; pass them with -f"
+            refusal: PolicyRefusal | None = PolicyRefusal(text, False, "/spec/paramKind")
+        elif not bound.may_cover(views):
+            return None
+        elif bound.lacks_policy:
             is_matched = any(view.matches(bound.policy.spec, bound.binding.spec) for view in views.alternatives)
             denies = is_matched and "Deny" in bound.binding.spec.validation_actions
             refusal = PolicyRefusal(bound.doubt, False, "") if denies else None
@@ -122,6 +126,7 @@ class ValidatingPolicies(PolicyEvaluator):
             refusal = max(refusals, key=lambda refusal: (refusal.is_certain, refusal.is_evident), default=None)
         if refusal is None:
             return None
+        has_dry_run = views.request.creates_pod or views.request.document is not None
         title = f"ValidatingAdmissionPolicy '{bound.policy.name}'"
         reason = ": ".join(filter(None, (refusal.doubt, refusal.text)))
         denial = f"{title} with binding '{bound.binding.name}' denied request: {reason}"
@@ -132,7 +137,7 @@ class ValidatingPolicies(PolicyEvaluator):
             culprit=key_of(bound.policy),
             settings=(replace(setting_of(key_of(bound.policy)), path=refusal.path),),
             is_certain=refusal.is_certain,
-            next_step="" if refusal.is_certain else _ASK_SERVER,
+            next_step="" if refusal.is_certain else _ASK_SERVER if has_dry_run else _ASK_KUBECTL,
         )
 
     def refusals(self, bound: BoundPolicy, views: RequestViews) -> dict[int, PolicyRefusal]:
@@ -177,6 +182,10 @@ class ValidatingPolicies(PolicyEvaluator):
         if not (refusals and self._outcomes) or self._parameters(bound, view.target.namespace).is_changed:
             return refusals
         for index in [index for index, refusal in refusals.items() if not refusal.is_evident]:
+            reads = bound.validation_reads[index]
+            reads_unstored = view.stored_type is not None and reads.unstored_fields(view.stored_type)
+            if reads_unstored and any(field.is_read_by(reads) for field in views.patched_fields):
+                continue
             digests = outcome_digests(self.state.inputs, bound, index, view, views.request)
             stored = (table[digest] for digest in digests for table in self._outcomes if table and digest in table)
             outcome = next(stored, None)

@@ -13,6 +13,8 @@ from enum import StrEnum
 from hashlib import sha256
 from typing import Any, Final
 
+from msgspec import to_builtins
+
 from kschedctl.admission.policies import NO_PARAMETERS, PolicyRefusal, PolicyRequest
 from kschedctl.admission.policy_reads import PolicyReads
 from kschedctl.apiserver.policies.bindings import BoundPolicy
@@ -62,7 +64,11 @@ def read_fields(reads: PolicyReads, view: PolicyRequest, request: AdmissionReque
         document["metadata"] = {key: value for key, value in document["metadata"].items() if key not in generated}
         if "replicas" not in reads.names:
             document["spec"] = {key: value for key, value in document.get("spec", {}).items() if key != "replicas"}
-    namespace = view.namespace.metadata.labels if view.namespace and "namespaceObject" in reads.names else None
+    namespace = (
+        to_builtins(view.namespace.metadata)
+        if view.namespace and (reads.is_redacted or "namespaceObject" in reads.names)
+        else None
+    )
     old = view.old if "oldObject" in reads.names else None
     text = json.dumps([_shared(reads.part_of([document, old]), reads), namespace], sort_keys=True, default=str)
     return text.replace(f'-{view.target.name}"', '"') if request.sender else text  # the PVCs of a StatefulSet's pod

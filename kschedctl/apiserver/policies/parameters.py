@@ -11,6 +11,7 @@ from kschedctl.admission.stored_form import stored_form
 from kschedctl.admission.validation.field import Field
 from kschedctl.admission.webhook_rules import selects
 from kschedctl.apiserver.policies.bindings import BoundPolicy
+from kschedctl.apiserver.request import AdmissionRequest, Verb
 from kschedctl.apiserver.state import AdmissionState
 from kschedctl.objects.kinds import KIND_BY_GVK, is_upstream_group
 from kschedctl.objects.references import IN_EVERY_NAMESPACE, ObjectNames
@@ -46,12 +47,32 @@ def parameters_of(state: AdmissionState, bound: BoundPolicy, namespace: str) -> 
     is_complete = bool(
         full_objects and (objects or (bound.binding.name in full_objects.listed_bindings and not bound.is_changed))
     )
-    if reference.name and not objects:
-        records = state.objects.all(ObjectNames).values()
-        names = {name for record in records if record.namespace == namespace for name in record.names}
-        is_listed = is_complete or IN_EVERY_NAMESPACE.get(kind.kind) in names
-        is_complete = is_listed and f"{kind.kind}/{reference.name}" not in names
-    return Parameters([*objects.values(), *(() if is_complete else [UNKNOWN_PARAMETERS])], bool(applied))
+    is_changed = bool(applied)
+    if reference.name:
+        title = f"{kind.kind}/{reference.name}"
+        names = _names_in(state, namespace)
+        if (title in names) != (title in _names_in(state.inputs.original, namespace)):
+            objects = {}
+            is_changed = True
+        if not objects:
+            is_complete = (is_complete or IN_EVERY_NAMESPACE.get(kind.kind) in names) and title not in names
+    return Parameters([*objects.values(), *(() if is_complete else [UNKNOWN_PARAMETERS])], is_changed)
+
+
+def overwrites_parameter(bound: BoundPolicy, request: AdmissionRequest) -> bool:
+    """Return whether a change updates a parameter object of which the simulation keeps only the name."""
+    if request.verb is not Verb.UPDATE or request.object is not None or request.document is None:
+        return False
+    binding = bound.binding.spec
+    if not (bound.policy.spec.param_kind and binding.param_ref and "Deny" in binding.validation_actions):
+        return False
+    namespace = request.key.namespace
+    return any(_selected(bound, binding.param_ref.namespace or namespace, [request.document], namespace))
+
+
+def _names_in(state: AdmissionState, namespace: str) -> set[str]:
+    records = state.objects.all(ObjectNames).values()
+    return {name for record in records if record.namespace == namespace for name in record.names}
 
 
 def _selected(

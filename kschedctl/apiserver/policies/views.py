@@ -15,6 +15,7 @@ from kschedctl.admission.stored_form import open_fields, server_fields, stored_f
 from kschedctl.admission.validation.field import Field
 from kschedctl.apiserver.policies import documents
 from kschedctl.apiserver.policies.documents import Document, full_document, typed_document
+from kschedctl.apiserver.policies.patches import PatchedField, patched_fields, with_patches
 from kschedctl.apiserver.policies.release import WrittenRelease
 from kschedctl.apiserver.request import AdmissionRequest, Verb
 from kschedctl.apiserver.state import AdmissionState
@@ -91,9 +92,16 @@ class RequestViews:
         if view := self._from_source(self._written_source()):
             return [view]
         old_document = self._stored(typed_document(request.old_object)) if request.old_object else None
-        return [
-            replace(self._view(self._stored(typed_document(self._typed)), old_document), stored_type=type(self._typed))
-        ]
+        document = typed_document(self._typed)
+        # The patched values matter to a policy that compares whole parts of the old and the new object.
+        if self.patched_fields:
+            document = full_document(self._typed, with_patches(document, self.patched_fields)[0]) or document
+        return [replace(self._view(self._stored(document), old_document), stored_type=type(self._typed))]
+
+    @cached_property
+    def patched_fields(self) -> list[PatchedField]:
+        """The omitted fields that patches wrote."""
+        return patched_fields(self.request)
 
     @cached_property
     def full(self) -> PolicyRequest | None:
@@ -131,12 +139,16 @@ class RequestViews:
 
     def _from_source(self, source: Mapping[str, Any] | None) -> PolicyRequest | None:
         request = self.request
-        if source is None or self._typed is None or (document := full_document(self._typed, source)) is None:
+        if source is None or self._typed is None:
+            return None
+        patched, unknown_fields = with_patches(source, () if self._is_manifest else self.patched_fields)
+        if (document := full_document(self._typed, patched)) is None:
             return None
         if request.creates_pod and isinstance(request.submitted, Pod):
             document = documents.without_injected_containers(document, request.submitted)
         old = full_document(request.old_object, source) if request.old_object else None
-        return self._view(self._stored(document), old and self._stored(old))
+        view = self._view(self._stored(document), old and self._stored(old))
+        return replace(view, hidden_fields=view.hidden_fields | unknown_fields)
 
     def _of_manifest(self) -> Iterator[PolicyRequest]:
         request = self.request
@@ -145,9 +157,10 @@ class RequestViews:
         document = view.document
         metadata = document["metadata"]
         if (live := request.old_object) is None:
-            yield view
-            if self._may_update:
-                yield replace(view, target=self.targets[1], old={"metadata": metadata}, old_paths=("metadata.name",))
+            if request.verb is Verb.CREATE:
+                yield view
+            if self._may_update or request.verb is Verb.UPDATE:
+                yield replace(view, target=self.targets[-1], old={"metadata": metadata}, old_paths=("metadata.name",))
             return
         stored = typed_document(live)
         old_spec = {key: value for key, value in stored.get("spec", {}).items() if key in ("replicas", "selector")}
@@ -216,4 +229,6 @@ class RequestViews:
             applied = (obj for obj in inputs.release.objects if type(obj) is Namespace and obj.name == name)
             versions = [inputs.cluster.store.find(Namespace, name), *applied, *versions]
         labels = {key: value for version in versions if version for key, value in version.metadata.labels.items()}
-        return default_namespace(Namespace(metadata=ObjectMeta(name=name, labels=labels))) if any(versions) else None
+        annotations = versions[-1].metadata.annotations if versions[-1] else {}
+        metadata = ObjectMeta(name=name, labels=labels, annotations=annotations)
+        return default_namespace(Namespace(metadata=metadata)) if any(versions) else None

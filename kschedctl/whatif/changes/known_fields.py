@@ -178,7 +178,9 @@ def _patched_template(old: PodTemplateSpec, new: PodTemplateSpec, edit: PartialD
     is_changed = differs and (is_restarted or compute_digest(edit.new) != old.kschedctl_digest)
     spec = new.spec
     if differs or edit.is_whole(("spec", "containers")) or isinstance(old.spec, PatchedPodSpec):
-        values: tuple[Any, ...] = (*astuple(spec), without_summaries(dict(edit.new)))
+        known = without_summaries(dict(edit.new))
+        edits = old.spec.edits if isinstance(old.spec, PatchedPodSpec) else ()
+        values: tuple[Any, ...] = (*astuple(spec), known, (*edits, (known, edit.whole_paths)))
         spec = PatchedPodSpec(*values)
     return replace(
         new,
