@@ -29,6 +29,7 @@ from kschedctl.sources.load import LoadedObjects
 from kschedctl.sources.provenance import Provenance
 from kschedctl.sources.snapshot import Snapshot
 from kschedctl.whatif.evaluation.candidates import template_pod
+from kschedctl.whatif.risks.disruption import restart_request
 from kschedctl.workloads import WORKLOAD_TYPES, Workload
 from kschedctl.workloads.controllers import is_static_pod
 from kschedctl.workloads.daemon_set import GENERATION_LABEL, REVISION_LABEL, daemon_pod_spec, pin_to_node
@@ -140,7 +141,7 @@ class _Prober:
     def _of_workload(self, workload: Workload) -> Iterator[AdmissionRequest]:
         if not (isinstance(workload, ReplicaSet) and workload.metadata.controller):
             yield AdmissionRequest.deletion(workload)
-            yield AdmissionRequest.write(workload, workload)
+            yield restart_request(workload) or AdmissionRequest.write(workload, workload)
         if isinstance(workload, Deployment | StatefulSet):
             yield AdmissionRequest.write(workload, workload, subresource="scale")
         if isinstance(workload, DaemonSet):

@@ -88,7 +88,7 @@ def test_parameter_is_decided(form, prefix, expected):
 def test_restart_is_decided(form, spec, expected):
     expression = HAS_PROBE.replace("spec", "spec.template.spec")
     store([*live_deployment(spec=spec), *policy("p", ["deployments", "replicasets"], expression)], form)
-    assert weights("check") == expected
+    assert weights("check", "--fail-on", "degraded") == expected
 
 
 def test_secret_is_never_a_parameter():

@@ -11,6 +11,7 @@ from datetime import datetime
 from functools import cache
 from pathlib import Path
 
+from commands.snapshot import RedactOptions, prepare_for_storage
 from kschedctl.live import Connection, take_snapshot
 from kschedctl.live.connection import Response
 from kschedctl.sources.snapshot_writer import write_snapshot
@@ -54,7 +55,8 @@ class RecordedCluster(Connection):
 
     def save(self, path: Path) -> None:
         with path.open("wb") as file:
-            write_snapshot(take_snapshot(self, datetime.fromisoformat(self._record["time"])), file)
+            snapshot = take_snapshot(self, datetime.fromisoformat(self._record["time"]))
+            write_snapshot(prepare_for_storage(snapshot, RedactOptions()), file)
 
     def get(self, path, query, timeout):
         body = read()["discovery"].get(path) or self._read(path, query)
