@@ -27,7 +27,9 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.sources.embedded_template import embedded_template_path
+from kschedctl.sources.provenance import SkippedObject
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import record_of
 from kschedctl.workloads.release import Release, ignored_hooks
 from kschedctl.workloads.workload import key_of
 
@@ -123,9 +125,19 @@ class ReleaseAdmission:
             yield AdmissionRequest(Verb.CREATE, key, document=document, place=source.place, is_answered=is_answered)
 
     def _deletions(self, pruned: Sequence[TopLevel]) -> Iterator[AdmissionRequest]:
-        steps = Release(self._manifests.objects, self._inputs.cluster.objects, pruned).steps if pruned else ()
-        for live in filter(None, (self._live(obj) for step in steps for obj in step.pruned)):
-            yield AdmissionRequest.deletion(live)
+        manifests = self._manifests
+        kept = {self._key_of(_document_of(obj)) for obj in manifests.skipped_objects if manifests.base_objects}
+        removed = [obj for obj in manifests.base_objects or () if self._key_of(_document_of(obj)) not in kept]
+        if not (pruned or removed):
+            return
+        records = list(map(record_of, removed))
+        documents = {id(record): _document_of(obj) for record, obj in zip(records, removed, strict=True)}
+        for step in Release(manifests.objects, self._inputs.cluster.objects, [*pruned, *records]).steps:
+            for obj in step.pruned:
+                if (document := documents.get(id(obj))) is not None:
+                    yield AdmissionRequest(Verb.DELETE, self._key_of(document), document=document)
+                elif (live := self._live(obj)) is not None:
+                    yield AdmissionRequest.deletion(live)
 
     def _key_of(self, document: Mapping[str, Any]) -> WorkloadKey:
         metadata = Field("", document)["metadata"]
@@ -152,6 +164,10 @@ class ReleaseAdmission:
 
 def _objects_by_namespace(cluster: KnownCluster) -> dict[str, list[TopLevel]]:
     return group_pairs((obj.namespace, obj) for obj in cluster.store)
+
+
+def _document_of(obj: SkippedObject) -> dict[str, Any]:
+    return {**obj.data, "apiVersion": obj.api_version, "kind": obj.kind}
 
 
 def _bare_pods(cluster: KnownCluster) -> dict[tuple[str, str], Pod]:

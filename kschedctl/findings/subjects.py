@@ -133,7 +133,13 @@ class AppliedObjects(Subject, frozen=True):
     @cached_property
     def objections(self) -> list[AdmissionResponse]:
         """The answers to the deploy tool's requests that admission refuses, or may."""
-        if not (self.release.objects or self.release.skipped_objects or self.pruned or self.candidates):
+        if not (
+            self.release.objects
+            or self.release.skipped_objects
+            or self.release.base_objects
+            or self.pruned
+            or self.candidates
+        ):
             return []
         inputs = self.cluster.session.admission_inputs.with_release(self.release)
         admission = ReleaseAdmission(inputs, self.recreated, updates_pods=self.candidates is None)

@@ -111,15 +111,17 @@ class ManifestSet(Struct, frozen=True):
 
 def names_of(skipped_objects: Sequence[SkippedObject]) -> list[ObjectNames]:
     """Return a record for each ServiceAccount, ConfigMap and Secret, with the metadata that orders a release."""
-    records = []
-    for each in skipped_objects:
-        if each.api_version == "v1" and each.kind in ("ServiceAccount", "ConfigMap", "Secret"):
-            fields = Field("", each.data.get("metadata"))
-            labels, annotations = (
-                {key: str(value) for key, value in fields[part].mapping.items() if value is not None}
-                for part in ("labels", "annotations")
-            )
-            name, namespace = fields["name"].text, fields["namespace"].text
-            metadata = ObjectMeta(name=name, namespace=namespace, labels=labels, annotations=annotations)
-            records.append(ObjectNames(metadata=metadata, names=(f"{each.kind}/{metadata.name}",)))
-    return records
+    kinds = ("ServiceAccount", "ConfigMap", "Secret")
+    return [record_of(obj) for obj in skipped_objects if obj.api_version == "v1" and obj.kind in kinds]
+
+
+def record_of(obj: SkippedObject) -> ObjectNames:
+    """Return what stands for an object of a kind that is not simulated in the steps of a release."""
+    fields = Field("", obj.data.get("metadata"))
+    labels, annotations = (
+        {key: str(value) for key, value in fields[part].mapping.items() if value is not None}
+        for part in ("labels", "annotations")
+    )
+    name = fields["name"].text
+    metadata = ObjectMeta(name=name, namespace=fields["namespace"].text, labels=labels, annotations=annotations)
+    return ObjectNames(metadata=metadata, names=(f"{obj.kind}/{name}",))

@@ -10,7 +10,7 @@ from kschedctl.simulation.replacement import replacement_pod
 from kschedctl.simulation.session import Session
 from kschedctl.workloads import WORKLOAD_TYPES, expand
 from tests.support import manifests as m
-from tests.support.cases import Case, labeled, parsed, patched, web
+from tests.support.cases import Case, cron_job, labeled, parsed, patched, web
 from tests.support.check_clusters import app
 
 NODES = [m.node("a1"), m.node("b1", "b"), m.node("c1", "c")]
@@ -171,3 +171,12 @@ def test_reused_answers_equal_fresh_ones(seed):
         existing = rng.random() < 0.3
         fresh = Session(session.objects, session.scheduler.configuration).admit(pod, existing=existing)
         assert outcome_of(session.admit(pod, existing=existing)) == outcome_of(fresh)
+
+
+def test_cron_job_that_a_list_has_reduced_is_not_taken_to_lack_its_security_context():
+    exported = patched(cron_job(), metadata={"uid": "1"})
+    whole = patched(cron_job(pod={"dnsPolicy": "ClusterFirst"}), metadata={"uid": "1"})
+    cases = (
+        Case("explain cronjob/daily -n shop", [*NODES, enforcing("restricted"), obj]) for obj in (exported, whole)
+    )
+    assert [blockers(case.report()) for case in cases] == [set(), {"pod-security"}]

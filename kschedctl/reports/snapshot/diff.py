@@ -7,6 +7,7 @@ from typing import Annotated, Any, Literal
 
 import msgspec
 
+from kschedctl.objects.apps import CronJob
 from kschedctl.objects.kinds import EVENTS, KIND_BY_TYPE, LEASES, STORED_KINDS
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod_requests import Resources
@@ -20,6 +21,7 @@ from kschedctl.sources.load import LoadedObjects
 from kschedctl.sources.reduction import reduce_object
 from kschedctl.sources.stored_fields import added_after, as_stored_by
 from kschedctl.sources.stored_kinds import ReleaseNumber, writer_release
+from kschedctl.workloads.workload import pod_template
 
 _TYPE_META_KEYS = ("apiVersion", "kind")
 """Ignored when comparing, because the same object can be served in several API versions."""
@@ -147,6 +149,8 @@ def _index_by_kind(objects: Sequence[TopLevel]) -> dict[type[TopLevel], dict[str
 def _object_change(
     name: str, old_object: TopLevel, new_object: TopLevel, release: ReleaseNumber | None
 ) -> ObjectChange:
+    if any(isinstance(obj, CronJob) and not pod_template(obj).kschedctl_security for obj in (old_object, new_object)):
+        release = release or (0, 7, 0)  # it stored less of a CronJob
     if release is not None:
         old_object = as_stored_by(release, old_object)
         new_object = as_stored_by(release, new_object)
