@@ -11,6 +11,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
 from kschedctl.apiserver.release_requests import ReleaseAdmission
@@ -22,7 +23,6 @@ from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.handwritten import Omissions
 from kschedctl.simulation.replacement import is_guessed, rebuild_from_template, replacement_pod, running_pod
-from kschedctl.simulation.session import as_unbound
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -488,7 +488,7 @@ class CheckedScenario(Subject, frozen=True):
                 # `Disruptions` covers the evicted pods, but new nodes also need new DaemonSet pods.
                 with upgrade.session.cluster.fork():  # their records ended with the fork of the upgrade
                     pods = [
-                        upgrade.session.cluster.add_pod(as_unbound(task.record).pod)
+                        upgrade.session.cluster.add_pod(replace(task.record.pod, node_name=""))
                         for task in upgrade.tasks
                         if task.record and is_daemon_set_pod(task.pod)
                     ]
