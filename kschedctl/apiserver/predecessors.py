@@ -22,6 +22,7 @@ from kschedctl.objects.pod_requests import parse_quantities
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.scheduler.cache.mutation.pod_draft import containers_by_name, with_request
 from kschedctl.scheduler.cache.mutation.workload_sample import built_in_constraints
+from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import pod_template
 
 
@@ -48,8 +49,9 @@ def with_webhook_changes(request: AdmissionRequest, predecessor: Pod, state: Adm
     )
     if tolerations:  # a class's toleration takes the place of a narrower one
         spec = replace(spec, tolerations=tuple(dict.fromkeys((*spec.tolerations, *template.tolerations))))
-    if predecessor.metadata.generation > 1 and request.pod is not predecessor:
-        spec = _without_resizes(spec, template)
+    if request.pod is not predecessor and spec.containers != template.containers:
+        restored = _without_resizes(spec, template)
+        spec = restored if restored != spec and _was_resized(predecessor, request.owners, state) else spec
     return _without_default_resources(spec, template, predecessor.namespace, state)
 
 
@@ -65,6 +67,12 @@ def _without_resolved_priority(spec: PodSpec, template: PodSpec | None, state: A
         if is_deleted or (old_default is not None and old_default.name == name):
             return replace(spec, priority_class_name="", priority=None, preemption_policy=None)
     return replace(spec, priority=None, preemption_policy=None) if state.knows_priority_class(name) else spec
+
+
+def _was_resized(pod: Pod, owners: Sequence[WorkloadKey], state: AdmissionState) -> bool:
+    """A webhook treats all replicas alike. That shows it where the input lacks the pod's generation."""
+    mutator = state.inputs.mutator
+    return pod.metadata.generation > 1 or (mutator is not None and mutator.replicas_differ(owners))
 
 
 def _without_resizes(spec: PodSpec, template: PodSpec) -> PodSpec:

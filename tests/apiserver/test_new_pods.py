@@ -150,6 +150,13 @@ def test_replacement_does_not_keep_a_request_that_a_resize_lowered(cpu, generati
     assert spec.containers[0].resources.requests["cpu"] == expected
 
 
+@pytest.mark.parametrize(("other_cpu", "verdict"), [(3000, "no"), (100, "yes")])
+def test_replica_that_requests_less_than_its_sibling_was_resized(other_cpu, verdict):
+    *owners, drained, other = app("web", "a1", "b1", cpu=3000)
+    pods = [patched(drained, spec=m.pod_spec(100)), patched(other, spec=m.pod_spec(other_cpu))]
+    assert Case("drain a1 --allow-caveat kind-absent", [*NODES[:2], *owners, *pods]).report()["verdict"] == verdict
+
+
 def outcome_of(result):
     if isinstance(result, AdmissionRejection):
         return result.errors, result.violations

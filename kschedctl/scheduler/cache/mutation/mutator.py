@@ -65,6 +65,11 @@ class PodMutator:
         """Return the active VPA of the pods that have these owners."""
         return _find_vpa(owners, self._current_vpas(store))
 
+    def replicas_differ(self, owners: Sequence[WorkloadKey]) -> bool:
+        """Return whether the existing pods of one template have different requests."""
+        sample = self._existing_pods.sample_for(owners)
+        return sample is not None and any(len(change.actual) > 1 for change in sample.changed_requests)
+
     def run_webhooks(
         self, draft: PodDraft, owners: Sequence[WorkloadKey], namespace: ObjectMeta, vpa: VerticalPodAutoscaler | None
     ) -> None:
