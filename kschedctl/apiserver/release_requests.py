@@ -26,6 +26,7 @@ from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.workloads import WorkloadKey
@@ -71,11 +72,7 @@ class ReleaseAdmission:
         objects = self._inputs.cluster.store.updated(list(map(self._as_stored, applied)), [])
         control = AdmissionControl.of(self._inputs, objects.all)
         requests = [*self._writes(), *self._other_writes(), *self._deletions(pruned)]
-        requests += (
-            AdmissionRequest.write(obj, sender="controller", usage=self._usage_in)
-            for obj in generated
-            if isinstance(obj, PersistentVolumeClaim | Job) and not objects.find(type(obj), obj.name, obj.namespace)
-        )
+        requests += self._creations(generated, objects)
         return [response for response in map(control.admit, requests) if response.request.violations]
 
     def _as_stored(self, manifest: TopLevel) -> TopLevel:
@@ -138,6 +135,18 @@ class ReleaseAdmission:
                     yield AdmissionRequest(Verb.DELETE, self._key_of(document), document=document)
                 elif (live := self._live(obj)) is not None:
                     yield AdmissionRequest.deletion(live)
+
+    def _creations(self, generated: Iterable[TopLevel], objects: ObjectStore) -> Iterator[AdmissionRequest]:
+        for obj in generated:
+            if not isinstance(obj, PersistentVolumeClaim | Job):
+                continue
+            if objects.find(type(obj), obj.name, obj.namespace) is not None:
+                owner = obj.metadata.controller
+                if owner is None or owner.kind != "Pod":
+                    continue
+                # The PVC of an ephemeral volume is deleted with the pod that the new one replaces.
+                self._usage_in(obj.namespace).put(type(obj), obj.name, None)
+            yield AdmissionRequest.write(obj, sender="controller", usage=self._usage_in)
 
     def _key_of(self, document: Mapping[str, Any]) -> WorkloadKey:
         metadata = Field("", document)["metadata"]

@@ -153,21 +153,18 @@ class AppliedWorkloads(Subject, frozen=True):
         manifests: The manifests that they are part of.
         workloads: The pods and workloads.
         unknown_fields: The unknown fields that could affect them.
-        with_new_pods: Those that create pods, or None if all do.
     """
 
     manifests: AppliedObjects
     workloads: Sequence[Pod | Workload]
     unknown_fields: Sequence[UnknownField]
-    with_new_pods: Collection[WorkloadKey] | None = None
 
 
 class AppliedRelease(Subject, frozen=True):
-    """Manifests with all their workloads. See `AppliedWorkloads` for `with_new_pods`."""
+    """Manifests with all their workloads."""
 
     cluster: ClusterInput
     release: ManifestSet
-    with_new_pods: Collection[WorkloadKey] | None = None
     recreated: Sequence[TopLevel] = ()
     pruned: Sequence[TopLevel] = ()
 
@@ -177,7 +174,7 @@ class AppliedRelease(Subject, frozen=True):
         workloads = [
             api_object for api_object in self.release.objects if isinstance(api_object, (Pod, *WORKLOAD_TYPES))
         ]
-        yield AppliedWorkloads(manifests, workloads, self.release.unknown_fields, self.with_new_pods)
+        yield AppliedWorkloads(manifests, workloads, self.release.unknown_fields)
 
 
 class CreatedPods(Subject, frozen=True):
@@ -195,7 +192,6 @@ class CreatedPods(Subject, frozen=True):
         with_groups: Whether pod groups were scheduled as units.
         with_resizes: Whether the result includes the preemptions of deferred resizes.
         is_trial: Whether the pods belong to a trial that the report does not show.
-        release: The manifests with their ignored objects, possibly none.
         refused: The pods that got no further than admission, with what it has found.
     """
 
@@ -210,7 +206,6 @@ class CreatedPods(Subject, frozen=True):
     with_groups: bool = False
     with_resizes: bool = False
     is_trial: bool = False
-    release: ManifestSet | None = None
     refused: Sequence[tuple[Pod, tuple[RuleViolation, ...]]] = ()
 
     @property
@@ -267,7 +262,6 @@ class SinglePod(Subject, frozen=True):
             {self.pod.full_name: cause} if cause else {},
             with_groups=self.with_groups,
             with_resizes=self.is_resize,
-            release=None if self.may_replace_pods else ManifestSet(),
             refused=[
                 (pod, self.result.violations) for pod in rejected_pods if isinstance(self.result, AdmissionRejection)
             ],
@@ -313,8 +307,7 @@ class SettledCluster(Subject, frozen=True):
         """See `Subject.parts`."""
         result, spec, extra_scope = self.result, self.result.spec, self.further
         if self.release is not None:
-            with_new_pods = {task.workload for task in result.tasks}
-            yield AppliedRelease(self.cluster, self.release, with_new_pods, result.api_state.recreated, spec.pruned)
+            yield AppliedRelease(self.cluster, self.release, result.api_state.recreated, spec.pruned)
         from kschedctl.whatif.changes.changes import DrainNodes, FailDomain, RemoveNode
         from kschedctl.whatif.disruption.drain import DrainSimulation
 
@@ -338,7 +331,6 @@ class SettledCluster(Subject, frozen=True):
             result.simulator,
             with_groups=result.group_messages is not None,
             with_resizes=self.is_preparation or is_resizing or not result.session.deferred_resizes,
-            release=self.release,
             refused=_refused_pods(result.tasks),
         )
 
@@ -399,7 +391,6 @@ class Disruptions(Subject, frozen=True):
     result: SimulationResult
     survival: FailureTolerance
     drains: Sequence[DrainableExpectation] = ()
-    release: ManifestSet | None = None
     is_survived: bool = False
     restarted: Collection[WorkloadKey] | None = None
     unjudged: Mapping[WorkloadKey, Pod] = {}
@@ -457,7 +448,6 @@ class Disruptions(Subject, frozen=True):
                 with_groups=True,
                 with_resizes=True,
                 is_trial=True,
-                release=self.release,
                 refused=refused,
             )
 
@@ -474,7 +464,6 @@ class CheckedScenario(Subject, frozen=True):
     outcomes: Sequence[ExpectationResult]
     unused_paths: Sequence[str] = ()
     base_error: str = ""
-    release: ManifestSet | None = None
 
     def parts(self) -> Iterator[Subject]:
         """See `Subject.parts`."""
@@ -499,7 +488,6 @@ class CheckedScenario(Subject, frozen=True):
                         with_groups=True,
                         with_resizes=True,
                         is_trial=True,
-                        release=self.release,
                         refused=_refused_pods(task for task in upgrade.tasks if is_daemon_set_pod(task.pod)),
                     )
             if outcome.with_new_nodes is not None:
@@ -511,7 +499,7 @@ class CheckedScenario(Subject, frozen=True):
             expected.survives_nodes, expected.survives_zones, expected.fail_mode, expected.is_fail_mode_assumed
         )
         is_survived = not any(outcome.findings or outcome.excused for outcome in self.outcomes)
-        yield Disruptions(self.cluster, self.result, failure_tolerance, drains, self.release, is_survived)
+        yield Disruptions(self.cluster, self.result, failure_tolerance, drains, is_survived)
 
 
 class NodeAutoscaling(Subject, frozen=True):

@@ -161,7 +161,6 @@ def capacity(
         Effects(new_nodes=adds_nodes([*changes, *node_additions])),
         unevaluated=_unevaluated_workloads(cluster, request, filled),
         manifests=long_running.objects,
-        release=manifest_set,
         refused=filled.refused_pods,
         with_groups=schedules_groups(cluster.session) and not any(map(_is_nested, pod_groups.values())),
     )

@@ -132,9 +132,7 @@ def consolidate(
     objections = [response for drain in result.drains[1:] for response in drain.api_state.objections]
     report_header = prepared.checked(
         *settled_clusters,
-        Disruptions(
-            cluster.input, result.simulation, requirements.survival, release=prepared.release, objections=objections
-        ),
+        Disruptions(cluster.input, result.simulation, requirements.survival, objections=objections),
         *ignored_flag_caveat,
     )
     kept_pods = result.simulation.api_state.pods_on(list(result.keep_reasons))

@@ -246,7 +246,7 @@ def _run_scenario(
         announce_failure(cluster, observer)
     summary = cluster.checked(
         run.report.cluster,
-        CheckedScenario(cluster.input, result, expectations, check_results, unused_paths, base_error, release),
+        CheckedScenario(cluster.input, result, expectations, check_results, unused_paths, base_error),
         *repeat_scenario(baseline.inputs(release), expectations, release, result, check_results),
     )
     if any(violation.drained for check_result in check_results for violation in check_result.findings):

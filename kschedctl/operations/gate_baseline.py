@@ -108,7 +108,7 @@ class Baseline(Struct, frozen=True, dict=True):
             return []
         cluster_input, result = self.cluster.input, self._context.result
         outcomes = [outcome for outcomes in self._results_by_rule.values() for outcome in outcomes]
-        scenario = CheckedScenario(cluster_input, result, self.expectations, outcomes, release=self.base)
+        scenario = CheckedScenario(cluster_input, result, self.expectations, outcomes)
         premises = [*self.cluster.summary.caveats, *self.cluster.caveats(scenario)]
         base_caveats = [*premises, *self._caveats_of_base]
         identities, base_claims = set(map(_identity, base_caveats)), _claims(*base_caveats)

@@ -124,7 +124,7 @@ def plan(
     report_header = prepared.checked(
         prepared.settled(planned, Effects(new_nodes=bool(node_templates), changes=True)),
         PlannedNodes(cluster.input, planned),
-        Disruptions(cluster.input, planned, tolerance, release=prepared.release),
+        Disruptions(cluster.input, planned, tolerance),
         *(_repeats(prepared, planned, tolerance) if node_plan.meets_requirements else ()),
     )
     report = plan_report(

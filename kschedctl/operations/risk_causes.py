@@ -10,6 +10,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.causes.reasons import SHORTAGES, ReasonGroup, main_reason
+from kschedctl.findings.checks.admission import REFUSED_REQUEST
 from kschedctl.findings.checks.failures import spread_step
 from kschedctl.findings.checks.jobs import JOB_FAILS
 from kschedctl.findings.checks.volumes import MULTI_ATTACH, RECREATE_STEP
@@ -27,7 +28,7 @@ from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.drain.build import blocking_pdb_reports
 from kschedctl.reports.drain.model import HeldByBudget
 from kschedctl.reports.model import BlockedCause, Caveat
-from kschedctl.reports.next_steps import REFUSED_REQUEST, SHARED_VOLUME_ROLLOUT
+from kschedctl.reports.next_steps import SHARED_VOLUME_ROLLOUT
 from kschedctl.reports.quota_increases import increases_for_blocked_pods
 from kschedctl.reports.simulate.build import kubelet_rejected_groups, not_created_groups, pending_groups
 from kschedctl.reports.simulate.pending_inspection import Inspector

@@ -30,7 +30,6 @@ from kschedctl.whatif.scenarios.values import DrainableExpectation
 from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import Workload, WorkloadKey, workload_key
-from kschedctl.workloads.manifest_set import ManifestSet
 
 Selects = Callable[[WorkloadKey, Sequence[TopLevel]], bool]
 """Is given a workload, and its object and first pod, as far as the input has them."""
@@ -127,7 +126,7 @@ class ClusterRisks:
     @cached_property
     def _findings(self) -> list[Caveat]:
         survival, drains = FailureTolerance(nodes=1, mode=self.fail_mode), [DrainableExpectation(ALL_NODES)]
-        subject = Disruptions(self.cluster.input, self.settled, survival, drains, ManifestSet(), restarted=self.pods)
+        subject = Disruptions(self.cluster.input, self.settled, survival, drains, restarted=self.pods)
         return self.cluster.caveats(subject) if self._store.nodes and not self._is_review else []
 
     @property

@@ -126,7 +126,7 @@ def _run_scenario(cluster: Cluster, manifest_set: ManifestSet, trial: Trial) -> 
     check_results = check_expectations(trial.expectations, result, manifest_set, inputs)
     prepared = PreparedSimulation(cluster, trial.question, manifest_set)
     settled_cluster = prepared.settled(result, Effects(drains=trial.expectations.evicts_pods))
-    scenario = CheckedScenario(cluster.input, result, trial.expectations, check_results, release=manifest_set)
+    scenario = CheckedScenario(cluster.input, result, trial.expectations, check_results)
     repeats = repeat_scenario(inputs, trial.expectations, manifest_set, result, check_results, is_one_of_many=True)
     caveats = prepared.checked(settled_cluster, scenario, *repeats).cluster.caveats
     blocking_messages = [caveat.message for caveat in caveats if caveat.blocks]

@@ -9,7 +9,6 @@ from typing import Final
 from kschedctl.objects.well_known import ZONE
 from kschedctl.reports.model import Caveat
 
-REFUSED_REQUEST: Final = "Ask the owner of that admission rule for an exception"
 SHARED_VOLUME_ROLLOUT: Final = (
     "The old pod stays until the new one is ready, so a rollout completes only if both are on the same node"
 )

@@ -323,7 +323,7 @@ def as_unbound(pod_record: PodRecord) -> PodRecord:
     status = pod.status
     if status.node_allocatable_resource_claim_statuses or status.extra_node_allocatable_resources:
         status = replace(status, node_allocatable_resource_claim_statuses=(), extra_node_allocatable_resources=())
-    unbound_pod = AdmittedPod(pod.metadata, pod.spec, status, "", pod.source)
+    unbound_pod = replace(pod, status=status, node_name="")
     return PodRecord(pod_record.id, unbound_pod, pod_record.pod_class)
 
 

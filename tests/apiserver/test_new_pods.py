@@ -12,6 +12,7 @@ from kschedctl.workloads import WORKLOAD_TYPES, expand
 from tests.support import manifests as m
 from tests.support.cases import Case, cron_job, labeled, parsed, patched, web
 from tests.support.check_clusters import app
+from tests.support.reference_cluster import policy
 
 NODES = [m.node("a1"), m.node("b1", "b"), m.node("c1", "c")]
 SHOP = m.manifest("v1", "Namespace", "shop")
@@ -187,3 +188,14 @@ def test_cron_job_that_a_list_has_reduced_is_not_taken_to_lack_its_security_cont
         Case("explain cronjob/daily -n shop", [*NODES, enforcing("restricted"), obj]) for obj in (exported, whole)
     )
     assert [blockers(case.report()) for case in cases] == [set(), {"pod-security"}]
+
+
+@pytest.mark.parametrize("node_count", [3, 32])
+@pytest.mark.parametrize(
+    ("expression", "verdict"), [("false", "no"), ("request.userInfo.extra.size() > 1", "unknown"), ("true", "yes")]
+)
+def test_restart_needs_a_replica_set_however_much_capacity_is_free(node_count, expression, verdict):
+    nodes = [m.node(f"n{index}", "abc"[index % 3]) for index in range(node_count)]
+    cluster = [*nodes, *app("web", "n0", "n1", "n2"), *policy("frozen", ["replicasets"], expression)]
+    command = "check --fail-on degraded --strict-caveats --allow-caveat kind-absent --kubernetes-version 1.34"
+    assert Case(command, cluster).report()["verdict"] == verdict

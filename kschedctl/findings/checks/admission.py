@@ -131,6 +131,8 @@ ADMISSION_DENIED = register(
     "Change the object as the message asks, or change the rule that it names",
 )
 
+REFUSED_REQUEST: Final = "Ask the owner of that admission rule for an exception"
+"""The next step if the request has no object that the user could change."""
 _CLASS_MISSING: Final = (
     '{culprit.kind} "{culprit.name}" not found, so the API server rejects the new pods that name it'
 )
@@ -223,10 +225,12 @@ def write_findings(responses: Iterable[AdmissionResponse], release: ManifestSet 
     objections = []
     for request in (response.request for response in responses):
         violations = request.violations
-        if request.creates_pod or (request.sender and request.verb is Verb.CREATE and not request.subresource):
+        if request.creates_pod or (request.sender and request.usage):
             # The rest is found when the pod is created, which may be after other steps and changes.
             violations = tuple(violation for violation in violations if violation.rule == APPLY_REJECTED.id)
         part = "deletion" if request.verb is Verb.DELETE else request.subresource.replace("scale", "scaling")
+        if request.controller is not None:
+            part = request.key.kind
         stage = Stage.EVICT if part == "eviction" else Stage.APPLY
         objections.append(_Objection(request.workload, violations, part, stage, place=request.place))
     return _findings(objections, release or ManifestSet())
@@ -262,6 +266,8 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
     if path:
         settings = (*(setting_of(subject, *path) for subject in subjects[:1]), *violation.settings)
     next_step = violation.next_step
+    if is_proven and not next_step and (first.part in ("eviction", "deletion") or first.subject.kind == "Node"):
+        next_step = "" if check is APPLY_REJECTED else REFUSED_REQUEST
     if all(any(found.is_immutable for found in objection.violations) for objection in objections):
         next_step = _recreation_step(subjects)
     is_blocking = is_proven or check in (NAMESPACE_MISSING, PRIORITY_NEEDS_QUOTA)

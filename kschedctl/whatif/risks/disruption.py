@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from msgspec import Struct
@@ -34,7 +34,7 @@ from kschedctl.whatif.risks.effects import RiskEvent
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
 from kschedctl.workloads import Workload, WorkloadKey, daemon_set_update, stateful_set_update
 from kschedctl.workloads.paused_deployments import is_paused
-from kschedctl.workloads.replica_sets import with_changed_template
+from kschedctl.workloads.replica_sets import expand_deployment, with_changed_template
 
 _RESTARTED: Final = {"kubectl.kubernetes.io/restartedAt": "1970-01-01T00:00:00Z"}
 
@@ -120,6 +120,18 @@ def restart_request(workload: Workload | None) -> AdmissionRequest | None:
     return AdmissionRequest.write(replace(workload, spec=spec), workload)
 
 
+def rollout_requests(workload: Workload | None) -> Iterator[AdmissionRequest]:
+    """Yield the writes that precede the first pod of a restart."""
+    if (request := restart_request(workload)) is None:
+        return
+    yield request
+    if isinstance(deployment := request.object, Deployment):
+        for replica_set in expand_deployment(deployment, (), desired_count=0).others:
+            yield AdmissionRequest.write(
+                replica_set, sender="Deployment", owners=(request.key,), controller=deployment
+            )
+
+
 def refused_restarts(result: SimulationResult) -> dict[WorkloadKey, Refused]:
     """Return the workload of a trial whose update admission has refused, if any."""
     refused = (response for response in result.api_state.objections if isinstance(response, Refused))
@@ -141,7 +153,7 @@ def has_rollouts(workload: Workload | None) -> bool:
 
 
 class Refusals(Controller):
-    """Refuses the new pods of workloads for reasons that only checks find, such as a missing ServiceAccount."""
+    """Holds back the new pods of workloads that are admitted but cannot start, as for a missing ConfigMap."""
 
     def __init__(self, reasons: Mapping[WorkloadKey, BlockReason]) -> None:
         self._reasons = reasons

@@ -26,7 +26,13 @@ from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.failure_tolerance import FailureUnit, failure_domains
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import is_worth_repeating
-from kschedctl.whatif.risks.disruption import Disruption, Refusals, has_rollouts, refused_restarts, restart_request
+from kschedctl.whatif.risks.disruption import (
+    Disruption,
+    Refusals,
+    has_rollouts,
+    refused_restarts,
+    rollout_requests,
+)
 from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
@@ -185,8 +191,9 @@ class RiskSearch(Generic[T]):
         if not has_rollouts(workload) or not (self.running[key] or key.kind == "CronJob"):
             return []
         rollout = Disruption(RiskEvent.ROLLOUT, workload=key)
-        if (request := restart_request(workload)) and (response := self._admission.admit(request)).request.violations:
-            self.objections.append(response)
+        for response in map(self._admission.admit, rollout_requests(workload)):
+            if response.request.violations:
+                self.objections.append(response)
             if isinstance(response, Refused):
                 return self._trial(rollout)
         if (
