@@ -1,6 +1,7 @@
 """Validation of an applied object against the live one: immutable fields and PVC expansion.
 
-An apply leaves an omitted field as it is unless the same tool set it before, so an omitted field proves no change.
+An apply leaves an omitted field as it is unless the same tool set it before, so an omitted field proves a change
+only if the live object shows that `kubectl apply` set it.
 """
 
 from __future__ import annotations
@@ -19,7 +20,16 @@ from kschedctl.admission.validation.field import Field, Problems
 from kschedctl.admission.validation.value_types import without_unknown_fields
 from kschedctl.objects.apps import DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.core import PriorityClass
-from kschedctl.objects.field_digests import APPLIED_VALUES, IMMUTABLE_SETTINGS, field_digests, pod_values, value_count
+from kschedctl.objects.field_digests import (
+    APP_ARMOR,
+    APPLIED_FIELDS,
+    APPLIED_VALUES,
+    IMMUTABLE_SETTINGS,
+    app_armor_annotations,
+    field_digests,
+    pod_values,
+    value_count,
+)
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import parse_quantities
@@ -38,6 +48,8 @@ _POD_MESSAGE: Final = (
     "`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),"
     "`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)"
 )
+_JOB_POLICIES: Final = ("spec.podFailurePolicy", "spec.successPolicy")
+"""An apply replaces their rules as a whole, so fewer values are a change too."""
 _CLASS_ANNOTATION: Final = "volume.beta.kubernetes.io/storage-class"
 _UNEXPANDABLE_MESSAGE: Final = (
     "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize"
@@ -81,6 +93,10 @@ def update_problems(
             spec = replace(spec, containers=defaulted.containers, init_containers=defaulted.init_containers)
         paths[:0] = changed_pod_fields(old_object.spec, spec, is_complete=is_complete)
         paths += ["spec"] if document and len(pod_values(document.get("spec"))) < applied_count else []
+    if document and (names := (old_object.metadata.kschedctl_digests or {}).get(APPLIED_FIELDS)):
+        omitted = [f"spec.{name}" for name in names.split() if not Field("", document)["spec"][name].is_set]
+        removed = {*_removed_fields(old_object, new_object), "spec.successPolicy"}
+        paths += [path for path in omitted if path in removed]
     for path, new_value in (dict.fromkeys(paths[:1]) | changes).items():
         problem, hint = _immutable_error(Field(path, new_value), new_object, gates), f"Restore the live {path}"
         yield replace(problem, hint="Give the Job a new name" if isinstance(new_object, Job) else hint)
@@ -88,13 +104,24 @@ def update_problems(
         yield from _claim_size_problems(old_object, new_object)
     elif isinstance(old_object, Job) and isinstance(new_object, Job):
         yield from _completions_problems(old_object, new_object)
+    elif count := (old_object.metadata.kschedctl_digests or {}).get(APP_ARMOR):
+        for key in app_armor_annotations(new_object)[value_count(count) :]:
+            yield Field(f"metadata.annotations[{key}]").forbidden("may not add AppArmor annotations")
+
+
+def _removed_fields(old: TopLevel, new: TopLevel) -> list[str]:
+    """Return the immutable fields that change if those which `new` omits get their defaults."""
+    fields = _immutable_fields(new, is_complete=True)
+    old_fields = _immutable_fields(old, is_complete=False)
+    paths = [path for path, value in old_fields.items() if value is not None and value != fields.get(path)]
+    if isinstance(old, Job) and isinstance(new, Job) and old.spec.completions and new.spec.completions is None:
+        paths.append("spec.completions")
+    return paths
 
 
 def removal_problems(old: TopLevel, new: TopLevel, gates: AdmissionGates) -> Problems:
     """Report the immutable fields that a patch removes. Unlike a manifest, its result omits nothing else."""
-    fields = _immutable_fields(new, is_complete=True)
-    old_fields = _immutable_fields(old, is_complete=False)
-    paths = [path for path, value in old_fields.items() if value is not None and value != fields.get(path)]
+    paths = _removed_fields(old, new)
     if isinstance(old, Pod) and isinstance(new, Pod):
         spec = replace(old.spec, scheduling_gates=(), active_deadline_seconds=None)
         paths += changed_pod_fields(
@@ -102,7 +129,13 @@ def removal_problems(old: TopLevel, new: TopLevel, gates: AdmissionGates) -> Pro
         )
         if old.spec.active_deadline_seconds and new.spec.active_deadline_seconds is None:
             paths.append("spec.activeDeadlineSeconds")
-        paths += ["spec.tolerations"] if len(new.spec.tolerations) < len(spec.tolerations) else []
+        # Admission adds the default tolerations again.
+        kept = {
+            "node.kubernetes.io/not-ready",
+            "node.kubernetes.io/unreachable",
+            *(rule.key for rule in new.spec.tolerations),
+        }
+        paths += ("spec.tolerations" for rule in spec.tolerations if rule.key not in kept)
     for path in paths[:1]:
         yield replace(_immutable_error(Field(path), new, gates), hint=f"Restore the live {path}")
 
@@ -121,6 +154,11 @@ def _changed_unread_fields(
             changed.append([path for path, digest in digests.items() if old_digests.get(path) != digest])
         else:
             changed.append(list(changed_digests(old_digests, digests, is_complete=is_complete)))
+            changed[-1] += (
+                path
+                for path in _JOB_POLICIES
+                if old_digests.get(path) and digests.get(path) not in (None, old_digests[path])
+            )
     return [path for path in changed[0] if path in changed[1]]
 
 
@@ -209,7 +247,7 @@ def _immutable_fields(obj: TopLevel, *, is_complete: bool) -> dict[str, object]:
             ]
             return {
                 "spec.completionMode": default(obj.spec.completion_mode, "NonIndexed"),
-                "spec.podFailurePolicy": default(rules, []),
+                "spec.podFailurePolicy": default(rules, "none"),
                 "spec.backoffLimitPerIndex": default(obj.spec.backoff_limit_per_index, -1),
                 "spec.managedBy": default(obj.spec.managed_by, ""),
             }

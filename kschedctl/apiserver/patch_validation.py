@@ -7,6 +7,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.refused_fields import field_tokens
 from kschedctl.admission.rejection import FieldProblem, RuleViolation
@@ -31,8 +33,12 @@ def patch_violations(
     if not (new_problems := problems(obj, partial.new)):
         return
     earlier = Counter(map(_identity, problems(decode(partial.old, type(obj)), partial.old)))
+    # A template can be whole without being written, and a handwritten one need not be valid.
+    written = replace(
+        partial, whole_paths=tuple(path for path in partial.whole_paths if path and path[-1] != "template")
+    )
     for problem in new_problems:
-        if earlier[_identity(problem)] and tuple(field_tokens(problem.path)) not in partial.whole_paths:
+        if earlier[_identity(problem)] and not written.is_whole(tuple(field_tokens(problem.path))):
             earlier[_identity(problem)] -= 1
         elif _depends_on_omitted(problem, type(obj), partial):
             yield RuleViolation(
@@ -58,7 +64,9 @@ def _depends_on_omitted(problem: FieldProblem, kind: type[TopLevel], partial: Pa
         return False
     if any(written[:-1] == path and not _has(partial.new, written) for written in partial.whole_paths):
         return False  # the patch removes a part of it
-    return problem.message.startswith("Required value") or (len(path) == 2 and not _has(partial.new, path))
+    return problem.message.startswith("Required value") or (
+        _has(partial.new, path[:-1]) and not _has(partial.new, path)
+    )
 
 
 def _has(document: Mapping[str, Any], path: tuple[str | int, ...]) -> bool:

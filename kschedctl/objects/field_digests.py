@@ -19,7 +19,7 @@ from kschedctl.objects.core import RuntimeClass
 from kschedctl.objects.karpenter import Ec2NodeClass, NodePool
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.storage import PersistentVolume, StorageClass
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.template_digest import (
     CONTAINER_LISTS,
     TYPED_CONTAINER_FIELDS,
@@ -35,9 +35,20 @@ IMMUTABLE_SETTINGS: Final[Mapping[type, tuple[str, ...]]] = {
     RuntimeClass: ("handler",),
     PersistentVolume: ("spec.hostPath", "spec.local", "spec.nfs"),
 }
-_DIGESTED_TYPES: Final = frozenset({Pod, Job, StatefulSet, NodePool, Ec2NodeClass, *IMMUTABLE_SETTINGS})
+_DIGESTED_TYPES: Final = frozenset(
+    {Pod, Job, StatefulSet, NodePool, Ec2NodeClass, PersistentVolumeClaim, *IMMUTABLE_SETTINGS}
+)
 APPLIED_VALUES: Final = "lastApplied"
 """The key for how many values of a bare Pod `kubectl apply` has set. It would remove those that a manifest omits."""
+APP_ARMOR: Final = "appArmorAnnotations"
+"""The key for the number of such a Pod's AppArmor annotations, which a snapshot drops."""
+APPLIED_FIELDS: Final = "lastAppliedFields"
+"""The key for the names of the optional, immutable fields that `kubectl apply` has set in another kind."""
+_OPTIONAL_FIELDS: Final[Mapping[type, str]] = {
+    Job: "backoffLimitPerIndex completionMode completions managedBy podFailurePolicy successPolicy",
+    StatefulSet: "podManagementPolicy serviceName",
+    PersistentVolumeClaim: "selector storageClassName volumeMode volumeName",
+}
 SUSPENDED_SPEC: Final = "spec.template.spec"
 """The key for the pod spec of a suspended Job. The template's own digest covers annotations, which may change."""
 _LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
@@ -60,10 +71,20 @@ def with_field_digests(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memory
     """Return an object with the digests of its source. No release updates an object that a controller owns."""
     if type(obj) not in _DIGESTED_TYPES or (isinstance(obj, Pod | Job) and obj.metadata.owner_references):
         return obj
-    digests = field_digests(obj, source)
+    digests = None if isinstance(obj, PersistentVolumeClaim) else field_digests(obj, source)
     if digests is not None and obj.metadata.kschedctl_digests is None:
         digests |= _update_evidence(obj, source)
+    if _LAST_APPLIED in obj.metadata.annotations and (names := _applied_fields(obj)):
+        digests = {**(digests or {}), APPLIED_FIELDS: names}
     return obj if digests is None else replace(obj, metadata=replace(obj.metadata, kschedctl_digests=digests))
+
+
+def _applied_fields(obj: TopLevel) -> str:
+    with suppress(AttributeError, KeyError, TypeError, ValueError, RecursionError):
+        names = _OPTIONAL_FIELDS[type(obj)].split()
+        spec = json.loads(obj.metadata.annotations[_LAST_APPLIED])["spec"]
+        return " ".join(name for name in names if spec.get(name) is not None)
+    return ""
 
 
 def _update_evidence(obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> dict[str, str]:
@@ -74,8 +95,16 @@ def _update_evidence(obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | me
             if not is_applied_pod:
                 return {SUSPENDED_SPEC: compute_digest({"spec": spec["template"]["spec"]})}
             applied = json.loads(obj.metadata.annotations[_LAST_APPLIED])["spec"]
-            return {APPLIED_VALUES: str(len(pod_values(applied) & pod_values(spec)))}
+            return {
+                APPLIED_VALUES: str(len(pod_values(applied) & pod_values(spec))),
+                APP_ARMOR: str(len(app_armor_annotations(obj))),
+            }
     return {}
+
+
+def app_armor_annotations(obj: TopLevel) -> list[str]:
+    """Return the keys of a pod's AppArmor annotations."""
+    return [key for key in obj.metadata.annotations if key.startswith("container.apparmor.security.beta.")]
 
 
 def pod_values(spec: object) -> set[tuple[object, ...]]:

@@ -8,7 +8,7 @@ import pytest
 from kschedctl import Cluster, Scale, StrategicPatch
 from tests.support import cli
 from tests.support import manifests as m
-from tests.support.cases import Case, container, cron_job, job, patched, web
+from tests.support.cases import Case, annotated, container, cron_job, job, patched, web
 from tests.support.check_cases.common import CLAIM, NODES, POD, core, enforcing
 from tests.support.check_clusters import app
 from tests.support.own_formats import VERSION, catalogue, scenario
@@ -133,8 +133,9 @@ def test_patch_keeps_the_stored_security_settings_and_references():
     assert "config-missing" in findings([*app("web", "a1", pod=container(**CONFIGURED)), *NAMES], [change])
 
 
-def test_part_of_an_omitted_field_is_undecided_unless_the_template_is_known():
-    change = strategic(main(readinessProbe={"periodSeconds": 3}))
+@pytest.mark.parametrize("probe", [{"periodSeconds": 3}, {"httpGet": {"path": "/ready"}}])
+def test_part_of_an_omitted_field_is_undecided_unless_the_template_is_known(probe):
+    change = strategic(main(readinessProbe=probe))
     assert findings(LIVE, [change]) == {"apply-rejected": "unknown"}
     assert findings(LIVE, [change], LIVE[:1]) == {}
     assert findings(app("web", "a1"), [change]) == REJECTED
@@ -287,3 +288,38 @@ def test_fix_recreates_a_bare_pod():
     cluster = [m.pod("solo", m.pod_spec(500, **MISSPELLED))]
     fix = Case("simulate", [*NODES, *cluster]).run().report["fixes"][0]
     assert findings(cluster, [change["entry"] for change in fix["changes"]]) == {}
+
+
+def applied(manifest):
+    return annotated(manifest, {"kubectl.kubernetes.io/last-applied-configuration": json.dumps(manifest)})
+
+
+@pytest.mark.parametrize(
+    ("manifest", "field"),
+    [
+        (CLAIM, "storageClassName"),
+        (job(completions=2), "completions"),
+        (patched(POD, spec={"hostPID": True}), "hostPID"),
+    ],
+)
+def test_apply_removes_an_immutable_field_only_if_kubectl_set_it(manifest, field):
+    cluster = [*LIVE, m.storage_class()]
+    release = [patched(manifest, spec={field: None})]
+    assert "apply-rejected" in findings([*cluster, applied(manifest)], [], release)
+    assert "apply-rejected" not in findings([*cluster, manifest], [], release)
+    assert findings([*cluster, applied(manifest)], [], [manifest]) == {}
+
+
+def test_suspended_job_can_change_only_where_it_runs():
+    cluster = [*LIVE, job(suspend=True, pod=container(args=["-v"]))]
+    assert findings(cluster, [], [job(suspend=True, pod=container(args=["-q"]))]) == REJECTED
+    assert findings(cluster, [], [patched(cluster[-1], **template(nodeSelector={m.HOSTNAME: "a1"}))]) == {}
+
+
+def test_empty_patch_file_is_an_error():
+    Path("empty.yaml").touch()
+    assert "contains no patch" in error([{"strategic-patch": "empty.yaml"}])
+
+
+def test_removed_replica_count_becomes_one():
+    assert case(app("web", "", ""), [strategic({"spec": {"replicas": None}})]).report()["placed"] == 1

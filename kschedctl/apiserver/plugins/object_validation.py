@@ -87,7 +87,8 @@ class ObjectValidation(AdmissionPlugin):
         cluster = self.inputs.cluster
         is_complete = bool(live.metadata.uid) and not cluster.is_old_snapshot  # and so not written by hand
         yield from update_problems(live, obj, self.inputs.gates, is_complete=is_complete, document=document)
-        if isinstance(live, Job) and isinstance(obj, Job) and _changes_job_template(live, obj, document):
+        version = self.inputs.minor_version
+        if isinstance(live, Job) and isinstance(obj, Job) and _changes_job_template(live, obj, document, version):
             yield FieldProblem("spec.template", "Invalid value: field is immutable", "Give the Job a new name")
         has_kueue = cluster.store.has_any(LocalQueue) and live.namespace not in UNMANAGED_NAMESPACES
         if has_kueue and isinstance(live, _QUEUED_KINDS) and isinstance(obj, _QUEUED_KINDS):
@@ -111,7 +112,7 @@ def _keeps_rolling_update(live: TopLevel | None, document: Mapping[str, Any]) ->
     return strategy["type"].text == "OnDelete" and "rollingUpdate" not in strategy.value
 
 
-def _changes_job_template(live_job: Job, applied_job: Job, document: Mapping[str, Any]) -> bool:
+def _changes_job_template(live_job: Job, applied_job: Job, document: Mapping[str, Any], version: str) -> bool:
     """Return whether a Job's template changes in a way that is forbidden. A suspended Job allows some changes."""
     if live_job.spec.template == applied_job.spec.template:
         return False
@@ -123,16 +124,18 @@ def _changes_job_template(live_job: Job, applied_job: Job, document: Mapping[str
             specs = stored.get("spec"), document["spec"]["template"].get("spec")
             if all(compute_digest({"spec": spec}) != digest for spec in specs):
                 return True
-        return not is_same_template(_fixed_while_suspended(applied), _fixed_while_suspended(live))
+        return not is_same_template(_fixed_while_suspended(applied, version), _fixed_while_suspended(live, version))
     if stored and not any(validate_value_types(document)) and compute_digest(stored) == live.kschedctl_digest:
         applied = replace(applied, kschedctl_digest=live.kschedctl_digest)  # the server dropped the other fields
     labels = {**live.metadata.labels, **applied.metadata.labels}
     return not is_same_template(replace(applied, metadata=replace(live.metadata, labels=labels)), live)
 
 
-def _fixed_while_suspended(template: PodTemplateSpec) -> PodTemplateSpec:
-    """Drop the scheduling directives, and the resources, which newer versions also let change."""
-    spec = without_manifest(template.spec).map_containers(lambda item: replace(item, resources=ResourceRequirements()))
+def _fixed_while_suspended(template: PodTemplateSpec, version: str) -> PodTemplateSpec:
+    """Drop the scheduling directives, and the resources, which a feature gate of 1.35 also lets change."""
+    spec = without_manifest(template.spec)
+    if not version or version >= "1.35":
+        spec = spec.map_containers(lambda item: replace(item, resources=ResourceRequirements()))
     affinity = spec.affinity and replace(spec.affinity, node_affinity=None)
     return PodTemplateSpec(
         spec=replace(spec, node_selector=None, affinity=affinity, tolerations=(), scheduling_gates=())

@@ -13,8 +13,8 @@ import msgspec
 from msgspec.structs import astuple, replace
 
 from kschedctl.apiserver.partial_document import PartialDocument, is_omitted
-from kschedctl.objects.apps import CronJob, Deployment
-from kschedctl.objects.field_digests import with_field_digests
+from kschedctl.objects.apps import CronJob, Deployment, StatefulSet
+from kschedctl.objects.field_digests import APP_ARMOR, APPLIED_VALUES, with_field_digests
 from kschedctl.objects.json_patch import pointer, to_document, value_at
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.manifest_spec import (
@@ -61,6 +61,8 @@ def known_document(obj: TopLevel, written: Mapping[str, Any]) -> dict[str, Any]:
     type_meta = {"apiVersion": obj.api_version or kind.api_versions[0], "kind": kind.kind}
     spec = pod_spec_of(obj)
     document = to_document(obj if spec is None else with_pod_spec(obj, without_manifest(spec))) | type_meta
+    if isinstance(obj, StatefulSet) and obj.spec.ordinals is not None:  # the API server keeps a start of 0
+        document["spec"]["ordinals"] = {"start": obj.spec.ordinals.start}
     template: Any = mapping_at(document, *template_path(obj))
     if spec is not None and template:
         for container in _containers(template):
@@ -137,11 +139,11 @@ def _with_field_digests(obj: TopLevel, patched: PartialDocument) -> TopLevel:
         return obj
     bare = replace(obj, metadata=replace(obj.metadata, kschedctl_digests=None, uid=""))
     old, new = (_digests(bare, document) for document in (patched.old, patched.new))
-    changed = {key for key in new if new[key] != old.get(key)}
+    changed = {key for key in new if new[key] != old.get(key) and key not in (APPLIED_VALUES, APP_ARMOR)}
     for path in patched.whole_paths:
         text = _digest_key(path, patched.new)
         changed.update(key for key in stored if key.startswith((f"{text}.", f"{text}[")) or key == text)
-        if is_omitted(type(obj), path):
+        if is_omitted(type(obj), path) and not _repeats(patched, path):
             changed.update(key for key in stored if text.startswith((f"{key}.", f"{key}[")))
     changed = {key for key in changed if key in new or not key.endswith(("imagePullPolicy", "enableServiceLinks"))}
     marks = {key: _PATCHED_DIGEST for key in sorted(changed) if new.get(key) != stored.get(key)}
@@ -172,8 +174,8 @@ def without_summaries(value: Any) -> Any:
 
 
 def _patched_template(old: PodTemplateSpec, new: PodTemplateSpec, edit: PartialDocument) -> PodTemplateSpec:
-    writes_omitted = any(is_omitted(PodTemplateSpec, path) for path in edit.whole_paths)
-    differs = writes_omitted or ignored_fields(edit.old) != ignored_fields(edit.new)
+    writes_omitted = any(is_omitted(PodTemplateSpec, path) and not _repeats(edit, path) for path in edit.whole_paths)
+    differs = writes_omitted or edit.is_whole(("metadata",)) or ignored_fields(edit.old) != ignored_fields(edit.new)
     is_restarted = old.metadata.annotations != new.metadata.annotations
     is_changed = differs and (is_restarted or compute_digest(edit.new) != old.kschedctl_digest)
     spec = new.spec
@@ -189,6 +191,14 @@ def _patched_template(old: PodTemplateSpec, new: PodTemplateSpec, edit: PartialD
         kschedctl_references=_references(old, edit),
         kschedctl_security=_security(old, edit),
     )
+
+
+def _repeats(edit: PartialDocument, path: FieldPath) -> bool:
+    """Return whether a patch writes a single value that the object is known to have."""
+    old, new = (value_at(document, pointer(*path)) for document in (edit.old, edit.new))
+    if path[-1] in ("hostIPC", "hostPID") and "kschedctlSecurity" in edit.old:
+        return bool(old) == bool(new)
+    return isinstance(new, str | int) and old == new
 
 
 def _references(old: PodTemplateSpec, edit: PartialDocument) -> tuple[str, ...]:
