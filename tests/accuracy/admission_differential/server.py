@@ -45,7 +45,7 @@ class ApiServer(ControlPlane):
         elif previous["kind"] == "Pod":
             return self._apply_pod(previous, manifest)
         else:
-            live = self.request("POST", _collection(previous), previous).json()
+            live = self.request("POST", _collection(previous), _as_applied(previous)).json()
             if previous["kind"] == "PersistentVolumeClaim" and case["bound"]:
                 status = {"phase": "Bound", "capacity": previous["spec"]["resources"]["requests"]}
                 live = self.request("PATCH", f"{_path(previous)}/status", {"status": status}).json()
@@ -54,24 +54,43 @@ class ApiServer(ControlPlane):
         rejections = (self._dry_run("POST", _collection(obj), obj) for obj in (() if message else _created(manifest)))
         return {"live": live, "apply": message, "create": next(filter(None, rejections), "")}
 
+    def enforce(self, policies: list[dict], probe: dict) -> None:
+        """Create policies, and wait until the last one denies an object."""
+        for obj in policies:
+            self.request("POST", _collection(obj).replace("policys", "policies"), obj)
+        self.wait("the policies", lambda: "denied" in self._dry_run("POST", _collection(probe), probe))
+
+    def answer_change(self, case: dict) -> str:
+        """Return the error for a case's patch or scaling, after `answer` has created its object."""
+        ((change_type, argument),) = case["change"].items()
+        path = _path(case["previous"])
+        if change_type == "scale":
+            return self._dry_run(
+                "PATCH", f"{path}/scale", {"spec": {"replicas": case["manifest"]["spec"]["replicas"]}}
+            )
+        if change_type == "patch":
+            return self._dry_run("PATCH", path, argument)
+        patch_type = "json" if change_type == "json-patch" else "strategic-merge"
+        return self._dry_run("PATCH", path, argument["patch"], patch_type=patch_type)
+
     def _apply_pod(self, previous, manifest):
         """Use kubectl, whose patch keeps what admission added to the lists of the live pod."""
-        annotations = previous["metadata"].get("annotations", {}) | {_LAST_APPLIED: json.dumps(previous)}
-        metadata = previous["metadata"] | {"annotations": annotations}
-        live = self.request("POST", _collection(previous), previous | {"metadata": metadata}).json()
-        del live["metadata"]["managedFields"], live["metadata"]["annotations"][_LAST_APPLIED]
+        live = self.request("POST", _collection(previous), _as_applied(previous)).json()
+        del live["metadata"]["managedFields"]
         command = [self.binaries / "kubectl", "--kubeconfig", self.kubeconfig, "--cache-dir", self.directory / "cache"]
         command += ["apply", "--dry-run=server", "--validate=false", "--openapi-patch=false", "-f", "-"]
         result = subprocess.run(command, input=json.dumps(manifest), capture_output=True, text=True, check=False)
         assert "connection" not in result.stderr, result.stderr
         return {"live": live, "apply": result.stderr[-2000:] if result.returncode else "", "create": ""}
 
-    def _dry_run(self, method, path, body):
+    def _dry_run(self, method, path, body, **options):
         try:
-            response = self.request(method, f"{path}?dryRun=All", body, allow=_REJECTIONS)
+            response = self.request(method, f"{path}?dryRun=All", body, allow=_REJECTIONS, **options)
         except requests.ConnectionError:
-            # Validation panics on a success policy without completions. Any other failure is not an answer.
-            if "ValidateJob" not in (self.directory / "kube-apiserver.log").read_text()[-30_000:]:
+            # Validation panics on a success policy without completions, and merging on some malformed patches.
+            # Any other failure is not an answer.
+            log = (self.directory / "kube-apiserver.log").read_text()[-30_000:]
+            if "ValidateJob" not in log and "strategicpatch." not in log:
                 raise
             return "validation panicked"
         return "" if response.ok else response.json()["message"]
@@ -84,6 +103,11 @@ def namespace_objects(name: str) -> list[dict]:
         return [namespace]
     status = {"hard": quota["hard"], "used": dict.fromkeys(quota["hard"], "0")}
     return [namespace, m.manifest("v1", "ResourceQuota", "team", name, spec=quota, status=status)]
+
+
+def _as_applied(manifest):
+    annotations = manifest["metadata"].get("annotations", {}) | {_LAST_APPLIED: json.dumps(manifest)}
+    return manifest | {"metadata": manifest["metadata"] | {"annotations": annotations}}
 
 
 def _merge_patch(old, new):
