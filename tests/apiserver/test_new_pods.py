@@ -199,3 +199,20 @@ def test_restart_needs_a_replica_set_however_much_capacity_is_free(node_count, e
     cluster = [*nodes, *app("web", "n0", "n1", "n2"), *policy("frozen", ["replicasets"], expression)]
     command = "check --fail-on degraded --strict-caveats --allow-caveat kind-absent --kubernetes-version 1.34"
     assert Case(command, cluster).report()["verdict"] == verdict
+
+
+@pytest.mark.parametrize(
+    ("resources", "expression", "expected"),
+    [
+        (["deployments", "deployments/scale"], "object.spec.replicas <= 5", ("yes", 4)),
+        (["deployments", "deployments/scale"], "object.spec.replicas <= 1", ("no", 0)),
+        (["deployments", "deployments/scale"], "object.spec.replicas <= 100", ("yes", 23)),
+        (["deployments", "deployments/scale"], "request.userInfo.username == 'ci'", ("unknown", 23)),
+        (["deployments"], "object.spec.replicas <= 5", ("yes", 23)),
+        (["deployments/scale"], "false", ("yes", 23)),
+    ],
+)
+def test_capacity_stops_at_the_replica_count_that_no_request_can_exceed(resources, expression, expected):
+    cluster = [*NODES, *app("web", "a1"), *policy("replicas", resources, expression)]
+    report = Case("capacity deploy/web -n shop --strict-caveats --kubernetes-version 1.34", cluster).report()
+    assert (report["verdict"], report["sets"]) == expected

@@ -34,6 +34,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.capacity.autoscaler_growth import ClusterGrowth
 from kschedctl.whatif.capacity.headroom import Headroom, reserve_headroom, without_headroom
 from kschedctl.whatif.capacity.node_count import fewest_nodes
+from kschedctl.whatif.capacity.replica_limit import ReplicaLimit
 from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.changes.replicas import ReplicaSource, create_extra_replicas, needs_own_claims
 from kschedctl.whatif.changes.utilization import Utilization
@@ -104,7 +105,7 @@ class CapacityResult(Struct, frozen=True):
     exceeded_quotas: Sequence[ExceededLimit] = ()
     """The quota limits that are too low for the target, or for one set if there is no target."""
     refused_pods: Sequence[tuple[Pod, tuple[RuleViolation, ...]]] = ()
-    """The counted pods that admission refuses, with what it has found."""
+    """The counted pods that admission refuses or may refuse, with what it has found."""
 
 
 class MissingNodes(Struct, frozen=True):
@@ -242,7 +243,14 @@ class CapacityCounter:
             fill_result = FillResult()
             fill_result.block(min(rejections), refusal_reason(rejections[min(rejections)]))
         else:
-            fill_result = fill_cluster(session, supplies, set_limit, inspector, growth.grow if can_autoscale else None)
+            limits = [ReplicaLimit(session, replicas) for replicas in request.wanted]
+            max_sets, limiting = min((limit.max_sets(set_limit), i) for i, limit in enumerate(limits))
+            fill_result = fill_cluster(session, supplies, max_sets, inspector, growth.grow if can_autoscale else None)
+            if fill_result.sets == max_sets < set_limit:
+                fill_result.block(limiting, refusal_reason(AdmissionRejection(limits[limiting].refusal(max_sets + 1))))
+            for pods, limit in zip(source_pods, limits, strict=True):
+                if doubts := limit.doubts(min(fill_result.sets, request.target_sets or set_limit)):
+                    refused_pods.append((pods[0], doubts))
         if can_autoscale and fill_result.blocking_supply is None:
             set_limit = fill_result.sets
         daemon_set_keys = [workload_key(obj) for obj in request.other_objects if isinstance(obj, DaemonSet)]
