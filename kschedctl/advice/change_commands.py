@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import dataclasses
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from functools import cached_property
-from typing import Any, Final
+from typing import Any
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -14,7 +13,6 @@ from msgspec.structs import replace
 from kschedctl.advice import kubectl
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.fix_step import Reference
-from kschedctl.advice.patch_target import is_allowed_pod_update
 from kschedctl.apiserver.request import AdmissionResponse, Admitted, Refused
 from kschedctl.objects.json_patch import Operation, add_op, remove_op, value_at
 from kschedctl.objects.kind_names import find_kind
@@ -25,22 +23,10 @@ from kschedctl.objects.pod import Pod
 from kschedctl.simulation.store import Store
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, Delete, EvictPod, LabelNodes, Scale, TaintNodes
+from kschedctl.whatif.changes.immutable_patches import is_allowed_pod_update, is_recreated_by, with_recreation
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, manifest_index, reference_key
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
-
-_IMMUTABLE_KINDS: Final = ("PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate", "StorageClass")
-"""Kinds that must be recreated to change their spec."""
-
-
-def is_recreated_by(change: Change) -> bool:
-    """Return whether a change is a patch of an immutable field, for which its object must be recreated."""
-    if not isinstance(change, JsonPatch):
-        return False
-    kind, paths = reference_key(change.reference).kind, [each["path"] for each in change.operations]
-    if kind == "PersistentVolume":
-        return any(path.startswith("/spec/nodeAffinity") for path in paths)
-    return kind in _IMMUTABLE_KINDS and not all(path.startswith("/metadata/") for path in paths)
 
 
 def change_target(change: Change) -> Reference | None:
@@ -81,13 +67,7 @@ class Definitions(Struct, frozen=True, dict=True):
         """Mark a patch of a live object's immutable fields, which its commands or the user make by recreating it."""
         if not isinstance(change, JsonPatch) or manifest_index(self.release.objects, change.reference) is not None:
             return change
-        kind = reference_key(change.reference).kind
-        immutable = "/spec/template/" if kind == "Job" else "/spec/volumeClaimTemplates"
-        recreate = is_recreated_by(change) or any(
-            not is_allowed_pod_update(operation) if kind == "Pod" else operation["path"].startswith(immutable)
-            for operation in change.operations
-        )
-        return dataclasses.replace(change, recreate=True) if recreate else change
+        return with_recreation(change)
 
     def file_of(self, target: Reference) -> str | None:
         """Return the file that defines an object, if the release has it."""

@@ -23,6 +23,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.sources.embedded_template import embedded_template_path, has_synthesized_template
+from kschedctl.whatif.changes.immutable_patches import is_allowed_pod_update
 from kschedctl.workloads import Ownership
 from kschedctl.workloads.pod_template import template_path
 
@@ -155,10 +156,3 @@ def deployment_source(obj: TopLevel) -> str:
         release_name = labels_and_annotations.get("app.kubernetes.io/instance")
         return f"the values of Helm release {release_name}" if release_name else "the Helm values"
     return ""
-
-
-def is_allowed_pod_update(operation: Operation) -> bool:
-    """Return whether the API server allows the operation on an existing pod."""
-    path = operation["path"]
-    adds_toleration = operation["op"] == "add" and path in ("/spec/tolerations", "/spec/tolerations/-")
-    return adds_toleration or (operation["op"] == "remove" and path == "/spec/schedulingGates")

@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from kschedctl.advice.change_commands import Definitions, change_target, is_recreated_by
+from kschedctl.advice.change_commands import Definitions, change_target
 from kschedctl.advice.change_step import ChangeStep
 from kschedctl.advice.fix_kinds import FIX_KINDS, Trait, has_trait
 from kschedctl.advice.fix_step import (
@@ -30,6 +30,7 @@ from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.whatif.changes.changes import Change, Cordon, Delete, EvictPod, LabelNodes, TaintNodes
+from kschedctl.whatif.changes.immutable_patches import is_recreated_by
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, reference_key
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.daemon_set_update import uses_on_delete_strategy

@@ -96,7 +96,16 @@ def registered_check(check_id: str) -> CheckResult:
 
 def run_checks(*subjects: Subject) -> list[Finding]:
     """Return the findings about the subjects and their parts."""
-    return [finding for subject in subjects for finding in _run_checks_on(subject)]
+    findings = [finding for subject in subjects for finding in _run_checks_on(subject)]
+    # A setting that refuses a workload is not reported again for its pods.
+    refused = [_cause_of(finding) for finding in findings if finding.check.stage is Stage.APPLY and finding.settings]
+    return [
+        finding for finding in findings if finding.check.stage is not Stage.CREATE or _cause_of(finding) not in refused
+    ]
+
+
+def _cause_of(finding: Finding) -> object:
+    return finding.check.id, finding.weight, finding.objects, finding.settings
 
 
 def _run_checks_on(subject: Subject) -> Iterator[Finding]:

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from kschedctl import Cluster, Scale, StrategicPatch
+from kschedctl.whatif.scenarios.changes_file import changes_document
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import Case, annotated, container, cron_job, job, patched, web
@@ -59,6 +60,7 @@ def rule(resource, expression="false", verb="*"):
 
 def case(cluster, changes, release=(), command="simulate --orders 1", **files):
     document = {"apiVersion": VERSION["apiVersion"], "kind": "Changes", "changes": changes}
+    document = changes if isinstance(changes, dict) else document
     return Case(f"{command} --changes changes.json", [*NODES, *cluster], release, changes=document, **files)
 
 
@@ -156,6 +158,10 @@ def test_immutable_field_needs_recreate(obj, path, value):
     reference = f"shop/{obj['kind']}/{obj['metadata']['name']}"
     assert REJECTED.items() <= findings([*LIVE, obj], [operation(path, value, reference)]).items()
     assert "apply-rejected" not in findings([*LIVE, obj], [operation(path, value, reference, recreate=True)])
+    saved = changes_document("a fix of 0.7.0", [operation(path, value, reference)])
+    assert "apply-rejected" not in findings([*LIVE, obj], saved)
+    typed = changes_document("not a fix", [operation(path, value, reference.lower())])
+    assert REJECTED.items() <= findings([*LIVE, obj], typed).items()
 
 
 def test_object_quota_counts_manifests_and_earlier_changes():

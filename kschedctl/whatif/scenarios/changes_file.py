@@ -16,6 +16,8 @@ from kschedctl.sources.schema_validation import schema_errors
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import describe_entry, parse_entry
 from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.immutable_patches import with_recreation
+from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.scenarios.scenario import scenario_schema
 
 _HEADER: Final = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Changes"}
@@ -59,24 +61,24 @@ def _parse_document(document: Document, context: ChangeContext) -> ChangesFile:
     for index, entry in enumerate(entries):
         ((kind, argument),) = entry.items()
         place = document.place(*prefix, index, kind)
-        if kind == "json-patch" and "description" in document.data and _recreates_pod(argument):
-            argument = {"recreate": True, **argument}
         try:
             changes = parse_entry(kind, argument, context)
         except UsageError as error:
             errors.append(InputError(error.message, place=place, hint=error.hint))
             continue
+        if kind == "json-patch" and "description" in document.data and "recreate" not in argument:
+            changes = [_as_saved_fix(change, argument["object"]) for change in changes]
         loaded.changes.extend(change.defined_at(place) for change in changes)
-        loaded.texts.append(describe_entry(kind, argument, context))
+        recreates = any(isinstance(change, JsonPatch) and change.recreate for change in changes)
+        loaded.texts.append(describe_entry(kind, argument, context) + (" (recreated)" if recreates else ""))
     raise_all(errors)
     return loaded
 
 
-def _recreates_pod(argument: Mapping[str, Any]) -> bool:
-    """Recognize a Pod's fix as 0.7.0 saved it: with a description, and without saying that it recreates the pod."""
-    paths = [operation["path"] for operation in argument["patch"]]
-    mutable = ("/metadata/", "/spec/schedulingGates", "/spec/tolerations")
-    return "/Pod/" in argument["object"] and not all(path.startswith(mutable) for path in paths)
+def _as_saved_fix(change: Change, reference: str) -> Change:
+    """0.7.0 saved a fix with a description and a capitalized kind, and did not say that it recreates the object."""
+    is_saved = any(part[:1].isupper() for part in reference.split("/"))
+    return with_recreation(change) if is_saved and isinstance(change, JsonPatch) else change
 
 
 def _schema() -> dict[str, Any]:
