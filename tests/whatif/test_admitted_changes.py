@@ -164,6 +164,16 @@ def test_immutable_field_needs_recreate(obj, path, value):
     assert REJECTED.items() <= findings([*LIVE, obj], typed).items()
 
 
+@pytest.mark.parametrize("label", ["job-name", "batch.kubernetes.io/job-name"])
+def test_update_keeps_the_name_label_of_a_job(label):
+    live = patched(job(), spec={"suspend": True})
+    name = live["metadata"]["name"]
+    for value in (name, "other"):
+        patch = {"spec": {"template": {"metadata": {"labels": {label: value}}}}}
+        found = findings([*LIVE, live], [strategic(patch, f"shop/job/{name}")])
+        assert ("apply-rejected" in found) == (value != name)
+
+
 def test_object_quota_counts_manifests_and_earlier_changes():
     cluster = [*LIVE, m.storage_class(), m.quota({"persistentvolumeclaims": "1"})]
     addition = {"add-object": patched(CLAIM, metadata={"name": "more"})}

@@ -180,9 +180,8 @@ def _validate_job(manifest: _Manifest) -> Problems:
         hostname = f"{name.text}-{(job.spec.completions or 1) - 1}"
         if job.spec.completions != 0 and dns_label_problems(hostname):
             yield name.invalid(f"will not able to create pod with invalid DNS label: {hostname}")
-    if not job.spec.manual_selector and manifest.live is None:
-        yield from _validate_generated_labels(spec, name.text)
     if not job.spec.manual_selector:
+        yield from _validate_generated_labels(spec, name.text, exists=manifest.live is not None)
         selected = {key.removeprefix("batch.kubernetes.io/") for key in spec["selector"]["matchLabels"].entries}
         selected |= {
             expression["key"].text.removeprefix("batch.kubernetes.io/")
@@ -193,13 +192,13 @@ def _validate_job(manifest: _Manifest) -> Problems:
             yield spec["selector"].invalid("`selector` not auto-generated")
 
 
-def _validate_generated_labels(job_spec: Field, job_name: str | None) -> Problems:
+def _validate_generated_labels(job_spec: Field, job_name: str | None, *, exists: bool = False) -> Problems:
     """Reject template labels that the API server must set. The name of a CronJob's Job is not known in advance."""
     for key, value in job_spec["template"]["metadata"]["labels"].entries.items():
         label = key.removeprefix("batch.kubernetes.io/")
         if label == "job-name" and value.text != job_name:
             yield value.invalid(f"must be '{job_name}'" if job_name else "must be the name of each Job")
-        elif label == "controller-uid":
+        elif label == "controller-uid" and not exists:
             yield value.invalid("must be the Job's UID")
 
 
