@@ -33,7 +33,7 @@ _STRING: Final = re.compile(r"""'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*\"""")
 _COMPUTED_FIELD: Final = re.compile(
     r"(?:(?<![.\w?])(?!in\b)\w+|\.spec)\[\??[a-zA-Z]|\w\s+in\s+(?:\w+|[\w.]+\.spec)(?![\w.(\[])"
 )
-_COMPARED: Final = re.compile(r"(\w+)\s*(?:[=!]=|\sin\s)|(?:[=!]=|\sin\s)\s*[\w.?]*\b(\w+)")
+_COMPARED: Final = re.compile(r"\b(\w++)(?=\s*+(?:[=!]=|in\s))|(?:[=!]=|\sin\s)\s*+([\w.?]++)")
 
 
 class PolicyReads(Struct, frozen=True):
@@ -80,7 +80,7 @@ def reads_of(spec: PolicySpec, *expressions: str) -> PolicyReads:
             texts.append(variable.expression)
     text = "\n".join(texts)
     code = _STRING.sub("''", text)
-    compared = frozenset(name for names in _COMPARED.findall(code) for name in names)
+    compared = frozenset(path.rpartition(".")[2].strip("?") for paths in _COMPARED.findall(code) for path in paths)
     names = frozenset(re.findall(r"\w+", text))
     return PolicyReads(text, names, compared, bool(_COMPUTED_FIELD.search(code)), not all(texts))
 
