@@ -112,6 +112,8 @@ class AdmissionGates(Struct, frozen=True, kw_only=True):
     """MaxUnavailableStatefulSet."""
     stateful_set_recreate: bool = False
     """StatefulSetRecreateStrategy."""
+    suspended_job_resources: bool = False
+    """MutablePodResourcesForSuspendedJobs."""
 
     @classmethod
     def from_gates(
@@ -148,6 +150,7 @@ class AdmissionGates(Struct, frozen=True, kw_only=True):
             isolated_pods=is_gate_enabled("NetworkIsolatedPods"),
             stateful_set_max_unavailable=is_gate_enabled("MaxUnavailableStatefulSet"),
             stateful_set_recreate=is_gate_enabled("StatefulSetRecreateStrategy"),
+            suspended_job_resources=is_gate_enabled("MutablePodResourcesForSuspendedJobs"),
             init_container_limits=is_gate_enabled("PodLevelResourcesFixInitContainerLimits"),
             mldsa_certificates=is_gate_enabled("PodCertificateMLDSA"),
         )

@@ -70,17 +70,17 @@ class _Merger(Struct, frozen=True):
     kind: object
     is_complete: bool
 
-    def merge_map(self, original: Mapping[str, Any], patch: Mapping[str, Any], path: _Path) -> Any:
-        if DIRECTIVE in patch:
-            fields = {name: value for name, value in patch.items() if name != DIRECTIVE}
-            return _new_value(fields) if _directive(patch, path) == "replace" else {}
-        merged = _retained(original, patch, path)
-        for name, value in patch.items():
+    def merge_map(self, original: Mapping[str, Any], fragment: Mapping[str, Any], path: _Path) -> Any:
+        if DIRECTIVE in fragment:
+            fields = {name: value for name, value in fragment.items() if name != DIRECTIVE}
+            return _new_value(fields) if _directive(fragment, path) == "replace" else {}
+        merged = _retained(original, fragment, path)
+        for name, value in fragment.items():
             if not is_directive(name):
                 merged[name] = self._merge_value(merged.get(name), value, (*path, name))
                 if merged[name] is None:
                     del merged[name]
-        for name, entries in patch.items():
+        for name, entries in fragment.items():
             if not name.startswith((_DELETE_PREFIX, _ORDER_PREFIX)):
                 continue
             if not isinstance(entries, list):
@@ -94,7 +94,7 @@ class _Merger(Struct, frozen=True):
             key = merge_key((*path, field)) or ""
             order = _identities(entries, key, (*path, name))
             remaining = iter(order)
-            if order and not all(_identity(entry, key) in remaining for entry in _plain(patch.get(field))):
+            if order and not all(_identity(entry, key) in remaining for entry in _plain(fragment.get(field))):
                 raise StrategicMergeError((*path, name), f"list all entries of the patch's {field}, in their order")
             merged[field] = _ordered(merged[field], order, _plain(original.get(field)), key)
         return merged
@@ -159,11 +159,11 @@ def _new_value(value: Any) -> Any:
     return None if DIRECTIVE in value else {name: member for name, member in fields if member is not None}
 
 
-def _retained(original: Mapping[str, Any], patch: Mapping[str, Any], path: _Path) -> dict[str, Any]:
-    if RETAIN_KEYS not in patch:
+def _retained(original: Mapping[str, Any], fragment: Mapping[str, Any], path: _Path) -> dict[str, Any]:
+    if RETAIN_KEYS not in fragment:
         return dict(original)
-    names = patch[RETAIN_KEYS]
-    written = (name for name, value in patch.items() if value is not None and not is_directive(name))
+    names = fragment[RETAIN_KEYS]
+    written = (name for name, value in fragment.items() if value is not None and not is_directive(name))
     if not isinstance(names, list) or any(name not in names for name in written):
         raise StrategicMergeError((*path, RETAIN_KEYS), "list every field that the patch sets here")
     return {name: value for name, value in original.items() if name in names}

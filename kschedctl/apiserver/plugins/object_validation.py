@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.rejection import FieldProblem, RuleViolation
 from kschedctl.admission.update_validation import removal_problems, update_problems
 from kschedctl.admission.validation.field import Field
@@ -87,8 +88,8 @@ class ObjectValidation(AdmissionPlugin):
         cluster = self.inputs.cluster
         is_complete = bool(live.metadata.uid) and not cluster.is_old_snapshot  # and so not written by hand
         yield from update_problems(live, obj, self.inputs.gates, is_complete=is_complete, document=document)
-        version = self.inputs.minor_version
-        if isinstance(live, Job) and isinstance(obj, Job) and _changes_job_template(live, obj, document, version):
+        gates = self.inputs.gates
+        if isinstance(live, Job) and isinstance(obj, Job) and _changes_job_template(live, obj, document, gates):
             yield FieldProblem("spec.template", "Invalid value: field is immutable", "Give the Job a new name")
         has_kueue = cluster.store.has_any(LocalQueue) and live.namespace not in UNMANAGED_NAMESPACES
         if has_kueue and isinstance(live, _QUEUED_KINDS) and isinstance(obj, _QUEUED_KINDS):
@@ -112,7 +113,7 @@ def _keeps_rolling_update(live: TopLevel | None, document: Mapping[str, Any]) ->
     return strategy["type"].text == "OnDelete" and "rollingUpdate" not in strategy.value
 
 
-def _changes_job_template(live_job: Job, applied_job: Job, document: Mapping[str, Any], version: str) -> bool:
+def _changes_job_template(live_job: Job, applied_job: Job, document: Mapping[str, Any], gates: AdmissionGates) -> bool:
     """Return whether a Job's template changes in a way that is forbidden. A suspended Job allows some changes."""
     if live_job.spec.template == applied_job.spec.template:
         return False
@@ -124,17 +125,17 @@ def _changes_job_template(live_job: Job, applied_job: Job, document: Mapping[str
             specs = stored.get("spec"), document["spec"]["template"].get("spec")
             if all(compute_digest({"spec": spec}) != digest for spec in specs):
                 return True
-        return not is_same_template(_fixed_while_suspended(applied, version), _fixed_while_suspended(live, version))
+        return not is_same_template(_fixed_while_suspended(applied, gates), _fixed_while_suspended(live, gates))
     if stored and not any(validate_value_types(document)) and compute_digest(stored) == live.kschedctl_digest:
         applied = replace(applied, kschedctl_digest=live.kschedctl_digest)  # the server dropped the other fields
     labels = {**live.metadata.labels, **applied.metadata.labels}
     return not is_same_template(replace(applied, metadata=replace(live.metadata, labels=labels)), live)
 
 
-def _fixed_while_suspended(template: PodTemplateSpec, version: str) -> PodTemplateSpec:
-    """Drop the scheduling directives, and the resources, which a feature gate of 1.35 also lets change."""
+def _fixed_while_suspended(template: PodTemplateSpec, gates: AdmissionGates) -> PodTemplateSpec:
+    """Drop the scheduling directives, and the resources, which a feature gate also lets change."""
     spec = without_manifest(template.spec)
-    if not version or version >= "1.35":
+    if gates.suspended_job_resources:
         spec = spec.map_containers(lambda item: replace(item, resources=ResourceRequirements()))
     affinity = spec.affinity and replace(spec.affinity, node_affinity=None)
     return PodTemplateSpec(

@@ -13,7 +13,8 @@ from kschedctl.objects.strategic_merge import merge_key
 from kschedctl.objects.template_digest import normalized
 from kschedctl.simulation.api_state import ApiState, DroppedFields
 from kschedctl.sources.line_map import FieldPath, path_text
-from kschedctl.whatif.changes.known_fields import has_whole_template, template_path
+from kschedctl.whatif.changes.known_fields import has_whole_template
+from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.workload import key_of
 
 
@@ -22,7 +23,7 @@ def record_dropped_fields(
 ) -> None:
     """Record what a patch has dropped, for the report."""
     groups = group_pairs((is_mergeable, name) for name, is_mergeable in _dropped_fields(patched.old, patch))
-    replaces_containers = (*template_path(old), "spec", "containers") in patched.whole_paths
+    replaces_containers = (*template_path(type(old).__name__), "spec", "containers") in patched.whole_paths
     if replaces_containers and not (
         groups or any(has_whole_template(old, data) for data in (patched.old, patched.new))
     ):
@@ -30,15 +31,15 @@ def record_dropped_fields(
     world.dropped_fields += (DroppedFields(key_of(old), names, flag, place) for flag, names in groups.items())
 
 
-def _dropped_fields(old: Any, patch: Any, path: FieldPath = ()) -> Iterator[tuple[str, bool]]:
+def _dropped_fields(old: Any, fragment: Any, path: FieldPath = ()) -> Iterator[tuple[str, bool]]:
     """Yield each lost field, and whether a strategic merge patch would keep it. An empty list is taken to be meant."""
-    if isinstance(old, dict) and isinstance(patch, dict):
-        for name, value in patch.items():
+    if isinstance(old, dict) and isinstance(fragment, dict):
+        for name, value in fragment.items():
             yield from _dropped_fields(old.get(name), value, (*path, name))
-    elif isinstance(old, list) and isinstance(patch, list) and patch:
+    elif isinstance(old, list) and isinstance(fragment, list) and fragment:
         if merge_key(path) is not None:
-            yield from ((name, True) for name in _missing(old, patch, path, str(path[-1])))
-        elif count := sum(entry not in patch for entry in old):
+            yield from ((name, True) for name in _missing(old, fragment, path, str(path[-1])))
+        elif count := sum(entry not in fragment for entry in old):
             yield f"{count} of the {len(old)} entries in {path_text(path)}", False
 
 

@@ -35,6 +35,7 @@ from kschedctl.sources.cluster_autoscaler import with_autoscaler_command
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.workloads import WORKLOAD_TYPES, Workload
+from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.replica_sets import CHANGED_DIGEST
 from kschedctl.workloads.workload import pod_template
 
@@ -48,13 +49,6 @@ _SAFE_POD: Final = {"securityContext": {"runAsNonRoot": True, "seccompProfile": 
 _SAFE_CONTAINER: Final = {"securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}}
 
 
-def template_path(obj: TopLevel) -> tuple[str, ...]:
-    """Return where a pod or a workload has the `metadata` and `spec` of its pods."""
-    if isinstance(obj, CronJob):
-        return "spec", "jobTemplate", "spec", "template"
-    return () if isinstance(obj, Pod) else ("spec", "template")
-
-
 def known_document(obj: TopLevel, written: Mapping[str, Any]) -> dict[str, Any]:
     """Return an object's current fields, and the omitted ones that its summaries or its last write show."""
     kind = KIND_BY_TYPE[type(obj)]
@@ -63,7 +57,7 @@ def known_document(obj: TopLevel, written: Mapping[str, Any]) -> dict[str, Any]:
     document = to_document(obj if spec is None else with_pod_spec(obj, without_manifest(spec))) | type_meta
     if isinstance(obj, StatefulSet) and obj.spec.ordinals is not None:  # the API server keeps a start of 0
         document["spec"]["ordinals"] = {"start": obj.spec.ordinals.start}
-    template: Any = mapping_at(document, *template_path(obj))
+    template: Any = mapping_at(document, *template_path(type(obj).__name__))
     if spec is not None and template:
         for container in _containers(template):
             if not any(container.get("volumeMounts", ())):
@@ -106,7 +100,9 @@ def has_whole_template(obj: TopLevel, document: Mapping[str, Any]) -> bool:
         return True
     if not isinstance(obj, WORKLOAD_TYPES):
         return False
-    return pod_template(obj).kschedctl_digest == compute_digest(mapping_at(document, *template_path(obj)))
+    return pod_template(obj).kschedctl_digest == compute_digest(
+        mapping_at(document, *template_path(type(obj).__name__))
+    )
 
 
 def with_summaries(old: TopLevel, new: TopLevel, patched: PartialDocument) -> TopLevel:
@@ -120,7 +116,7 @@ def with_summaries(old: TopLevel, new: TopLevel, patched: PartialDocument) -> To
         return with_dry_run_of(old, with_manifest(new, patched.new))
     if not (isinstance(old, WORKLOAD_TYPES) and isinstance(new, WORKLOAD_TYPES)):
         return new
-    prefix = template_path(new)
+    prefix = template_path(type(new).__name__)
     paths = [path[len(prefix) :] for path in patched.whole_paths if path[: len(prefix)] == prefix[: len(path)]]
     edit = PartialDocument(mapping_at(patched.old, *prefix), mapping_at(patched.new, *prefix), tuple(paths))
     with suppress(AttributeError, TypeError):  # validation reports the values of the wrong type

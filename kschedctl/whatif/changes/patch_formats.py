@@ -95,13 +95,15 @@ def _named_fields(patch: Any) -> Any:
     return lists | {name: _named_fields(value) for name, value in patch.items() if not is_directive(name)}
 
 
-def _overwritten(patch: Any, old: Any, new: Any, path: FieldPath) -> Iterator[FieldPath]:
-    if isinstance(patch, dict) and isinstance(new, dict) and DIRECTIVE not in patch:
-        for name in (name for name in patch if not is_directive(name)):
+def _overwritten(fragment: Any, old: Any, new: Any, path: FieldPath) -> Iterator[FieldPath]:
+    if isinstance(fragment, dict) and isinstance(new, dict) and DIRECTIVE not in fragment:
+        for name in (name for name in fragment if not is_directive(name)):
             old_value = old.get(name) if isinstance(old, dict) else None
-            yield from _overwritten(patch[name], old_value, new.get(name), (*path, name))
-    elif isinstance(patch, list) and (key := merge_key(path)) is not None and {DIRECTIVE: "replace"} not in patch:
-        for entry in (entry for entry in patch if isinstance(entry, dict)):
+            yield from _overwritten(fragment[name], old_value, new.get(name), (*path, name))
+    elif (
+        isinstance(fragment, list) and (key := merge_key(path)) is not None and {DIRECTIVE: "replace"} not in fragment
+    ):
+        for entry in (entry for entry in fragment if isinstance(entry, dict)):
             old_index = _index_of(old, key, entry)
             if (index := _index_of(new, key, entry)) is None:
                 yield *path, -1  # it is deleted

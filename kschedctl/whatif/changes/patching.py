@@ -23,15 +23,10 @@ from kschedctl.sources.line_map import path_text
 from kschedctl.sources.quantities import QuantityCheck, quantity_message
 from kschedctl.sources.typed_decoding import SchemaMismatchError, decode
 from kschedctl.whatif.changes.decoding import check_workload
-from kschedctl.whatif.changes.known_fields import (
-    has_whole_template,
-    known_document,
-    template_path,
-    with_summaries,
-    without_summaries,
-)
+from kschedctl.whatif.changes.known_fields import has_whole_template, known_document, with_summaries, without_summaries
 from kschedctl.whatif.changes.patch_formats import Original, Patcher
 from kschedctl.whatif.changes.writes import write_request
+from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.workload import ReplicatedWorkload, key_of
 
 
@@ -114,5 +109,5 @@ def patched_object(
         new = replace(new, spec=replace(new.spec, replicas=1))  # the default; only an apply keeps the live count
     new = with_summaries(old, new, patched)
     if has_whole_template(old, document):
-        patched = replace(patched, whole_paths=(*patched.whole_paths, template_path(old)))
+        patched = replace(patched, whole_paths=(*patched.whole_paths, template_path(type(old).__name__)))
     return new, replace(patched, old=without_summaries(patched.old), new=without_summaries(patched.new))
