@@ -14,7 +14,7 @@ from kschedctl.apiserver.control import AdmissionControl
 from kschedctl.apiserver.plugins.pod_validation import metadata_key, name_problems, spec_key
 from kschedctl.apiserver.request import AdmissionRequest, AdmissionResponse, Refused
 from kschedctl.apiserver.state import AdmissionInputs, AdmissionState, KnownCluster
-from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.apps import Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.manifest_spec import ManifestPodSpec, dry_run_of
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.name_validation import dns_subdomain_problems
@@ -24,7 +24,8 @@ from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
 from kschedctl.scheduler.cache.mutation.existing_pods import find_workload, owner_chain
 from kschedctl.scheduler.cache.object_store import ObjectStore
-from kschedctl.workloads import Workload, WorkloadKey
+from kschedctl.workloads import Workload, WorkloadKey, replica_count
+from kschedctl.workloads.replica_sets import current_replica_set
 from kschedctl.workloads.stateful_set import desired_ordinals, pod_ordinal
 from kschedctl.workloads.stateful_set_update import update_partition
 from kschedctl.workloads.workload import key_of, pod_template
@@ -200,12 +201,14 @@ class PodAdmission:
     def _prerequisites(
         self, pod: Pod, owners: tuple[WorkloadKey, ...], objects: ObjectStore
     ) -> Iterator[AdmissionRequest]:
-        """Yield the requests for the objects that controllers create before a pod."""
+        """Yield the requests for the objects that controllers write before a pod."""
         for obj, creator in _generated_objects(pod, objects):
             # The PVC of an ephemeral volume is created again with each pod of that name.
             is_recreated = creator == "Pod" and not pod.metadata.creation_timestamp
-            is_live = self._inputs.cluster.store.find(type(obj), obj.name, obj.namespace) is not None
-            if is_recreated or not (is_live or self._inputs.manifest_of([key_of(obj)])):
+            live = self._inputs.cluster.store.find(type(obj), obj.name, obj.namespace)
+            if isinstance(live, ReplicaSet):
+                yield from _scale_ups(live, find_workload(owners[-1], objects))
+            elif is_recreated or not (live or self._inputs.manifest_of([key_of(obj)])):
                 own_owners = tuple(key for key in owners if key != key_of(obj))
                 controller = find_workload(own_owners[0], objects) if own_owners else None
                 yield AdmissionRequest.write(obj, sender=creator, owners=own_owners, controller=controller)
@@ -232,6 +235,16 @@ def _generated_objects(pod: Pod, objects: ObjectStore) -> Iterator[tuple[TopLeve
     for name, kind in claims:
         if (claim := objects.find(PersistentVolumeClaim, name, pod.namespace)) is not None:
             yield claim, kind
+
+
+def _scale_ups(replica_set: ReplicaSet, deployment: Workload | None) -> Iterator[AdmissionRequest]:
+    """An old revision is not scaled to the size of its Deployment."""
+    if (
+        isinstance(deployment, Deployment)
+        and (count := replica_count(deployment) or 0) > (replica_count(replica_set) or 0)
+        and current_replica_set(deployment, [replica_set]).name == replica_set.name
+    ):
+        yield AdmissionRequest.replica_set_scaling(replica_set, count, deployment)
 
 
 def _is_reusable(answer: _Answer) -> bool:

@@ -96,10 +96,13 @@ class ReleaseAdmission:
                 if (spec_id := id((document or {}).get("spec"))) in seen_specs:
                     continue
                 seen_specs.add(spec_id)
+            if live is not None and self._release.recreates(obj):
+                yield AdmissionRequest.deletion(live)
+                live = None
             outcome = dry_run.outcome(obj)
             yield AdmissionRequest.write(
                 obj,
-                None if live is None or self._release.recreates(obj) else live,
+                live,
                 document=document,
                 is_answered=outcome.is_decisive,
                 may_recreate=self._release.may_recreate(obj),

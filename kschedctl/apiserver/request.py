@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from enum import StrEnum
-from typing import Any
+from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -14,11 +14,15 @@ from kschedctl.admission.object_quota import ObjectUsage
 from kschedctl.admission.rejection import RuleViolation
 from kschedctl.apiserver.partial_document import PartialDocument
 from kschedctl.errors import Place
+from kschedctl.objects.apps import ReplicaSet
 from kschedctl.objects.manifest_spec import DryRunPod
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.workloads import Workload, WorkloadKey
 from kschedctl.workloads.workload import key_of
+
+SCHEDULER: Final = "kube-scheduler"
+"""The sender that deletes the victims of a preemption."""
 
 
 class Verb(StrEnum):
@@ -87,6 +91,18 @@ class AdmissionRequest(Struct, frozen=True, eq=False):
     def deletion(cls, obj: TopLevel, **fields: Any) -> AdmissionRequest:
         """Return the request that deletes an object."""
         return cls(Verb.DELETE, key_of(obj), None, obj, **fields)
+
+    @classmethod
+    def pod_deletion(cls, pod: Pod, workload: WorkloadKey, sender: str = "") -> AdmissionRequest:
+        """Return the request with which a pod's controller, or another `sender`, deletes it."""
+        owner = pod.metadata.controller
+        return cls.deletion(pod, owners=(workload,), sender=sender or (owner.kind if owner else ""))
+
+    @classmethod
+    def replica_set_scaling(cls, replica_set: ReplicaSet, replicas: int, deployment: Workload) -> AdmissionRequest:
+        """Return the update with which a Deployment's controller passes on its replica count."""
+        scaled = replace(replica_set, spec=replace(replica_set.spec, replicas=replicas))
+        return cls.write(scaled, replica_set, sender="Deployment", owners=(key_of(deployment),), controller=deployment)
 
     @classmethod
     def eviction(cls, pod: Pod, **fields: Any) -> AdmissionRequest:

@@ -30,7 +30,7 @@ from kschedctl.sources.provenance import Provenance
 from kschedctl.sources.snapshot import Snapshot
 from kschedctl.whatif.evaluation.candidates import template_pod
 from kschedctl.whatif.risks.disruption import restart_request
-from kschedctl.workloads import WORKLOAD_TYPES, Workload
+from kschedctl.workloads import WORKLOAD_TYPES, Workload, replica_count
 from kschedctl.workloads.controllers import is_static_pod
 from kschedctl.workloads.daemon_set import GENERATION_LABEL, REVISION_LABEL, daemon_pod_spec, pin_to_node
 from kschedctl.workloads.pod_template import pod_from_template
@@ -142,6 +142,10 @@ class _Prober:
         if not (isinstance(workload, ReplicaSet) and workload.metadata.controller):
             yield AdmissionRequest.deletion(workload)
             yield restart_request(workload) or AdmissionRequest.write(workload, workload)
+        elif deployment := self.inputs.cluster.store.find(
+            Deployment, workload.metadata.controller.name, workload.namespace
+        ):
+            yield AdmissionRequest.replica_set_scaling(workload, replica_count(workload) or 0, deployment)
         if isinstance(workload, Deployment | StatefulSet):
             yield AdmissionRequest.write(workload, workload, subresource="scale")
         if isinstance(workload, DaemonSet):

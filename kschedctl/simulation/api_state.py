@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from enum import Enum, auto
 from functools import partial
@@ -13,7 +13,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from kschedctl.apiserver.control import AdmissionControl
-from kschedctl.apiserver.request import AdmissionRequest, AdmissionResponse, Admitted
+from kschedctl.apiserver.request import SCHEDULER, AdmissionRequest, AdmissionResponse, Admitted, Refused
 from kschedctl.apiserver.state import AdmissionInputs
 from kschedctl.autoscaling.results import ScaleUp
 from kschedctl.autoscaling.settings import AutoscalingSettings, LoadedCluster
@@ -183,6 +183,16 @@ class ApiState(Store):
         if response.request.violations:
             self.objections.append(response)
         return response
+
+    def submit_deletions(self, pods: Sequence[Pod], sender: str = "") -> None:
+        """Submit the requests with which a controller or the scheduler deletes pods of one workload."""
+        if not pods or self.admission_inputs is None:
+            return
+        control = AdmissionControl.of(self.admission_inputs, self._objects_by_kind.__getitem__)
+        for pod in pods:
+            request = AdmissionRequest.pod_deletion(pod, self.workload_of(pod), sender)
+            if not control.handles(request) or isinstance(self.submit(request), Refused):
+                return
 
     def is_gate_enabled(self, name: str) -> bool:
         """Return whether a feature gate is on."""
@@ -461,6 +471,7 @@ class ApiState(Store):
     ) -> None:
         """Evict a victim of a pod or a pod group. `violates_pdb` tells whether that violates a PDB."""
         pod = self.get_or_add_pod(running_pod(victim.pod, node))
+        self.submit_deletions([pod], SCHEDULER)
         deletion = self.evict_pod(pod, shutdown, PodOrigin.PREEMPTED)
         victim_name = pod.full_name if deletion.tracked_pod is None else deletion.tracked_pod.name
         if isinstance(preemptor, TrackedPod):

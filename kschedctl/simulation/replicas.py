@@ -53,7 +53,9 @@ def scale(
 
 def delete_surplus_pods(api_state: ApiState, workload: Workload, *, is_graceful: bool = False) -> None:
     """Delete a workload's surplus pods in the order that its controller uses."""
-    for pod in _surplus_pods(api_state, workload):
+    pods = _surplus_pods(api_state, workload)
+    api_state.submit_deletions(pods)
+    for pod in pods:
         api_state.remove(pod, shutdown_mode(api_state, pod) if is_graceful else ShutdownMode.IMMEDIATE)
 
 

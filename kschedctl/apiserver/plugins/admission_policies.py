@@ -42,7 +42,7 @@ class MutatingPolicyAdmission(AdmissionPlugin):
         if request.verb is Verb.DELETE or request.subresource:
             return False
         is_manifest = request.document is not None and isinstance(request.object, WORKLOAD_TYPES)
-        return request.creates_pod or is_manifest or bool(request.sender)
+        return request.creates_pod or is_manifest or (bool(request.sender) and request.verb is Verb.CREATE)
 
     def validate(self, request: AdmissionRequest) -> Iterable[RuleViolation]:
         """Return a doubt for each such policy that may apply."""

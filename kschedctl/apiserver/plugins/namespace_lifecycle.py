@@ -9,14 +9,15 @@ from typing import Final
 from kschedctl.admission.dry_run import DryRunOutcome, DryRunResults
 from kschedctl.admission.rejection import RuleViolation
 from kschedctl.apiserver.plugin import AdmissionPhase, AdmissionPlugin
-from kschedctl.apiserver.request import AdmissionRequest
+from kschedctl.apiserver.request import AdmissionRequest, Verb
 from kschedctl.apiserver.state import KnownCluster
 from kschedctl.objects.core import Namespace
 from kschedctl.sources.completeness import PARTIAL_INPUT
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.workload import setting_of
 
-_BUILT_IN_NAMESPACES: Final = frozenset(("default", "kube-system", "kube-public", "kube-node-lease"))
+_IMMORTAL_NAMESPACES: Final = frozenset(("default", "kube-system", "kube-public"))
+_BUILT_IN_NAMESPACES: Final = _IMMORTAL_NAMESPACES | {"kube-node-lease"}
 
 
 class NamespaceLifecycle(AdmissionPlugin):
@@ -28,10 +29,15 @@ class NamespaceLifecycle(AdmissionPlugin):
 
     def handles(self, request: AdmissionRequest) -> bool:
         """See `AdmissionPlugin.handles`. The scope of a kind that is not simulated is unknown."""
+        if request.verb is Verb.DELETE:
+            return request.key.kind == "Namespace" and request.key.name in _IMMORTAL_NAMESPACES
         return bool(request.key.namespace) and request.object is not None and not request.subresource
 
     def validate(self, request: AdmissionRequest) -> Iterator[RuleViolation]:
         """See `AdmissionPlugin.validate`."""
+        if request.verb is Verb.DELETE:
+            yield RuleViolation("", "this namespace may not be deleted", rule="admission-denied", next_step="Keep it")
+            return
         name = request.key.namespace
         key = WorkloadKey("Namespace", "", name)
         namespace = self.state.objects.find(Namespace, name)

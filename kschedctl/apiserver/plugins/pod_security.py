@@ -10,17 +10,20 @@ from kschedctl.admission.refused_fields import recorded_settings
 from kschedctl.admission.rejection import RuleViolation
 from kschedctl.apiserver.plugin import AdmissionPlugin
 from kschedctl.apiserver.request import AdmissionRequest
-from kschedctl.apiserver.state import AdmissionState
+from kschedctl.apiserver.state import AdmissionState, KnownCluster
 from kschedctl.objects.admission_policies import MutatingAdmissionPolicyBinding
 from kschedctl.objects.apps import CronJob
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.extensions import MutatingWebhookConfiguration
 from kschedctl.objects.manifest_spec import ManifestPodSpec, PatchedPodSpec
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.security_fields import security_template
+from kschedctl.products.verbatim_templates import VERBATIM_TEMPLATES
 from kschedctl.scheduler.cache.mutation.existing_pods import find_workload
 from kschedctl.scheduler.cache.mutation.workload_sample import selecting_webhooks
-from kschedctl.sources.embedded_template import embedded_template_path
-from kschedctl.workloads import Workload
+from kschedctl.sources.embedded_template import embedded_template_path, has_synthesized_template
+from kschedctl.workloads import WORKLOAD_TYPES, Ownership, Workload, WorkloadKey
 from kschedctl.workloads.workload import key_of, pod_template, setting_of
 
 _HOST_ACCESS_CONTROLS: Final = (
@@ -56,33 +59,47 @@ class PodSecurity(AdmissionPlugin):
             return
         if not (message := self._message(self._template(request), namespace)):
             return
-        is_certain = not self._may_be_mutated(request, namespace)
+        mutator = "a webhook" if self._may_be_mutated(request, namespace) else ""
+        if (manifest := self._completed_by_operator(request)) is not None:
+            # Its running pods show that the operator meets the level, and an assembled template shows nothing.
+            if has_synthesized_template(manifest) or request.workload in self.inputs.cluster.cached(_pod_owners):
+                return
+            mutator = "the operator"
         fields = recorded_settings(message, pod.namespace, pod.spec)
         # The pods of a live template were admitted once, so there the label is what has changed.
         label = setting_of(key_of(namespace), "metadata", "labels", ENFORCE_LABEL)
         yield RuleViolation(
             "",
-            message if is_certain else f"{message}, unless a webhook changes them",
+            f"{message}, unless {mutator} changes them" if mutator else message,
             rule="pod-security",
             culprit=key_of(namespace),
             required=namespace.metadata.labels[ENFORCE_LABEL],
             settings=(*fields, label) if isinstance(pod.spec, ManifestPodSpec) else (label, *fields),
-            is_certain=is_certain,
+            is_certain=not mutator,
             next_step=host_access_step(message, pod.namespace),
         )
 
     def _template(self, request: AdmissionRequest) -> Mapping[str, Any] | None:
         """Return the fields to check, or None if they are unknown."""
         if isinstance(spec := request.pod.spec, ManifestPodSpec):
-            manifest = self.inputs.manifest_of(request.owners)
-            # An operator may add a security context to the template in a custom resource.
-            return None if manifest is not None and embedded_template_path(manifest) is not None else spec.written
+            return spec.written
         # In a List that an earlier release wrote, only the Deployment shows that the fields were dropped.
         owners = (owner for owner in self._live_owners(request) if type(owner) is not CronJob)
         is_stored = all(pod_template(owner).kschedctl_security for owner in owners)
         if request.controller is None or not (is_stored or isinstance(spec, PatchedPodSpec)):
             return None
         return security_template(pod_template(request.controller))
+
+    def _completed_by_operator(self, request: AdmissionRequest) -> TopLevel | None:
+        """Return the workload that stands for a custom resource, if its operator may add what the pod lacks."""
+        manifest = self.inputs.manifest_of(request.owners)
+        if manifest is None or embedded_template_path(manifest) is None or not (owner := manifest.metadata.controller):
+            return None
+        group = owner.api_version.partition("/")[0]
+        is_verbatim = any((row.group, row.kind) == (group, owner.kind) for row in VERBATIM_TEMPLATES)
+        # Only what a template asks for violates the baseline level, so no default can repair that.
+        asks_for_privileges = security_violations(self._template(request) or {}, "baseline", self.inputs.minor_version)
+        return None if asks_for_privileges or (is_verbatim and not has_synthesized_template(manifest)) else manifest
 
     def _message(self, template: Mapping[str, Any] | None, namespace: Namespace) -> str:
         if template is None:
@@ -108,6 +125,11 @@ class PodSecurity(AdmissionPlugin):
 
     def _live_owners(self, request: AdmissionRequest) -> Iterator[Workload]:
         return filter(None, (find_workload(owner, self.inputs.cluster.store) for owner in request.owners))
+
+
+def _pod_owners(cluster: KnownCluster) -> set[WorkloadKey]:
+    ownership = Ownership(obj for obj in cluster.store if isinstance(obj, WORKLOAD_TYPES))
+    return {ownership.root_owner(obj) for obj in cluster.objects if type(obj) is Pod}
 
 
 def host_access_step(violations: str, namespace: str) -> str:

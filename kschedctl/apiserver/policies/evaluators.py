@@ -209,7 +209,7 @@ class ValidatingPolicies(PolicyEvaluator):
         return live_view.matches(bound.policy.spec, bound.binding.spec) and (is_same or is_unchanged)
 
     def _is_repaired(self, bound: BoundPolicy, request: AdmissionRequest, index: int) -> bool:
-        """Return whether a running pod passes a validation that its template fails, so that a mutation mends it."""
+        """Return whether a running pod passes a validation that its template fails, so that a mutation fixes it."""
         witness = witness_of(self._cluster, request)
         if witness is None or not witness[1]:
             return False

@@ -227,7 +227,11 @@ class RequestViews:
         versions = [self._typed if isinstance(self._typed, Namespace) else self._state.objects.find(Namespace, name)]
         if ("Namespace", "", name) in self._release.documents:
             applied = (obj for obj in inputs.release.objects if type(obj) is Namespace and obj.name == name)
-            versions = [inputs.cluster.store.find(Namespace, name), *applied, *versions]
+            versions = [
+                inputs.cluster.store.find(Namespace, name),
+                *(() if self.request.sender else applied),
+                *versions,
+            ]
         labels = {key: value for version in versions if version for key, value in version.metadata.labels.items()}
         annotations = versions[-1].metadata.annotations if versions[-1] else {}
         metadata = ObjectMeta(name=name, labels=labels, annotations=annotations)

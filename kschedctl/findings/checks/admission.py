@@ -14,15 +14,17 @@ from msgspec.structs import replace
 
 from kschedctl.admission.refused_fields import field_tokens
 from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
-from kschedctl.apiserver.request import AdmissionResponse, Verb
+from kschedctl.apiserver.request import SCHEDULER, AdmissionRequest, AdmissionResponse, Verb
 from kschedctl.errors import Place
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, registered_check, runs_on
 from kschedctl.findings.requested_pods import requested_pods
-from kschedctl.findings.subjects import AppliedObjects, CreatedPods, SettledCluster
+from kschedctl.findings.subjects import AppliedObjects, CreatedPods, SettledCluster, SinglePod
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
+from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -57,7 +59,7 @@ POD_SECURITY = register(
     Stage.CREATE,
     Weight.BLOCKER,
     "New pods violate the Pod Security level that their namespace enforces. Uncertain if the release creates "
-    "none of them, or if a webhook may have changed those of the live workload.",
+    "none of them, if a webhook may have changed those of the live workload, or if an operator may complete them.",
     "Pod Security would reject the pods of {}",
     "Change the pod template to meet that level, or use a namespace that allows these pods",
 )
@@ -198,6 +200,17 @@ def refused_changes(settled: SettledCluster) -> Iterator[Finding]:
     return write_findings(settled.result.api_state.objections)
 
 
+@runs_on(SinglePod)
+def protected_victims(single_pod: SinglePod) -> Iterator[Finding]:
+    """Report the deletions that a preemption needs."""
+    session = single_pod.cluster.session
+    pods = (running_pod(victim.pod, victim.pod.node_name) for victim in single_pod.victims or ())
+    requests = (
+        AdmissionRequest.pod_deletion(pod, root_owner(pod, session.cluster.objects), SCHEDULER) for pod in pods
+    )
+    return write_findings(session.admission_control.admit(request) for request in requests)
+
+
 @runs_on(CreatedPods)
 def refused_pods(created: CreatedPods) -> Iterator[Finding]:
     """Report the new pods."""
@@ -229,7 +242,9 @@ def write_findings(responses: Iterable[AdmissionResponse], release: ManifestSet 
             # The rest is found when the pod is created, which may be after other steps and changes.
             violations = tuple(violation for violation in violations if violation.rule == APPLY_REJECTED.id)
         part = "deletion" if request.verb is Verb.DELETE else request.subresource.replace("scale", "scaling")
-        if request.controller is not None:
+        if request.verb is Verb.DELETE and request.sender and request.key != request.workload:
+            part = "pod deletion"
+        elif request.controller is not None:
             part = request.key.kind
         stage = Stage.EVICT if part == "eviction" else Stage.APPLY
         objections.append(_Objection(request.workload, violations, part, stage, place=request.place))
@@ -250,7 +265,8 @@ def _findings(objections: Iterable[_Objection], release: ManifestSet) -> Iterato
 
 
 def _rule_of(violation: RuleViolation) -> Hashable:
-    return violation.rule, violation.culprit, violation.is_certain
+    sentence = violation.message if violation.rule == NAMESPACE_NODE_SELECTOR.id else ""  # one for each annotation
+    return violation.rule, violation.culprit, violation.is_certain, sentence
 
 
 def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
@@ -266,7 +282,7 @@ def _finding(objections: Sequence[_Objection], release: ManifestSet) -> Finding:
     if path:
         settings = (*(setting_of(subject, *path) for subject in subjects[:1]), *violation.settings)
     next_step = violation.next_step
-    if is_proven and not next_step and (first.part in ("eviction", "deletion") or first.subject.kind == "Node"):
+    if is_proven and not next_step and (first.part.endswith(("eviction", "deletion")) or first.subject.kind == "Node"):
         next_step = "" if check is APPLY_REJECTED else REFUSED_REQUEST
     if all(any(found.is_immutable for found in objection.violations) for objection in objections):
         next_step = _recreation_step(subjects)

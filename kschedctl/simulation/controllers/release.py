@@ -63,10 +63,17 @@ def install_release(
         is_rolling = rollout_mode is RolloutMode.ROLLING
         if isinstance(obj, ReplicaSet) and is_rolling and not is_recreated and (strategy := staged_strategy(obj)):
             apply_staged_workload(api_state, obj, strategy)
-        elif not (api_state.release_steps and isinstance(obj, _APPLIED_IN_THEIR_STEP)):
+        elif not (api_state.release_steps and _waits_for_its_step(api_state, obj, release)):
             apply_object(api_state, obj, RolloutMode.RECREATE if is_recreated and is_rolling else rollout_mode)
     if not api_state.release_steps:
         _prune(api_state, [obj for step in release.steps for obj in step.pruned])
+
+
+def _waits_for_its_step(api_state: ApiState, obj: TopLevel, release: Release) -> bool:
+    """Earlier steps meet the old labels of a Namespace, but sync waves move it ahead of its contents."""
+    if isinstance(obj, Namespace):
+        return not release.tool.has_waves and api_state.find(Namespace, obj.name) is not None
+    return isinstance(obj, _APPLIED_IN_THEIR_STEP)
 
 
 def _lazy_objects(api_state: ApiState) -> Iterator[TopLevel]:
@@ -170,7 +177,7 @@ class ReleaseController(Controller):
         keys = {id(obj): user_facing_key(obj) for obj in step.objects}
         for obj in step.objects:
             key = workload_key(obj)
-            if isinstance(obj, _APPLIED_IN_THEIR_STEP):
+            if isinstance(obj, (Namespace, *_APPLIED_IN_THEIR_STEP)):
                 apply_object(api_state, obj)
                 if isinstance(obj, Pod):  # its name may be generated
                     keys[id(obj)] = next(reversed(api_state.tracked_pods)).workload

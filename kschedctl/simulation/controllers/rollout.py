@@ -172,6 +172,8 @@ class WorkloadRollout(Controller):
         return None
 
     def _delete_pods(self, pods: Iterable[Pod]) -> None:
+        pods = list(pods)
+        self._api_state.submit_deletions(pods)
         for pod in pods:
             pod_shutdown_mode = shutdown_mode(self._api_state, pod)
             replacement = self._api_state.evict_pod(pod, pod_shutdown_mode, None).replacement

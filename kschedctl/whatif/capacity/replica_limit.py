@@ -8,10 +8,12 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import RuleViolation
 from kschedctl.apiserver.request import AdmissionRequest, AdmissionResponse, Admitted, Refused, Undecided
+from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.simulation.session import Session
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.whatif.changes.replicas import ReplicaSource
 from kschedctl.workloads import replica_count
+from kschedctl.workloads.replica_sets import current_replica_set
 from kschedctl.workloads.workload import ReplicatedWorkload
 
 
@@ -24,10 +26,13 @@ class ReplicaLimit:
         self._pods_per_set = replicas.pods_per_set
         self._workload = None
         self._current_count = 0
+        self._replica_set = None
         if isinstance(source, ReplicatedWorkload) and embedded_template_path(source) is None:
             self._workload = source
             if (live := session.cluster.objects.find(type(source), source.name, source.namespace)) is not None:
                 self._current_count = replica_count(live) or 0
+        if isinstance(source, Deployment):
+            self._replica_set = current_replica_set(source, session.cluster.objects.all(ReplicaSet).values())
 
     def max_sets(self, limit: int) -> int:
         """Return how many more sets are admitted, up to a limit."""
@@ -51,8 +56,11 @@ class ReplicaLimit:
             return None
         count = self._current_count + sets * self._pods_per_set
         scaled = replace(workload, spec=replace(workload.spec, replicas=count))
-        scaling = self._control.admit(AdmissionRequest.write(scaled, workload, subresource="scale"))
-        if isinstance(scaling, Admitted):
-            return scaling
-        update = self._control.admit(AdmissionRequest.write(scaled, workload))
-        return scaling if isinstance(update, Refused) else update
+        response = self._control.admit(AdmissionRequest.write(scaled, workload, subresource="scale"))
+        if not isinstance(response, Admitted):
+            update = self._control.admit(AdmissionRequest.write(scaled, workload))
+            response = response if isinstance(update, Refused) else update
+        if self._replica_set is None or isinstance(response, Refused):
+            return response
+        scaling = self._control.admit(AdmissionRequest.replica_set_scaling(self._replica_set, count, workload))
+        return response if isinstance(scaling, Admitted) else scaling

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.apiserver.request import AdmissionRequest, Refused
+from kschedctl.apiserver.request import SCHEDULER, AdmissionRequest, Refused, Verb
 from kschedctl.objects.apps import (
     CronJob,
     DaemonSet,
@@ -120,11 +120,12 @@ def restart_request(workload: Workload | None) -> AdmissionRequest | None:
     return AdmissionRequest.write(replace(workload, spec=spec), workload)
 
 
-def rollout_requests(workload: Workload | None) -> Iterator[AdmissionRequest]:
-    """Yield the writes that precede the first pod of a restart."""
+def rollout_requests(workload: Workload | None, pods: Sequence[Pod]) -> Iterator[AdmissionRequest]:
+    """Yield the requests of a restart, other than those for its new pods."""
     if (request := restart_request(workload)) is None:
         return
     yield request
+    yield from (AdmissionRequest.pod_deletion(pod, request.key) for pod in pods[:1])
     if isinstance(deployment := request.object, Deployment):
         for replica_set in expand_deployment(deployment, (), desired_count=0).others:
             yield AdmissionRequest.write(
@@ -133,10 +134,13 @@ def rollout_requests(workload: Workload | None) -> Iterator[AdmissionRequest]:
 
 
 def refused_restarts(result: SimulationResult) -> dict[WorkloadKey, Refused]:
-    """Return the workload of a trial whose update admission has refused, if any."""
+    """Return the workload of a trial whose update or pod deletion admission has refused, if any."""
     refused = (response for response in result.api_state.objections if isinstance(response, Refused))
     return {
-        response.request.key: response for response in refused if isinstance(response.request.object, ROLLOUT_KINDS)
+        response.request.workload: response
+        for response in refused
+        if isinstance(response.request.object, ROLLOUT_KINDS)
+        or (response.request.verb is Verb.DELETE and response.request.sender not in ("", SCHEDULER))
     }
 
 

@@ -191,7 +191,7 @@ class RiskSearch(Generic[T]):
         if not has_rollouts(workload) or not (self.running[key] or key.kind == "CronJob"):
             return []
         rollout = Disruption(RiskEvent.ROLLOUT, workload=key)
-        for response in map(self._admission.admit, rollout_requests(workload)):
+        for response in map(self._admission.admit, rollout_requests(workload, self.running[key])):
             if response.request.violations:
                 self.objections.append(response)
             if isinstance(response, Refused):
