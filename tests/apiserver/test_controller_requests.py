@@ -2,12 +2,13 @@
 
 import pytest
 
-from tests.apiserver.test_new_pods import NODES, URGENT, enforcing
 from tests.support import manifests as m
-from tests.support.cases import Case, annotated, job, patched, web
+from tests.support.cases import Case, annotated, job, labeled, patched, web
 from tests.support.check_clusters import app, running
 from tests.support.reference_cluster import policy
 
+NODES = [m.node("a1"), m.node("b1", "b"), m.node("c1", "c")]
+URGENT = m.priority_class("urgent", 10)
 LIVE = app("web", "a1", "b1", "c1")
 BYSTANDER = running(m.workload("Deployment", "other", m.pod_spec(0), "tools", replicas=3), "a1", "b1", "c1")
 HOOK = annotated(job(), {"helm.sh/hook": "pre-install,pre-upgrade"})
@@ -23,6 +24,10 @@ def _in_empty_directory(tmp_path, monkeypatch):
 def verdict(command, cluster, release=()):
     options = "--strict-caveats --allow-caveat kind-absent --kubernetes-version 1.34"
     return Case(f"{command} {options}", [*NODES, *BYSTANDER, *cluster], release).report()["verdict"]
+
+
+def enforcing(level):
+    return labeled(m.manifest("v1", "Namespace", "shop"), {"pod-security.kubernetes.io/enforce": level})
 
 
 def deletion_policy(resource, expression):

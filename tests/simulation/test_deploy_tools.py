@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.support.builders import pod
+from tests.support.cases import patched
 from tests.support.own_formats import caveats
 from tests.support.releases import (
     ARGO,
@@ -181,11 +182,12 @@ def test_pre_hook_runs_before_pruning(prune, events, expected):
     assert prune([deployment("old", 3)], chart)[0] == expected
 
 
-@pytest.mark.parametrize(("namespace", "expected"), [("shop", (0, False)), ("default", (1, True))])
+@pytest.mark.parametrize(("namespace", "expected"), [("shop", (0, False)), ("legacy", (1, True))])
 def test_pruned_namespace_takes_its_pods_unless_the_release_uses_it(prune, namespace, expected):
-    namespaces = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": n}} for n in ("default", "shop")]
+    namespaces = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": n}} for n in ("legacy", "shop")]
+    old = [obj if obj["kind"] == "Node" else patched(obj, metadata={"namespace": "legacy"}) for obj in OLD]
     code, report = prune(
-        namespaces[:1], [web() | {"metadata": {"name": "web", "namespace": namespace}}], [*OLD, *namespaces]
+        namespaces[:1], [web() | {"metadata": {"name": "web", "namespace": namespace}}], [*old, *namespaces]
     )
     assert (code, '"namespace-pruned"' in json.dumps(report)) == expected
 
