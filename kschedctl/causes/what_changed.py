@@ -45,6 +45,7 @@ T = TypeVar("T", bound=TopLevel)
 _SET_BY_OTHERS: Final = ("nodeName", "hostname", "subdomain", "priority", "preemptionPolicy", "overhead", "volumes")
 """What controllers and admission put in the spec of a pod, whatever its template says."""
 _MAX_OTHER_OBJECTS: Final = 20
+_MAX_REFERENCES: Final = 20
 
 
 class WhatChanged:
@@ -53,7 +54,7 @@ class WhatChanged:
     def __init__(self, session: Session, cluster: Store, release: ManifestSet, base: ManifestSet | None) -> None:
         self._cluster, self._release = cluster, release
         self._vocabulary = Vocabulary(session, (*release.objects, *names_of(release.skipped_objects)))
-        self._witnesses = Witnesses(session, cluster)
+        self._witnesses = Witnesses(session, cluster, self._restored)
         self._manifests = {_key(each): each for each in release.objects}
         self._base = {_key(each): each for each in base.objects} if base else {}
         self._suspects: dict[WorkloadKey, list[Suspect]] = {}
@@ -103,27 +104,24 @@ class WhatChanged:
         differences = [
             each for old, source in self._versions(key, obj) for each in self._undone(key, old, obj, source)
         ]
-        running = [pod for pod in self._cluster.descendant_pods(key) if pod.spec.node_name]
-        earlier = [*self._witnesses.earlier_classes(running, obj)]
-        earlier += self._witnesses.earlier_policies(running[0], spec) if running else ()
+        witnessed = self._witnesses.suspects(key, obj, spec)
         in_others = [
-            *(each for old, now in earlier for each in self._undone(_key(now), _fields(old), now, WITNESSES)),
-            *(
-                each
-                for other in islice(self._references(spec, key.namespace, obj), _MAX_OTHER_OBJECTS)
-                for each in near_misses(_key(other), other, (), self._vocabulary)
-            ),
+            each
+            for other in islice(self._references(spec, key.namespace, obj), _MAX_REFERENCES)
+            for each in near_misses(_key(other), other, (), self._vocabulary)
         ]
         return [
             *(each for each in differences if not each.looks_meant and _replaces_values(each)),
-            *self._witnesses.changed_taints(spec),
+            *(each for each in witnessed if not each.looks_meant),
             *near_misses(key, spec, (*template_path(key.kind), "spec"), self._vocabulary),
-            *self._witnesses.lost_labels(spec),
             *(replace(each, text=f"{each.text} in {each.evidence[0].owner}") for each in in_others),
             *differences,
-            *self._witnesses.added_taints(running),
-            *self._witnesses.deleted_classes(running, spec),
+            *(each for each in witnessed if each.looks_meant),
         ]
+
+    def _restored(self, old: TopLevel, now: TopLevel) -> list[Suspect]:
+        suspects = self._undone(_key(now), _fields(old), now, WITNESSES)
+        return [replace(suspect, text=f"{suspect.text} in {suspect.evidence[0].owner}") for suspect in suspects]
 
     def _references(self, spec: PodSpec, namespace: str, obj: TopLevel) -> Iterator[TopLevel]:
         """Yield the RuntimeClass and the unbound PVCs of a workload, with their StorageClasses and available PVs."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import product
 from typing import Final
@@ -39,8 +39,25 @@ _NO_RESOURCES: Final = ResourceRequirements()
 class Witnesses:
     """Finds suspects in the nodes and policies of a cluster."""
 
-    def __init__(self, session: Session, cluster: Store) -> None:
-        self._session, self._cluster = session, cluster
+    def __init__(
+        self, session: Session, cluster: Store, restored: Callable[[TopLevel, TopLevel], list[Suspect]]
+    ) -> None:
+        self._session = session
+        self._cluster = cluster
+        self._restored = restored
+
+    def suspects(self, key: WorkloadKey, workload: TopLevel, spec: PodSpec) -> list[Suspect]:
+        """Return what running pods show to have changed for a workload with a pod `spec`."""
+        running = [pod for pod in self._cluster.descendant_pods(key) if pod.spec.node_name]
+        earlier = [*self.earlier_classes(running, workload)]
+        earlier += self.earlier_policies(running[0], spec) if running else ()
+        return [
+            *self.changed_taints(spec),
+            *self.lost_labels(spec),
+            *(suspect for old, now in earlier for suspect in self._restored(old, now)),
+            *self.added_taints(running),
+            *self.deleted_classes(running, spec),
+        ]
 
     @cached_property
     def _nodes(self) -> Mapping[str, Node]:

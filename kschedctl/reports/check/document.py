@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import format_names, plural
-from kschedctl.reports.blocked import change_rows
+from kschedctl.reports.cause.settings import change_rows
 from kschedctl.reports.charts import PoolChart, ShareChange
 from kschedctl.reports.check import sentences
 from kschedctl.reports.check.model import Check, PoolReserve, WorkloadRisk, workload_title

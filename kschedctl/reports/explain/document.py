@@ -10,7 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.units import format_resource_amount
-from kschedctl.reports.blocked import change_rows
+from kschedctl.reports.cause.settings import change_rows
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.document import (
     Block,

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.blocked import change_rows
+from kschedctl.reports.cause.settings import change_rows
 from kschedctl.reports.document import (
     Block,
     DocumentContext,

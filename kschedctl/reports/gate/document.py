@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.reports.blocked import change_rows
+from kschedctl.reports.cause.settings import change_rows
 from kschedctl.reports.document import (
     NEXT_STEP_LABEL,
     Block,
