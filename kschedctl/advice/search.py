@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.admission_steps import limit_range_steps, quota_steps, request_steps
 from kschedctl.advice.best_effort import candidate_errors
+from kschedctl.advice.cause_steps import refusal_fix, refusals
 from kschedctl.advice.change_step import ChangeStep, Fix, Steps
 from kschedctl.advice.confirmation import Confirmation
 from kschedctl.advice.costs import fix_cost
@@ -33,7 +34,7 @@ from kschedctl.advice.question_steps import (
     uncordon_steps,
 )
 from kschedctl.advice.screen import Suggestion
-from kschedctl.advice.suspect_steps import culprit_candidates, refusal_fix, refusals, slip_steps, undo_steps
+from kschedctl.advice.suspect_steps import culprit_candidates, slip_steps, undo_steps
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, RUNS_FOR_ORDERS, Trials
 from kschedctl.advice.verifier import Verification
 from kschedctl.advice.workload_steps import nodes_may_help, workload_repairs, workload_steps

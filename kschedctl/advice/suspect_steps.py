@@ -2,21 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from contextlib import suppress
 from itertools import islice
 from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.change_commands import Definitions
-from kschedctl.advice.change_step import ChangeStep, Fix, Steps
+from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.costs import fix_cost
 from kschedctl.advice.fix_kinds import FIX_KINDS
 from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.patch_target import deployment_source
-from kschedctl.advice.question import FailedPart, Failures, Review, WholeQuestion
+from kschedctl.advice.question import FailedPart, Failures, WholeQuestion
 from kschedctl.advice.screen import Suggestion
 from kschedctl.advice.trials import MIN_RUNS, Trials
 from kschedctl.advice.verifier import Verification
@@ -25,9 +24,7 @@ from kschedctl.advice.workload_steps import for_cause
 from kschedctl.causes.suspect import WITNESSES, Suspect
 from kschedctl.errors import UsageError
 from kschedctl.objects.json_patch import add_with_parents, apply_patch
-from kschedctl.objects.report_object import Setting
 from kschedctl.whatif.changes.object_changes import JsonPatch
-from kschedctl.whatif.evaluation.candidates import template_pod
 from kschedctl.workloads import WorkloadKey
 
 _MAX_SUSPECTS: Final = 6
@@ -42,7 +39,7 @@ def culprits(
     question = trials.question
     suspects = (each for each in question.what_changed.suspects(key) if each.looks_meant == meant)
     for suspect in islice(suspects, _MAX_SUSPECTS):
-        step = _step(suspect, key, question.definitions)
+        step = suspect_step(suspect, key, question.definitions)
         steps = (*earlier, step, *_restart(suspect, question))
         if not question.definitions.can_make(step.changes) or not (trials.runs_left or trials.has_run(part, steps)):
             continue
@@ -56,57 +53,8 @@ def culprits(
                 yield step, list(dict.fromkeys(pod.node for pod in own_pods if pod.node))
 
 
-def refusals(trials: Trials, review: Review, steps: Steps = ()) -> Mapping[WorkloadKey, Sequence[Setting]] | None:
-    """Return the workloads that a finding refuses after some steps, with its settings. None if anything else fails."""
-    if not review.parts:
-        return review.refused
-    failures = trials.failures(review.parts, steps)
-    refused = {pod.workload: pod.blocked.settings for pod in failures.pods if pod.blocked and pod.is_denied}
-    return refused if refused and failures.blocked <= refused.keys() else None
-
-
-def refusal_fix(trials: Trials, review: Review, earlier: Steps = ()) -> Fix | None:
-    """Correct a suspect of each refused workload. Only the whole question shows whether that works."""
-    question = trials.question
-    refused = refusals(trials, review, earlier) or {}
-    remaining = frozenset(refused)
-    steps = earlier
-    for key, settings in islice(refused.items(), _MAX_WORKLOADS):
-        suspects = [
-            *question.what_changed.suspects(key, with_images=True),
-            *question.what_changed.removals(key, settings),
-        ]
-        paths = tuple(each.path for each in settings)
-        for suspect in sorted(suspects, key=lambda each: not _is_near(each, paths))[:_MAX_SUSPECTS]:
-            step = replace(_step(suspect, key, question.definitions), workloads=frozenset([key]))
-            is_possible = key in remaining and trials.runs_left and question.definitions.can_make(step.changes)
-            if is_possible and not trials.refuses((*steps, step)):
-                with suppress(UsageError):
-                    tried = (*steps, step)
-                    left = refusals(trials, trial := trials.review(tried), tried)
-                    if left is not None and left.keys() <= remaining - {key} and _gets_pods(trials, tried, key):
-                        remaining = frozenset(left)
-                        review = trial
-                        steps = tried
-    helps = frozenset(refused) - remaining
-    return Fix(steps, review.passes, remaining, helps=helps) if helps else None
-
-
-def _gets_pods(trials: Trials, steps: Steps, key: WorkloadKey) -> bool:
-    """Return whether a workload's next pod is admitted. Undoing an innocent change only avoids the rollout."""
-    result = trials.result(trials.question.main, steps)
-    workload = result.api_state.ownership.workload(key)
-    if workload is None or any(pod.workload == key for pod in result.tasks):
-        return True
-    pods = template_pod(workload, result.api_state.nodes).pods[:1]
-    return not any(isinstance(result.session.admit(pod), AdmissionRejection) for pod in pods)
-
-
-def _is_near(suspect: Suspect, paths: Sequence[str]) -> bool:
-    return any(path.rpartition("/")[0] in suspect.evidence[0].path for path in paths)
-
-
-def _step(suspect: Suspect, key: WorkloadKey, definitions: Definitions) -> ChangeStep:
+def suspect_step(suspect: Suspect, key: WorkloadKey, definitions: Definitions) -> ChangeStep:
+    """Return the step that corrects a suspect of a workload."""
     evidence = suspect.evidence[0]
     owner = Reference(*evidence.owner)
     changes = suspect.changes or tuple(patch_changes(owner, suspect.operations, definitions))
