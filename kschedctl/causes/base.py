@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.json_patch import Operation, pointer
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.mismatch import Mismatch, mismatch_settings
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.workloads import WorkloadKey
 
@@ -64,6 +65,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         has_all_fixes: Whether no change to the pod or its nodes is worth trying beside `candidates`.
         needs_pod_deletion: Whether its hint changes a template whose pending pod is not replaced.
         remarks: Further facts, found after the cause.
+        mismatches: The comparisons that failed, the likeliest fault first.
     """
 
     code: str
@@ -76,6 +78,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
     has_all_fixes: bool = False
     needs_pod_deletion: bool = False
     remarks: tuple[Remark, ...] = ()
+    mismatches: tuple[Mismatch, ...] = ()
 
     def text(self) -> str:
         """Return the main fact as a clause."""
@@ -102,7 +105,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         return ""
 
     def own_settings(self) -> Iterator[Setting]:
-        """Yield the responsible fields, the most likely first."""
+        """Yield the responsible fields of a cause without `mismatches`, the most likely first."""
         if self.owner or self.field:
             yield Setting(object=self.owner, path=pointer(*self.field.split(".")) if self.field else "")
 
@@ -123,7 +126,8 @@ class BlockCause(Struct, frozen=True, kw_only=True):
 
     def settings(self) -> list[Setting]:
         """Return the responsible fields, then those of the remarks."""
-        return [*self.own_settings(), *(setting for remark in self.remarks for setting in remark.settings)]
+        own = mismatch_settings(self.mismatches) or self.own_settings()
+        return [*own, *(setting for remark in self.remarks for setting in remark.settings)]
 
     def advice(self) -> str:
         """Return the hint, or that of the last remark that has one."""

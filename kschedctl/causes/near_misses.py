@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from difflib import get_close_matches
 from functools import cached_property
 from typing import Final
 
@@ -23,6 +22,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.objects.references import ObjectNames
+from kschedctl.objects.similar_names import closest_name
 from kschedctl.objects.storage import PersistentVolume
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, REGION, ZONE
 from kschedctl.products.accelerators import names_accelerator
@@ -30,7 +30,6 @@ from kschedctl.simulation.session import Session
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.workload import pod_template
 
-_DISTINGUISHING_PARTS = re.compile(r"[a-z]{0,8}\d[a-z\d.]*|\b[a-z]\b|(?:ss|hd)d|[cgt]pu|xlarge")
 _KIND_BY_NOUN: Final = {"claim": "PersistentVolumeClaim", "volume": "PersistentVolume"}
 _LABEL_MAPS: Final = ("nodeSelector", "matchLabels")
 _OTHER_SELECTORS: Final = ("labelSelector", "namespaceSelector", "selector")
@@ -40,25 +39,6 @@ _UNIT_SLIP_FACTORS: Final = {"": 4, "G": 8, "Gi": 8}
 """An amount that exceeds the largest node by less may be meant. Too little memory kills a pod, so it takes more."""
 
 _Values = Mapping[str, set[str]]
-
-
-def closest_name(name: str, known_names: Collection[str]) -> str | None:
-    """Return the only known name that an unknown one resembles.
-
-    Names that differ in a number, a model or a one-letter part (`data-1`, `m5.large`, `team-a`) are different
-    things rather than typos.
-    """
-    if name in known_names:
-        return None
-    distinguishing_parts = _DISTINGUISHING_PARTS.findall(name.lower())
-    similar_names = {
-        known_name.lower(): known_name
-        for known_name in sorted(known_names)
-        if abs(len(known_name) - len(name)) <= 1
-        and _DISTINGUISHING_PARTS.findall(known_name.lower()) == distinguishing_parts
-    }
-    close_matches = get_close_matches(name.lower(), similar_names, 2, 0.8)
-    return similar_names.get(name.lower()) or (similar_names[close_matches[0]] if len(close_matches) == 1 else None)
 
 
 class Vocabulary:

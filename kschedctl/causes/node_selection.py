@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable
-from kschedctl.causes.near_misses import closest_name
 from kschedctl.causes.reasons import SELECTING_CAUSES, STATUS_TAINTS, only_rejected_by
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import FilterRejection
@@ -26,6 +25,7 @@ from kschedctl.objects.node import Taint
 from kschedctl.objects.phrases import format_names, nodes_phrase, plural
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.similar_names import closest_name
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import HOSTNAME, NOT_READY_TAINT, ZONE
 from kschedctl.products.accelerators import names_accelerator

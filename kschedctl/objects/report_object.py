@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, Literal
 
 import msgspec
 
@@ -33,7 +33,16 @@ class Setting(ReportObject, frozen=True, kw_only=True):
 
     object: Annotated[NamedObject | None, doc("The object. Null for the pod, whichever object defines it.")] = None
     path: Annotated[str, doc("A JSON Pointer to the field. Empty for the whole object.")]
-    value: Annotated[str | None, doc("Its value as text, if it has changed. Empty if it is no longer set.")] = None
+    value: Annotated[
+        str | None, doc("Its value as text. Empty if it is not set, and null if it is unknown or long.")
+    ] = None
     before: Annotated[str | None, doc("Its earlier value as text, if that is known. Empty if it was not set.")] = None
-    source: Annotated[str, doc("Where `before` is from, such as the running revision.")] = ""
+    source: Annotated[
+        str, doc("What shows that it has changed, such as the running revision. Empty if nothing does.")
+    ] = ""
     label: Annotated[str, doc("The field's name in messages, if it has changed.")] = ""
+    side: Annotated[
+        Literal["needs", "has", ""], doc("Its side in the comparison that failed. Empty if it only takes part.")
+    ] = ""
+    file: Annotated[str | None, doc("The manifest that defines it, if one does.")] = None
+    line: Annotated[int | None, doc("Its line there, or that of the nearest field above it that is set.")] = None

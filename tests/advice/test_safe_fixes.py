@@ -9,7 +9,7 @@ import pytest
 from kschedctl import Cluster, explain
 from kschedctl.advice import kubectl
 from kschedctl.advice.fix_step import Reference
-from kschedctl.causes.near_misses import closest_name
+from kschedctl.objects.similar_names import closest_name
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.builders import node, pod

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kschedctl.causes.near_misses import closest_name
+from kschedctl.objects.similar_names import closest_name
 from tests.accuracy.consistency import same_causes
 from tests.support import cli
 from tests.support import manifests as m

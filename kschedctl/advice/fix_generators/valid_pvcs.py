@@ -24,10 +24,10 @@ from kschedctl.advice.fix_generators.pvc_helpers import (
     provisioning_effects,
 )
 from kschedctl.advice.fix_step import FixStep, ObjectCreation, ObjectPatch, ObjectReplacement, Reference
-from kschedctl.causes.near_misses import closest_name
 from kschedctl.objects.json_patch import add_op, add_with_parents, to_document
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.similar_names import closest_name
 from kschedctl.objects.storage import PersistentVolumeClaim, PersistentVolumeClaimStatus, StorageClass
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.volumes.catalog import StorageCatalog

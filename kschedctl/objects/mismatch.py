@@ -1,0 +1,183 @@
+"""A comparison that failed: the field that needs something, and the field that has something else."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from enum import IntEnum
+from typing import Any, Final
+
+from msgspec import UNSET, Struct
+from msgspec.structs import replace
+
+from kschedctl.objects.constraints import Toleration
+from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.objects.meta import LabelSelector, NodeSelector, TopLevel
+from kschedctl.objects.node import Taint
+from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.selectors import Requirement
+from kschedctl.objects.similar_names import is_similar
+from kschedctl.objects.tolerations import is_tolerated, tolerates
+
+POD_SPEC: Final = Setting(path="/spec")
+REPLICAS: Final = Setting(path="/spec/replicas")
+REQUIRED_TERMS: Final = "requiredDuringSchedulingIgnoredDuringExecution"
+_TAINT_FIELDS: Final = ("key", "value", "effect")
+
+
+class Distance(IntEnum):
+    """How far apart two sides are. The values add up, so that two near misses weigh more than one other mismatch."""
+
+    NEAR = 3
+    """A letter or a prefix apart, so that they were probably meant to match."""
+    DIFFERENT = 4
+    UNRELATED = 5
+
+
+class Mismatch(Struct, frozen=True):
+    """Both sides of a comparison that failed.
+
+    Attributes:
+        needs: The requirement. Without an object, it is a field of the pod. None if every pod would fail.
+        has: What it was compared with. None if nothing comes close.
+        key: The label, taint, resource or PVC that they are about.
+        distance: How far apart they are.
+        required: The value with which `has` would pass, or None to remove it. UNSET if there is no single one.
+        via: Further fields that take part.
+        is_lasting: Whether the result is independent of the other pods and of the node's health.
+        blames_has: Whether `has` is the likelier fault.
+    """
+
+    needs: Setting | None
+    has: Setting | None = None
+    key: str = ""
+    distance: Distance = Distance.DIFFERENT
+    required: Any = UNSET
+    via: tuple[Setting, ...] = ()
+    is_lasting: bool = True
+    blames_has: bool = False
+
+    def sides(self) -> list[Setting]:
+        """Return both sides, the likelier fault first."""
+        needs = self.needs and replace(self.needs, side="needs")
+        has = self.has and replace(self.has, side="has")
+        return list(filter(None, (has, needs) if self.blames_has else (needs, has)))
+
+
+def mismatch_settings(mismatches: Iterable[Mismatch]) -> tuple[Setting, ...]:
+    """Return the fields of some mismatches, each once."""
+    return tuple(dict.fromkeys(setting for mismatch in mismatches for setting in (*mismatch.sides(), *mismatch.via)))
+
+
+def total_distance(mismatches: Iterable[Mismatch]) -> int:
+    """Return how far a candidate is from passing."""
+    return sum(mismatch.distance for mismatch in mismatches)
+
+
+def field_of(owner: TopLevel | Setting, *path: str | int) -> Setting:
+    """Refer to a field of an object, or to one below another field."""
+    if isinstance(owner, Setting):
+        return Setting(object=owner.object, path=owner.path + pointer(*path))
+    return field_of(missing_object(type(owner), owner.name, owner.namespace), *path)
+
+
+def missing_object(object_type: type[TopLevel], name: str, namespace: str = "") -> Setting:
+    """Refer to an object that does not exist."""
+    kind = KIND_BY_TYPE[object_type]
+    reference = NamedObject(kind=kind.kind, namespace=namespace if kind.namespaced else None, name=name)
+    return Setting(object=reference, path="", value="")
+
+
+class Labels(Struct, frozen=True):
+    """Some labels, and the field that holds them."""
+
+    values: Mapping[str, str]
+    field: Setting
+
+    @staticmethod
+    def of(obj: TopLevel) -> Labels:
+        """Return an object's own labels."""
+        return Labels(obj.metadata.labels, field_of(obj, "metadata", "labels"))
+
+    def compare(self, requirement: Requirement, needs: Setting) -> Iterator[Mismatch]:
+        """Compare one requirement."""
+        key = requirement.key
+        value = self.values.get(key)
+        if requirement.accepts(value):
+            return
+        wanted = requirement.values if requirement.operator == "In" else ()
+        has = replace(field_of(self.field, key), value=value or "")
+        if value is None:
+            other_keys = [other for other in self.values if requirement.accepts(self.values[other])]
+            other_keys = [other for other in other_keys if is_similar(other, key)]
+            is_named = self.field.object is not None and self.field.object.name in wanted
+            distance = Distance.NEAR if other_keys or is_named else Distance.UNRELATED
+            wanted = tuple(self.values[other] for other in other_keys[:1]) or wanted
+        else:
+            other_keys = []
+            similar = tuple(other for other in wanted if is_similar(other, value))
+            distance = Distance.NEAR if similar else Distance.DIFFERENT
+            wanted = similar or wanted
+        via = tuple(field_of(self.field, other) for other in other_keys[:1])
+        yield Mismatch(needs, has, key, distance, wanted[0] if len(wanted) == 1 else UNSET, via)
+
+    def compare_map(self, labels: Mapping[str, str] | None, field: Setting) -> Iterator[Mismatch]:
+        """Compare a `nodeSelector` or `matchLabels`."""
+        for key, value in (labels or {}).items():
+            yield from self.compare(Requirement(key, "In", (value,)), replace(field_of(field, key), value=value))
+
+    def compare_selector(self, selector: LabelSelector | None, field: Setting) -> Iterator[Mismatch]:
+        """Compare a label selector. One that is not set selects nothing."""
+        if selector is None:
+            yield Mismatch(field, distance=Distance.UNRELATED)
+            return
+        yield from self.compare_map(selector.match_labels, field_of(field, "matchLabels"))
+        yield from self._compare_expressions(selector.match_expressions, field)
+
+    def compare_terms(self, selector: NodeSelector, field: Setting, node_name: str | None = None) -> list[Mismatch]:
+        """Compare the closest term of a node selector. Without a `node_name`, its fields are not compared."""
+        results = []
+        for index, term in enumerate(selector.node_selector_terms):
+            term_field = field_of(field, "nodeSelectorTerms", index)
+            mismatches = list(self._compare_expressions(term.match_expressions, term_field))
+            for position, rule in enumerate(() if node_name is None else term.match_fields):
+                if not Requirement(rule.key, rule.operator, rule.values).accepts(node_name):
+                    name_field = replace(self.field, path="/metadata/name")
+                    mismatches.append(Mismatch(field_of(term_field, "matchFields", position), name_field, rule.key))
+            if not (term.match_expressions or term.match_fields):  # an empty term matches no node
+                mismatches.append(Mismatch(term_field))
+            results.append(mismatches)
+        return min(results, key=total_distance, default=[Mismatch(field)])
+
+    def _compare_expressions(self, rules: Sequence[Any], field: Setting) -> Iterator[Mismatch]:
+        for index, rule in enumerate(rules):
+            requirement = Requirement(rule.key, rule.operator, rule.values)
+            yield from self.compare(requirement, field_of(field, "matchExpressions", index))
+
+
+def compare_taints(
+    taints: Sequence[Taint], taints_field: Setting, tolerations: Sequence[Toleration], tolerations_field: Setting
+) -> Iterator[Mismatch]:
+    """Compare each untolerated taint with the toleration that was probably meant for it."""
+    for index, taint in enumerate(taints):
+        if not taint.is_hard or is_tolerated(tolerations, taint, allow_comparison=True):
+            continue
+        has = field_of(taints_field, index)
+        candidates = [Mismatch(tolerations_field, has, taint.key, Distance.UNRELATED, None)]
+        for position, toleration in enumerate(tolerations):
+            if not any(tolerates(toleration, other) for other in taints):
+                candidates += _compare_toleration(toleration, field_of(tolerations_field, position), taint, has)
+        yield min(candidates, key=lambda mismatch: mismatch.distance)
+
+
+def _compare_toleration(toleration: Toleration, needs: Setting, taint: Taint, has: Setting) -> Iterator[Mismatch]:
+    """Yield the one field of a taint that a toleration differs in."""
+    for name in _TAINT_FIELDS:
+        wanted = getattr(toleration, name)
+        actual = getattr(taint, name)
+        if not tolerates(toleration, replace(taint, **{name: wanted})):
+            continue
+        is_near = name == "effect" or not (wanted and actual) or is_similar(wanted, actual)
+        if is_near or name == "value" or toleration.value not in ("", "true"):
+            distance = Distance.NEAR if is_near else Distance.DIFFERENT
+            yield Mismatch(needs, field_of(has, name), taint.key, distance, wanted)

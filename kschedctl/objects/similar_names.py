@@ -1,0 +1,40 @@
+"""Tell a misspelled name from the name of something else."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from functools import lru_cache
+
+_DISTINGUISHING_PARTS = re.compile(r"[a-z]{0,8}\d[a-z\d.]*|\b[a-z]\b|(?:ss|hd)d|[cgt]pu|xlarge")
+
+
+def closest_name(name: str, known_names: Collection[str]) -> str | None:
+    """Return the only known name that an unknown one resembles.
+
+    Names that differ in a number, a model or a one-letter part (`data-1`, `m5.large`, `team-a`) are different
+    things rather than typos.
+    """
+    from difflib import get_close_matches  # only a failure needs it
+
+    if name in known_names:
+        return None
+    distinguishing_parts = _DISTINGUISHING_PARTS.findall(name.lower())
+    similar_names = {
+        known_name.lower(): known_name
+        for known_name in sorted(known_names)
+        if abs(len(known_name) - len(name)) <= 1
+        and _DISTINGUISHING_PARTS.findall(known_name.lower()) == distinguishing_parts
+    }
+    close_matches = get_close_matches(name.lower(), similar_names, 2, 0.8)
+    return similar_names.get(name.lower()) or (similar_names[close_matches[0]] if len(close_matches) == 1 else None)
+
+
+@lru_cache(maxsize=4096)
+def is_similar(name: str, other_name: str) -> bool:
+    """Return whether one name or label key may be a misspelling of another. A shared prefix does not count."""
+    prefix, _, short_name = name.rpartition("/")
+    other_prefix, _, other_short_name = other_name.rpartition("/")
+    if prefix != other_prefix:
+        return short_name == other_short_name
+    return closest_name(short_name, [other_short_name]) is not None
