@@ -11,6 +11,9 @@ from kschedctl.admission.refused_fields import field_tokens
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.report_object import Setting
 
+RequiredValues = tuple[tuple[str, str | bool | int | tuple[str, ...]], ...]
+"""JSON Pointers into a pod, each with a value."""
+
 
 class FieldProblem(Struct, frozen=True):
     """One validation or admission error."""
@@ -41,6 +44,8 @@ class RuleViolation(FieldProblem, frozen=True, kw_only=True):
     """The kind, namespace and name of the object that holds the rule, or that is missing."""
     required: str = ""
     """The value that the rule demands, if it is a single one."""
+    required_values: RequiredValues = ()
+    """The fields of the pod that it demands, with their values. They are tried as a fix."""
     is_certain: bool = True
     """False if it depends on something that the input lacks, which the message then names."""
     is_invalid: bool = False

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Final, Self
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Final, Self
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.admission.rejection import RequiredValues
 from kschedctl.objects.json_patch import Operation, pointer
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.mismatch import Mismatch, mismatch_settings
+from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
+
+if TYPE_CHECKING:
+    from kschedctl.causes.reasons import ReasonGroup
 
 DELETE_POD_STEP: Final = "After changing the template, delete the pending pod: its StatefulSet does not replace it"
 
@@ -39,9 +45,12 @@ class FixCandidate(Struct, frozen=True):
     Attributes:
         text: The fix as an instruction.
         target: The object to change.
-        patch: A JSON Patch for it. Without one, the target is a pod to delete.
+        patch: A JSON Patch for it. If the fix sets nothing, the target is a pod to delete.
         note: What to expect.
         node: Where the pod then fits, if that is known.
+        kind: A key of `FIX_KINDS`, which sets its risk and says whether its success is only assumed.
+        pod_values: Fields to set in the target's pod template, in place of a patch.
+        manifest: The target, if the fix creates it.
     """
 
     text: str
@@ -49,6 +58,9 @@ class FixCandidate(Struct, frozen=True):
     patch: tuple[Operation, ...] = ()
     note: str = ""
     node: str = ""
+    kind: str = "setting"
+    pod_values: RequiredValues = ()
+    manifest: Mapping[str, Any] | None = None
 
 
 class BlockCause(Struct, frozen=True, kw_only=True):
@@ -79,6 +91,11 @@ class BlockCause(Struct, frozen=True, kw_only=True):
     needs_pod_deletion: bool = False
     remarks: tuple[Remark, ...] = ()
     mismatches: tuple[Mismatch, ...] = ()
+
+    @property
+    def precise_code(self) -> str:
+        """The identifier that is the same in every command."""
+        return self.code
 
     def text(self) -> str:
         """Return the main fact as a clause."""
@@ -137,6 +154,32 @@ class BlockCause(Struct, frozen=True, kw_only=True):
     def with_remarks(self, *remarks: Remark) -> Self:
         """Return a copy with further facts."""
         return replace(self, remarks=(*self.remarks, *remarks))
+
+
+class BlockedWorkload(Struct, frozen=True):
+    """A workload that does not get its pods, or whose pods cannot be evicted.
+
+    Attributes:
+        workload: The top of its chain of owners.
+        stage: Where it stops. None if its pods run, but not as a scenario expects.
+        cause: Why.
+        pod_count: How many pods that affects. 0 if it is not known.
+        pod: One of them.
+        during: The event that blocks it, such as `node-loss`, if the question tries several.
+        reasons: Why the nodes reject that pod, if they do.
+        general_code: The code that the command reports in place of the cause's, such as `survives`.
+        settings: The cause's settings at their owners. `blocked_workloads` sets them.
+    """
+
+    workload: WorkloadKey
+    stage: Stage | None
+    cause: BlockCause
+    pod_count: int = 0
+    pod: Pod | None = None
+    during: str = ""
+    reasons: Sequence[ReasonGroup] = ()
+    general_code: str = ""
+    settings: Sequence[Setting] = ()
 
 
 def named(obj: TopLevel | WorkloadKey) -> NamedObject:

@@ -20,6 +20,23 @@ STEP_BY_OUTCOME: Final[Mapping[str, str]] = {
     "Invalid": "Correct that field in the manifest, or create the object that it names",
 }
 
+SEVERAL_BUDGETS: Final = "the Eviction API rejects pods that more than one PDB selects"
+_KUEUE_STEPS: Final = {
+    "kueue-quota-in-use": "Wait for workloads to finish, or raise the nominalQuota of the ClusterQueue",
+    "kueue-exceeds-maximum": "Request less, or raise the nominalQuota or borrowingLimit of the ClusterQueue",
+    "kueue-uncovered-resource": "Add the resource to a resource group of the ClusterQueue, or stop requesting it. "
+    "A LimitRange or a RuntimeClass may add the request",
+    "kueue-no-matching-flavor": "Edit the pod template and recreate the workload: add a toleration for the flavor's "
+    "taint, or correct a selector that contradicts its nodeLabels. Waiting, more quota and more nodes do not help",
+    "kueue-behind-head": "Set queueingStrategy: BestEffortFIFO in the ClusterQueue, so that workloads that fit idle "
+    "quota can pass the first one, which may then wait longer. Or give this one a higher priority",
+    "kueue-namespace-mismatch": "Label the namespace to match, or use another queue",
+    "kueue-no-local-queue": "Create the LocalQueue, or correct the label kueue.x-k8s.io/queue-name",
+    "kueue-no-cluster-queue": "Create the ClusterQueue, or use another LocalQueue",
+    "kueue-no-priority-class": "Create the class, or correct its name",
+    "kueue-endless-preemption": "Change the priorities, or the preemption policies of the ClusterQueues",
+}
+
 _NODE_DOWN_STEP: Final = (
     "The volume is on that node, so other nodes do not help: accept that the pod is down until the node is back, "
     "or copy or replicate its data first and then give the pod a new PVC"
@@ -202,3 +219,9 @@ def request_placeholders(reason: ReasonGroup, setters: Sequence[str], overhead: 
 
 def _balancer(reason: ReasonGroup) -> str:
     return next((row.name for row in HOST_PORT_BALANCERS if reason.cause.name.startswith(row.prefix)), "")
+
+
+def kueue_next_step(code: str) -> str:
+    """Return the advice for the code of a hold, or an empty string if it is not one of Kueue's."""
+    fallback = "Check the Workload and its queues with kubectl describe" if code.startswith("kueue-") else ""
+    return _KUEUE_STEPS.get(code, fallback)

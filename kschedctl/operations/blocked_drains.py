@@ -7,6 +7,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.base import BlockedWorkload
+from kschedctl.operations.blocked import blocked_in
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.inspectors import add_causes
 from kschedctl.operations.prepared import head_of
@@ -22,6 +24,7 @@ from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
 from kschedctl.whatif.scenarios.scenario import UpgradableExpectation
 from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import WorkloadKey
 
 _MAX_DRAINS_WITH_STEPS: Final = 3
 
@@ -31,8 +34,9 @@ def with_drain_advice(
     upgrade_expectation: UpgradableExpectation | None,
     simulation_result: SimulationResult,
     cluster: Cluster,
-) -> ExpectationResult:
-    """Add the pods' reasons and the next steps of `drain` to a check whose findings are about drains."""
+) -> tuple[ExpectationResult, list[BlockedWorkload]]:
+    """Add the pods' reasons and the next steps of `drain` to a check about drains, and list what blocks them."""
+    blocked: dict[WorkloadKey, BlockedWorkload] = {}
     violations, drain_reports = check_result.findings, list[Drain]()
     upgrade = upgrade_expectation if check_result.upgrade else None
     for nodes in dict.fromkeys(violation.drained for violation in violations if violation.drained):
@@ -50,10 +54,12 @@ def with_drain_advice(
                 add_causes(drain_result, cluster)
                 after_removal = find_pending_until_node_removal(drain_result)
                 drain_reports.append(drain_report(drain_result, head_of(cluster), after_removal=after_removal))
+            for entry in blocked_in(drain_result):
+                blocked.setdefault(entry.workload, replace(entry, during="upgrade" if upgrade else "drain"))
     next_steps = drain_steps(drain_reports)
     if check_result.upgrade is not None and check_result.smallest_surge is not None:
         next_steps.append(surge_step(check_result.smallest_surge, check_result.upgrade.steps[-1].pool.strategy.name))
-    return replace(check_result, findings=violations, next_steps=tuple(next_steps))
+    return replace(check_result, findings=violations, next_steps=tuple(next_steps)), list(blocked.values())
 
 
 def _repeat_drain(

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.request import Refused
+from kschedctl.causes.base import BlockCause, BlockedWorkload
 from kschedctl.errors import UsageError
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import (
@@ -40,12 +41,17 @@ from kschedctl.operations.options import ChangeSet, SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation, checked_scale_up
 from kschedctl.reports.capacity.build import capacity_report, target_report
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity
+from kschedctl.reports.explain.build import ReportHeader, explanation_and_symptom
+from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import Caveat
-from kschedctl.reports.simulate.build import make_explainer
-from kschedctl.reports.summaries import with_caveats
+from kschedctl.reports.summaries import pod_summary, with_caveats
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload, scale_target
 from kschedctl.simulation.pod_groups import schedules_groups
+from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store
 from kschedctl.sources.node_templates import warn_without_pod_limit
 from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS, CapacityCounter, FillRequest, in_rotation
@@ -126,13 +132,15 @@ def capacity(
         release=manifest_set,
         refused=_refused_workloads(cluster, manifest_set),
     )
-    explain_decision, change_caveats = make_explainer(header, every_failure=True), list[Caveat]()
+    change_caveats = list[Caveat]()
+    explainer = _NextPodExplainer(header)
 
     def check_changes(result: SimulationResult) -> None:
         change_caveats.extend(cluster.caveats(SettledCluster(cluster.input, result, is_preparation=True)))
 
-    counter = CapacityCounter(cluster.session, prepared.scheduling, lambda session: explain_decision)
+    counter = CapacityCounter(cluster.session, prepared.scheduling, lambda session: explainer)
     filled = counter.count_capacity(request, check_changes)
+    next_pod = explainer.last
     node_additions = [node_type for _, node_type in question.shapes]
     node_templates = [node_type.template for node_type in node_additions if node_type.template is not None]
     warn_without_pod_limit(node_templates, observer)
@@ -176,7 +184,7 @@ def capacity(
     elif filled.session.has_autoscaler:
         skip_reason = "the cluster has a node autoscaler; use --autoscale to count the nodes that it can add"
         summary = cluster.checked(summary, NodeAutoscaling(filled.session, skipped=skip_reason))
-    result = capacity_report(
+    report = capacity_report(
         request,
         filled,
         replace(header, cluster=summary),
@@ -185,7 +193,53 @@ def capacity(
         group=None if pod_group is None else "/".join(pod_group),
     )
     fixes = node_fixes(additions, (each.key for each in sources), summary.caveats, Store(()))
-    return replace(result, autoscalers=reaches, fixes=fixes)
+    if report.verdict == "no":
+        report = _with_blocked(report, prepared, sources, filled, next_pod)
+    return replace(report, autoscalers=reaches, fixes=fixes)
+
+
+class _NextPodExplainer:
+    """Explains the pod that ends a count, and keeps it with its symptom in case the answer is no."""
+
+    def __init__(self, header: ReportHeader) -> None:
+        self._header = header
+        self.last: tuple[PodRecord, BlockCause] | None = None
+
+    def __call__(self, decision: Decision) -> Explanation:
+        pod = decision.pod
+        summary = pod_summary(pod.namespace, pod.name, priority=pod.priority)
+        explanation, symptom = explanation_and_symptom(with_every_failure(decision), self._header, summary)
+        self.last = (pod, symptom) if symptom else None
+        return explanation
+
+
+def _with_blocked(
+    report: Capacity,
+    prepared: PreparedSimulation,
+    sources: Sequence[ReplicaSource],
+    filled: Filled,
+    next_pod: tuple[PodRecord, BlockCause] | None,
+) -> Capacity:
+    from kschedctl.causes.diagnose import diagnose  # only a failure needs these
+    from kschedctl.causes.facts import PodFacts
+    from kschedctl.operations import blocked
+
+    found = []
+    if (index := filled.fill_result.blocking_supply) is not None:
+        source = sources[index]
+        count = source.pods_per_set * (report.target.missing if report.target else 1)
+        if (reason := filled.fill_result.reason) is not None:
+            found.append(blocked.blocked_by_reason(reason, source.key, count, filled.source_pods[index]))
+        elif next_pod is not None and report.reasons:
+            record, symptom = next_pod
+            pool_reasons = next((pod.no_scale_up_reasons for pod in filled.pods_without_new_node), ())
+            cause = diagnose(
+                PodFacts(filled.session, record, report.reasons, symptom, pool_reasons, is_extra_replica=True)
+            )
+            pod = filled.source_pods[index]
+            found.append(BlockedWorkload(source.key, Stage.SCHEDULE, cause, count, pod, reasons=report.reasons))
+    settled = blocked.blocked_cluster(prepared.cluster, filled.session, prepared.release)
+    return blocked.with_blocked(report, settled, blocked.as_unschedulable(found))
 
 
 def _refused_workloads(cluster: Cluster, release: ManifestSet) -> dict[WorkloadKey, AdmissionRejection]:

@@ -17,7 +17,8 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.causes.base import named
+from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.causes.stages.base import StageCause
 from kschedctl.errors import UsageError
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.objects.choices import WithChoices
@@ -29,9 +30,10 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation
-from kschedctl.operations.risk_causes import Obstacle
 from kschedctl.operations.risks import ClusterRisks, FoundRisk
 from kschedctl.operations.shortfalls import StuckWorkloads
+from kschedctl.reports.blocked import merged_entries
+from kschedctl.reports.cause.build import blocked_report, cause_report
 from kschedctl.reports.check.model import Check, CheckedWorkload, PoolReserve, RiskGroup, WorkloadRisk
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, shortfall_advice, shortfall_facts
@@ -102,16 +104,18 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
     prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
     settled = simulate(cluster.session, prepared.scheduling, prepared.plan())
     risks = ClusterRisks(cluster, settled, selects, question.fail_mode)
+    stuck = StuckWorkloads(cluster, question.namespace)
     shortfalls = [
         report
-        for report in StuckWorkloads(cluster, question.namespace).reports
+        for report in stuck.reports
         if report.shortfall and selects(key := _workload(report), risks.objects_of(key))
     ]
     if not (risks.pods or shortfalls):
         hint = "Check -n and -l." if question.namespace or question.selector else "The input needs the cluster's pods."
         raise UsageError("no workloads found", hint=hint)
     found = list(risks.find(RiskEvent, observer))
-    found += _shortfall_risks(shortfalls, found)
+    found += _shortfall_risks(shortfalls, found, stuck)
+    found = _traced(found, risks) if found else []
     rows = sorted(((_risk_report(each, risks, question, observer), each) for each in found), key=_rank)
     groups = grouped(rows, lambda row: row[1].group)
     header = prepared.checked(prepared.settled(settled))
@@ -131,9 +135,12 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
             for key in sorted({*risks.pods, *map(_workload, shortfalls)})
         ],
         risks=[replace(risk, group=group_indexes[each.group]) for risk, each in rows],
-        groups=[_group_report(group[0][1].obstacle) for group in groups],
+        groups=[_group_report(group[0][1].blocked) for group in groups],
         pools=list(_pool_reports(risks)),
     )
+    failing = set(map(id, report.failing))
+    entries = (row[1].blocked for risk, row in zip(report.risks, rows, strict=True) if id(risk) in failing)
+    report = replace(report, blocked_workloads=merged_entries([map(blocked_report, entries)]))
     open_groups = [own for group in groups if (own := [each for risk, each in group if risk.is_open])]
     if not (open_groups and cluster.options.fixes):
         return report
@@ -147,7 +154,9 @@ def _workload(report: Explanation) -> WorkloadKey:
     return WorkloadKey(workload.kind, workload.namespace or "", workload.name)
 
 
-def _shortfall_risks(reports: Iterable[Explanation], found: Iterable[FoundRisk]) -> Iterator[FoundRisk]:
+def _shortfall_risks(
+    reports: Iterable[Explanation], found: Iterable[FoundRisk], workloads: StuckWorkloads
+) -> Iterator[FoundRisk]:
     """Yield a risk for each workload that lacks pods for a reason other than the scheduler."""
     stuck = {risk.workload for risk in found if risk.event is RiskEvent.NOW}
     for report in sorted(
@@ -155,11 +164,26 @@ def _shortfall_risks(reports: Iterable[Explanation], found: Iterable[FoundRisk])
     ):
         if (shortfall := report.shortfall) and report.verdict == "no" and (key := _workload(report)) not in stuck:
             stuck.add(key)
-            reason, hint = shortfall.blocked_by, shortfall_advice(report, shortfall)
-            cause, is_refused = report.blocked_workloads[0].cause, reason.stage == "create"
-            obstacle = Obstacle(cause, shortfall_facts(shortfall), hint=hint, is_fixable=is_refused)
-            impact = RiskImpact(key, Disruption(RiskEvent.NOW), RiskEffect.STUCK, shortfall.ready, obstacle)
-            yield FoundRisk([impact], obstacle, reason.code in _QUEUED_CODES, reason.message)
+            entry = workloads.entry(shortfall)
+            assert isinstance(entry.cause, StageCause)
+            text, *facts = shortfall_facts(shortfall)
+            reason = replace(entry.cause.reason, text=text, next_step=shortfall_advice(report, shortfall))
+            entry = replace(entry, cause=replace(entry.cause, reason=reason, further_facts=tuple(facts)))
+            impact = RiskImpact(key, Disruption(RiskEvent.NOW), RiskEffect.STUCK, shortfall.ready, entry)
+            yield FoundRisk([impact], entry, reason.code in _QUEUED_CODES, shortfall.blocked_by.message)
+
+
+def _traced(found: Sequence[FoundRisk], risks: ClusterRisks) -> list[FoundRisk]:
+    """Pass the risks through `blocked_workloads`. Those that are true by design need no root cause."""
+    if not (unexpected := [risk for risk in found if not risk.is_expected or risk.blocked.stage]):
+        return list(found)
+    from kschedctl.causes.blocked import blocked_workloads  # a healthy cluster needs neither
+    from kschedctl.operations.blocked import blocked_cluster
+
+    entries = (replace(risk.blocked, during=risk.event.value) for risk in unexpected)
+    traced = blocked_workloads(entries, blocked_cluster(risks.cluster, risks.settled))
+    entry_by_risk = dict(zip(map(id, unexpected), traced, strict=True))
+    return [replace(risk, blocked=entry_by_risk.get(id(risk), risk.blocked)) for risk in found]
 
 
 def _risk_report(risk: FoundRisk, risks: ClusterRisks, question: CheckQuestion, observer: Observer) -> WorkloadRisk:
@@ -176,7 +200,7 @@ def _risk_report(risk: FoundRisk, risks: ClusterRisks, question: CheckQuestion, 
         expected=risk.is_expected,
         accepted=risk.event in _accepted_events(risk.workload, risks.objects_of(risk.workload), observer),
         known=earlier_rank is not None and earlier_rank <= risk.effect.rank,
-        cause=risk.obstacle.cause,
+        cause=blocked_report(risk.blocked).cause,
         group=0,
     )
 
@@ -208,8 +232,11 @@ def _concerns(caveat: Caveat, namespace: str | None) -> bool:
     return not (namespace and caveat.objects) or any(each.namespace in (None, namespace) for each in caveat.objects)
 
 
-def _group_report(obstacle: Obstacle) -> RiskGroup:
-    return RiskGroup(facts=list(obstacle.facts), diagnosis=obstacle.diagnosis, next_step=obstacle.hint)
+def _group_report(entry: BlockedWorkload) -> RiskGroup:
+    cause = cause_report(entry.cause)
+    if isinstance(entry.cause, StageCause):
+        return RiskGroup(facts=cause.lines(), next_step=cause.next_step)
+    return RiskGroup(facts=cause.lines(), diagnosis=cause)
 
 
 def _pool_reports(risks: ClusterRisks) -> Iterator[PoolReserve]:

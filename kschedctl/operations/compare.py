@@ -82,9 +82,14 @@ def compare(
     if moved := [each.pod for each in moved_pods(results[0], results[1])][:_MAX_EXPLAINED]:
         results = [side.run(pod_counting_spec, frozenset(moved)) for side in sides]
     changes = sides[1].prepared.change_texts
-    return comparison_report(
+    report = comparison_report(
         results[0], results[1], changes=changes, reschedule_running=question.anew, side_labels=question.labels
     )
+    if report.verdict == "no":
+        from kschedctl.operations import blocked  # only a failure needs it
+
+        report = blocked.with_blocked(report, blocked.blocked_cluster(second, release=sides[1].prepared.release))
+    return report
 
 
 def _run_with_same_pods(sides: Sequence[_ComparisonSide]) -> tuple[list[ComparedSide], SimulationSpec]:

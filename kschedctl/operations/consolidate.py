@@ -154,6 +154,10 @@ def consolidate(
         changes=prepared.change_texts,
         scale_down=scale_down_reports(scale_down),
     )
+    if report.verdict == "no":
+        from kschedctl.operations import blocked  # only a failure needs it
+
+        report = blocked.with_blocked(report, blocked.blocked_cluster(cluster, release=prepared.release))
     drainable = None
     is_protected = any(reason.code in SCALE_DOWN_REASONS for reason in result.keep_reasons.values())
     if is_protected and not is_too_large(result.simulation):

@@ -166,6 +166,11 @@ def drain(
         from kschedctl.operations.autoscaler_preview import with_autoscaler_preview
 
         report, scale_up = with_autoscaler_preview(report, result, cluster, lambda session: run_drain(session)[0])
+    if report.verdict == "no":
+        from kschedctl.operations import blocked  # only a failure needs it
+
+        settled = blocked.blocked_cluster(cluster, result, prepared.release)
+        report = blocked.with_blocked(report, settled, blocked.blocked_in(result))
     # A surge that works fixes the whole upgrade, and other fixes only one step.
     if result.succeeds or smallest_surge is not None or not options.fixes:
         return report

@@ -167,11 +167,16 @@ def explain_request(
         return explain_bound(evaluation_request.cluster, [pod])[0]
     kueue, scale_up = evaluation_request.kueue_decision(), evaluation_request.simulate_scale_up()
     with scale_up.new_nodes_applied() if scale_up else nullcontext():
-        report, cause = _explain(
+        report, found = _explain(
             evaluation_request, fix_costs, detail_nodes, scale_up, with_node_capacities=with_node_capacities
         )
     summary = scale_up.summarize(report.cluster) if scale_up else report.cluster
     report = replace(report, cluster=summary, kueue=kueue)
+    if report.verdict == "no":
+        from kschedctl.operations import blocked  # only a failure needs it
+
+        settled = blocked.blocked_cluster(evaluation_request.cluster, release=evaluation_request.release)
+        report = blocked.with_blocked_pod(report, settled, pod, found)
     # No change to the nodes helps a workload that Kueue holds, and removing its gate would bypass the quota.
     is_held = kueue is not None and not kueue.admitted
     if search_limits is None or is_held or not evaluation_request.cluster.options.fixes:
@@ -184,6 +189,7 @@ def explain_request(
 
     announce_failure(evaluation_request.cluster, observer)
     preview = scale_up.preview if scale_up else None
+    cause = found if isinstance(found, BlockCause) and not report.needs_preemption else None
     for advice in advice_for_pod(evaluation_request, report, cause, preview, search_limits, fix_costs):
         report = replace(report, suggestions=advice.suggestions, fixes=advice.fixes)
     return report
@@ -234,8 +240,8 @@ def _explain(
     scale_up: PodScaleUp | None,
     *,
     with_node_capacities: bool,
-) -> tuple[Explanation, BlockCause | None]:
-    """Return the report, and the cause unless the pod fits or preempts."""
+) -> tuple[Explanation, BlockCause | AdmissionRejection | None]:
+    """Return the report, and why the nodes or admission reject the pod."""
     cluster = request.cluster
     summary = request.cluster_summary  # before the pod is added
     current_node = current_node_name(cluster.session, request.pod)
@@ -244,7 +250,7 @@ def _explain(
         if isinstance(decision, AdmissionRejection):
             header = ReportHeader(cluster.scheduler_summary(None), summary)
             invalid_report = invalid_pod_explanation(decision, header, request.pod_summary(running_on=current_node))
-            return replace(invalid_report, surprises=feature_gate_notes(request, decision)), None
+            return replace(invalid_report, surprises=feature_gate_notes(request, decision)), decision
         profile = decision.framework.profile if decision.framework else None
         header = ReportHeader(cluster.scheduler_summary(profile), summary)
         explanation, symptom = explanation_and_symptom(
@@ -259,7 +265,7 @@ def _explain(
             notes += filter(None, [unsampled_note(decision.cluster.nodes.count, percentage_to_score)])
         if notes:
             explanation = replace(explanation, surprises=[*explanation.surprises, *notes])
-        cause = None
+        cause = symptom
         if symptom is not None and not explanation.needs_preemption:
             explanation, cause = _with_cause(explanation, symptom, request, decision.pod, scale_up)
         if with_node_capacities and explanation.nodes:

@@ -35,9 +35,11 @@ from kschedctl.operations.simulate import (
     simulate_without_report,
 )
 from kschedctl.parallel import IN_PROCESS, Workers
+from kschedctl.reports.blocked import merged_entries
 from kschedctl.reports.gate.build import change_impact, gate_report, scenario_error_result, scenario_result
 from kschedctl.reports.gate.errors import error_text, skipped_document
 from kschedctl.reports.gate.model import Gate, ScenarioResult
+from kschedctl.reports.model import Blocked
 from kschedctl.reports.suggest.fixes import FixChange, FixReport
 from kschedctl.reports.summaries import caveat_of, scheduler_summary
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -113,7 +115,9 @@ def gate(
     stdin_stream = _BufferedStream(None if STDIN in files else stdin)
     unused_paths = _unused_paths(manifests, scenarios)
 
-    def run(scenario: Scenario, fix: Sequence[FixChange] | None = None) -> tuple[ScenarioResult, list[FixReport]]:
+    def run(
+        scenario: Scenario, fix: Sequence[FixChange] | None = None
+    ) -> tuple[ScenarioResult, list[FixReport], list[Blocked]]:
         """Run a scenario. With a `fix`, only its verdict matters."""
         try:
             namespace = scenario.namespace or shared.namespace
@@ -134,12 +138,14 @@ def gate(
             progress = observer if fix is None else SILENT
             return _run_scenario(effective, question, cluster, stdin_stream, progress, workers, unused_paths)
         except KschedError as error:
-            return scenario_error_result(scenario, error), []
+            return scenario_error_result(scenario, error), [], []
 
     scenario_results, fixes = [], list[FixReport]()
+    blocked = []
     for done_count, scenario in enumerate(scenarios):
         observer.progress("scenarios", done_count, len(scenarios))
-        result, own_fixes = run(scenario)
+        result, own_fixes, own_blocked = run(scenario)
+        blocked.append(own_blocked)
         scenario_results.append(result)
         fixes += [replace(fix, scenario=result.name) for fix in own_fixes]
     if fixes and scenarios[1:]:
@@ -149,7 +155,8 @@ def gate(
         fixes = for_all_scenarios(fixes, lambda changes: all(run(each, changes)[0].passed for each in scenarios))
     # The report shows the scheduler of the first scenario.
     scheduler = next((cluster.scheduler for cluster in clusters_by_paths.values()), None) or scheduler_of()
-    return replace(gate_report(scenario_results, scheduler_summary(scheduler, options, None)), fixes=fixes)
+    report = gate_report(scenario_results, scheduler_summary(scheduler, options, None))
+    return replace(report, fixes=fixes, blocked_workloads=merged_entries(blocked))
 
 
 def _with_modes(
@@ -226,7 +233,7 @@ def _run_scenario(
     observer: Observer,
     workers: Workers,
     unused_paths: Sequence[str],
-) -> tuple[ScenarioResult, list[FixReport]]:
+) -> tuple[ScenarioResult, list[FixReport], list[Blocked]]:
     cluster = cluster.with_autoscaler_changes(question.changes)
     if scenario.base and not scenario.manifests:
         raise UsageError("base requires manifests", place=scenario.locate_field("base"), hint="Pass them with -f.")
@@ -249,10 +256,13 @@ def _run_scenario(
         CheckedScenario(cluster.input, result, expectations, check_results, unused_paths, base_error),
         *repeat_scenario(baseline.inputs(release), expectations, release, result, check_results),
     )
+    by_drains = []
     if any(violation.drained for check_result in check_results for violation in check_result.findings):
         from kschedctl.operations.blocked_drains import with_drain_advice  # slow to import
 
-        check_results = [with_drain_advice(check, expectations.upgradable, result, cluster) for check in check_results]
+        advised = [with_drain_advice(check, expectations.upgradable, result, cluster) for check in check_results]
+        check_results = [check for check, _ in advised]
+        by_drains = [entry for _, entries in advised for entry in entries]
     violation_codes = ("api-removed", "unknown-fields") if expectations.no_unread else ("api-removed",)
     caveats = [each for each in summary.caveats if each.code not in violation_codes]  # expectations report those
     excused_caveats = baseline.excused(caveats)
@@ -269,6 +279,11 @@ def _run_scenario(
     )
     sources = repository_sources(gate_result, scenario, release, stdin_stream.reopen)
     gate_result = replace(gate_result, repository_sources=list(sources))
+    blocked = []
+    if not gate_result.passed:
+        from kschedctl.operations.gate_blocked import blocked_in_scenario  # only a failure needs it
+
+        blocked = blocked_in_scenario(gate_result, baseline, result, check_results, by_drains)
     fixes: list[FixReport] = []
     is_refused = any(each.settings for each in gate_result.blockers)
     if cluster.options.fixes and (is_refused or not all(check_result.passed for check_result in check_results)):
@@ -289,7 +304,7 @@ def _run_scenario(
             gate_result = replace(
                 gate_result, passes_with_autoscaling=all(check_result.passed for check_result in check_results)
             )
-    return gate_result, fixes
+    return gate_result, fixes, blocked
 
 
 def _margins(

@@ -27,6 +27,7 @@ from kschedctl.objects.node import Node
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.fix_reports import node_fixes
+from kschedctl.operations.inspectors import add_causes
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.orders import repeat_question
 from kschedctl.operations.prepared import PreparedSimulation
@@ -127,6 +128,8 @@ def plan(
         Disruptions(cluster.input, planned, tolerance),
         *(_repeats(prepared, planned, tolerance) if node_plan.meets_requirements else ()),
     )
+    if not node_plan.meets_requirements:
+        add_causes(planned, cluster)
     report = plan_report(
         node_plan,
         requirements,
@@ -136,6 +139,15 @@ def plan(
         max_cost=question.max_cost,
         changes=prepared.change_texts,
     )
+    if report.verdict == "no":
+        from kschedctl.operations import blocked  # only a failure needs it
+
+        found = list(blocked.blocked_in(planned))
+        found += (
+            blocked.blocked_by_loss(cluster, planned, node_plan.failed, question.fail_mode) if node_plan.failed else []
+        )
+        settled = blocked.blocked_cluster(cluster, planned, prepared.release)
+        report = blocked.with_blocked(report, settled, blocked.as_unschedulable(found))
     additions = [
         replace_change(catalog.shapes[column.node_type_index].add_nodes_change(column.zone, count), first=True)
         for column, count in zip(node_plan.columns, node_plan.mix, strict=True)

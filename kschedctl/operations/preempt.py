@@ -92,13 +92,20 @@ def evaluate_preemption(
     `rooms` includes every node's capacity in the report. `with_fixes` searches for fixes if preemption does not help.
     """
     report = _with_new_nodes(evaluation_request, rooms=rooms)
-    if report.outcome != "Unschedulable" or report.resize:
-        return report
-    from kschedctl.operations.explain import explain_request  # only a failure needs it
+    is_rejected = report.outcome == "Unschedulable" or report.simulated_answer() == "no"
+    if is_rejected and not report.resize:
+        from kschedctl.operations.explain import explain_request  # only a failure needs it
 
-    limits = DEFAULT_LIMITS if with_fixes else None
-    explanation = explain_request(evaluation_request, limits, with_node_capacities=False)
-    return replace(report, cause=explanation.cause, fixes=explanation.fixes)
+        limits = DEFAULT_LIMITS if with_fixes else None
+        explanation = explain_request(evaluation_request, limits, with_node_capacities=False)
+        entries = explanation.blocked_workloads
+        report = replace(report, cause=explanation.cause, fixes=explanation.fixes, blocked_workloads=entries)
+    if report.verdict == "no" and not report.blocked_workloads:
+        from kschedctl.operations import blocked
+
+        settled = blocked.blocked_cluster(evaluation_request.cluster, release=evaluation_request.release)
+        report = blocked.with_blocked_pod(report, settled, evaluation_request.pod)
+    return report
 
 
 def _with_new_nodes(request: PodEvaluationRequest, *, rooms: bool) -> Preemption:

@@ -16,6 +16,7 @@ from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.question import FailedPart, Review, TrialInputs
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS
+from kschedctl.causes.stages.controllers import ReplicasTogether
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.node import Node
 from kschedctl.operations.apply_changes import with_changes_applied
@@ -46,13 +47,13 @@ _NEW_PODS: Final = FailedPart(Question(), lambda pod: not pod.was_pending)
 def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[ReportedFix]:
     """Return the fixes with which the workloads of a group no longer have its cause, in any of its events."""
     group = sorted(group, key=lambda risk: list(RiskEvent).index(risk.event))
-    event, code = group[0].event, group[0].obstacle.cause.code
-    if code == "all-replicas-lost":
-        return _spread_fixes(risks, group)
-    if not group[0].obstacle.is_fixable or group[0].obstacle.cycles * MIN_RUNS > MAX_CYCLES:
+    event, code = group[0].event, group[0].blocked.cause.code
+    if isinstance(cause := group[0].blocked.cause, ReplicasTogether):
+        return _spread_fixes(risks, group, cause.topology_key)
+    if not group[0].is_fixable or group[0].cycles * MIN_RUNS > MAX_CYCLES:
         return []
     cluster, keys = risks.cluster, {risk.workload for risk in group}
-    if event is RiskEvent.NOW and not group[0].obstacle.cycles:  # the cluster has recorded a refusal
+    if event is RiskEvent.NOW and not group[0].cycles:  # the cluster has recorded a refusal
         return fixes_for_all(cluster, (), sorted(keys))
     prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
 
@@ -69,8 +70,8 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Rep
 
     def has_cause(risk: FoundRisk) -> bool:
         """If nodes are gone, the scheduler can have the same reason because of that."""
-        is_comparable = risk.event is RiskEvent.ROLLOUT or risk.obstacle.diagnosis is None
-        return is_comparable and risk.obstacle.cause.code == code
+        is_comparable = risk.event is RiskEvent.ROLLOUT or not risk.blocked.reasons
+        return is_comparable and risk.blocked.cause.code == code
 
     def review(result: SimulationResult, inputs: TrialInputs) -> Review:
         if main.problem(result):
@@ -103,9 +104,10 @@ def _among(keys: Container[WorkloadKey]) -> Selects:
     return lambda key, _: key in keys
 
 
-def _spread_fixes(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[ReportedFix]:
+def _spread_fixes(risks: ClusterRisks, group: Sequence[FoundRisk], topology_key: str) -> list[ReportedFix]:
     """Add a spread constraint to the Deployments whose pods it spreads without giving them another risk."""
-    cluster, store, topology_key = risks.cluster, risks.settled.api_state, str(group[0].obstacle.key)
+    cluster = risks.cluster
+    store = risks.settled.api_state
     workloads = map(store.ownership.workload, dict.fromkeys(risk.workload for risk in group))
     deployments = [each for each in workloads if isinstance(each, Deployment)][:_MAX_SPREAD_WORKLOADS]
     steps = {workload_key(each): _spread_step(each, topology_key) for each in deployments}

@@ -9,18 +9,22 @@ from typing import get_args
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.causes.base import BlockedWorkload
+from kschedctl.causes.stages.admission import AdmissionDenied
+from kschedctl.causes.stages.base import StageCause
 from kschedctl.findings.subjects import Disruptions
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.risk_causes import Diagnoser, Obstacle, is_expected, placement_obstacle
+from kschedctl.operations.risk_causes import Diagnoser, confining_code, is_expected, lost_together
 from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.blocked_by import blocked_by_caveat
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Caveat
 from kschedctl.simulation.modes import FailMode
-from kschedctl.simulation.stages import BlockReason, Stage
+from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.whatif.changes.targets import ALL_NODES
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
 from kschedctl.whatif.risks.disruption import has_rollouts
@@ -40,15 +44,27 @@ class FoundRisk(Struct, frozen=True):
 
     Attributes:
         impacts: What each of them does.
-        obstacle: The cause of the worst.
+        blocked: The cause of the worst.
         is_expected: Whether it is true by design.
         group: Equal for the risks that one fix can remove.
+        cycles: How many pods the worst trial scheduled. 0 if the cluster has recorded the cause.
     """
 
-    impacts: Sequence[RiskImpact[Obstacle]]
-    obstacle: Obstacle
+    impacts: Sequence[RiskImpact[BlockedWorkload]]
+    blocked: BlockedWorkload
     is_expected: bool
     group: Hashable = None
+    cycles: int = 0
+
+    @property
+    def is_fixable(self) -> bool:
+        """Whether a simulation reproduces it, and so can verify a fix."""
+        cause = self.blocked.cause
+        if self.event is RiskEvent.NOW and not self.cycles:
+            return self.blocked.stage is Stage.CREATE
+        if isinstance(cause, AdmissionDenied) and self.blocked.stage in (Stage.EVICT, Stage.APPLY):
+            return False
+        return not isinstance(cause, StageCause) or cause.is_fixable
 
     @property
     def workload(self) -> WorkloadKey:
@@ -153,10 +169,10 @@ class ClusterRisks:
         return next(map(self._store.workload_of, self._store.descendant_pods(key)), key)
 
     @cached_property
-    def search(self) -> RiskSearch[Obstacle]:
+    def search(self) -> RiskSearch[BlockedWorkload]:
         """The trials."""
         refusals = self._diagnoser.refusals.items()
-        reasons = {key: BlockReason(Stage.CREATE, each.code, key, each.message) for key, each in refusals}
+        reasons = {key: replace(blocked_by_caveat(finding).reason, stage=Stage.CREATE) for key, finding in refusals}
         orders = self.cluster.options.orders if self.cluster.transport is None else 1
         return RiskSearch(self.settled.simulator, self.pods, self._diagnoser, reasons, self.fail_mode, orders)
 
@@ -169,16 +185,24 @@ class ClusterRisks:
                 impacts, lambda each: (each.workload, each.effect, each.likelihood, self._is_expected(each))
             ):
                 key = same[0].workload
-                obstacle = same[0].obstacle or placement_obstacle(self.search.running[key])
-                risk = _with_group(FoundRisk(same, obstacle, self._is_expected(same[0])), earlier.get(key, ()))
+                blocked = same[0].obstacle or lost_together(key, self.search.running[key])
+                cycles = self._diagnoser.cycles.get(same[0].disruption, 0)
+                risk = FoundRisk(same, blocked, self._is_expected(same[0]), cycles=cycles)
+                risk = _with_group(risk, earlier.get(key, ()))
                 earlier.setdefault(risk.workload, []).append(risk)
                 yield risk
 
-    def _is_expected(self, impact: RiskImpact[Obstacle]) -> bool:
+    def _is_expected(self, impact: RiskImpact[BlockedWorkload]) -> bool:
+        if (
+            impact.obstacle
+            and impact.obstacle.reasons
+            and (impact.disruption, impact.workload) in self._diagnoser.held_by_pdb
+        ):
+            return False
         return is_expected(impact, self.search.running[impact.workload], self._store)
 
 
-def _severity(impact: RiskImpact[Obstacle]) -> tuple[int, int, int]:
+def _severity(impact: RiskImpact[BlockedWorkload]) -> tuple[int, int, int]:
     return get_args(Likelihood).index(impact.likelihood), impact.effect.rank, impact.running
 
 
@@ -188,20 +212,21 @@ def _with_group(risk: FoundRisk, earlier: Collection[FoundRisk]) -> FoundRisk:
     A workload that gets no new pod even now fails in every event for that reason. A lack of capacity is a cause of
     its own in each event, because each needs another number of nodes.
     """
-    code, is_replacement = risk.obstacle.cause.code, risk.obstacle.is_fixable and risk.obstacle.cycles
+    cause = risk.blocked.cause
+    code = cause.code
+    is_replacement = risk.is_fixable and risk.blocked.stage is not Stage.EVICT and code != BlockCode.RETURNS_TO_NODE
     for other in earlier:
         is_basic = other.event in (RiskEvent.NOW, RiskEvent.POD_DELETION)
-        is_alike = is_basic or risk.event is RiskEvent.DRAIN or not risk.obstacle.diagnosis
+        is_alike = is_basic or risk.event is RiskEvent.DRAIN or not risk.blocked.reasons
         has_no_pod = is_basic and other.effect is RiskEffect.DOWN and is_replacement
         # A drain adds a cordon to the reasons, which hides that the pod cannot leave the node in any case.
         is_same_move = (other.event, risk.event) == (RiskEvent.NODE_LOSS, RiskEvent.DRAIN) and (
-            other.obstacle.diagnosis and risk.obstacle.diagnosis and risk.targets[0] in other.targets
+            other.blocked.reasons and risk.blocked.reasons and risk.targets[0] in other.targets
         )
         if is_same_move and other.is_expected == risk.is_expected:
             return replace(risk, group=other.group)
-        if has_no_pod or (is_alike and (other.obstacle.cause.code, other.is_expected) == (code, risk.is_expected)):
-            return replace(risk, obstacle=other.obstacle, group=other.group, is_expected=other.is_expected)
-    diagnosis = risk.obstacle.diagnosis
-    is_shortage = diagnosis is not None and not risk.obstacle.confined_by
-    key = (risk.event, diagnosis.summary) if diagnosis and is_shortage else risk.obstacle.key
+        if has_no_pod or (is_alike and (other.blocked.cause.code, other.is_expected) == (code, risk.is_expected)):
+            return replace(risk, blocked=other.blocked, group=other.group, is_expected=other.is_expected)
+    is_shortage = risk.blocked.reasons and not confining_code(risk.blocked)
+    key = (risk.event, cause.summary()) if is_shortage else cause.key() or cause.summary()
     return replace(risk, group=(risk.is_expected, key))

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from kschedctl.advice.fix_context import as_unbound_pod
-from kschedctl.causes.refusals import exceeds_quota
+from kschedctl.causes.base import BlockedWorkload
 from kschedctl.findings.checks.recorded_failures import WORKLOAD_WAITING
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.core import LimitRange
@@ -37,7 +37,8 @@ from kschedctl.reports.suggest.remedies import is_fixed
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
 from kschedctl.reports.verdicts import caveat_facts
 from kschedctl.scheduler.cache.pod_table import PodRecord
-from kschedctl.whatif.shortfalls import Shortfall, desired_count, find_shortfalls
+from kschedctl.simulation.stages import Stage
+from kschedctl.whatif.shortfalls import Shortfall, desired_count, find_shortfalls, next_pod
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.workload import pod_template
@@ -145,6 +146,15 @@ def _holds_for_each_pod(found: ReportedFix, stuck: StuckWorkloads | None) -> boo
     return False
 
 
+def _with_rule(shortfall: Shortfall) -> Shortfall:
+    if shortfall.record is None or shortfall.reason.stage is not Stage.CREATE:
+        return shortfall
+    from kschedctl.causes.refusals import with_recorded_rule  # only a failure needs it
+
+    reason = with_recorded_rule(shortfall.reason, shortfall.record.message, shortfall.workload.namespace)
+    return replace(shortfall, reason=reason)
+
+
 class StuckWorkloads:
     """The pods that a cluster lacks, optionally only in one namespace or of one workload."""
 
@@ -168,7 +178,10 @@ class StuckWorkloads:
 
     @cached_property
     def _shortfalls(self) -> list[Shortfall]:
-        return find_shortfalls(self._records, self.cluster.session, self.namespace, self._workload)
+        return self._find(self.namespace, self._workload)
+
+    def _find(self, namespace: str | None, workload: WorkloadKey | None = None) -> list[Shortfall]:
+        return list(map(_with_rule, find_shortfalls(self._records, self.cluster.session, namespace, workload)))
 
     @cached_property
     def reports(self) -> list[Explanation]:
@@ -199,7 +212,30 @@ class StuckWorkloads:
             is_starting = is_new and stuck_report is None and not report.not_started.unbound_pvc
             not_started = replace(report.not_started, starting=is_starting)
             bound_reports.append(replace(report, not_started=not_started, shortfall=stuck_report))
-        return [*map(self._explanation, groups.values()), *map(self._queued_explanation, queued), *bound_reports]
+        reports = [*map(self._explanation, groups.values()), *map(self._queued_explanation, queued), *bound_reports]
+        return self._with_blocked(reports) if any(report.verdict == "no" for report in reports) else reports
+
+    def _with_blocked(self, reports: Sequence[Explanation]) -> list[Explanation]:
+        from kschedctl.operations import blocked  # only a failure needs it
+
+        settled = blocked.blocked_cluster(self.cluster)
+        return [
+            blocked.with_blocked(report, settled, [self.entry(report.shortfall)] if report.shortfall else ())
+            if report.verdict == "no"
+            else report
+            for report in reports
+        ]
+
+    def entry(self, shortfall: ShortfallReport) -> BlockedWorkload:
+        """Return the workload of one of the reports, with its cause."""
+        from kschedctl.causes.stages.registry import cause_of_reason  # only a failure needs it
+
+        key = WorkloadKey(shortfall.workload.kind, shortfall.workload.namespace or "", shortfall.workload.name)
+        store = self._records.store
+        pods = [pod for pod in store.descendant_pods(key) if not is_ready(pod)]
+        if shortfall.blocked_by.stage == "create" and (workload := store.ownership.workload(key)):
+            pods = list(filter(None, [next_pod(self._records, workload)]))
+        return cause_of_reason(shortfall.blocked_by.reason, key).entry(shortfall.count, next(iter(pods), None))
 
     def _queued_workloads(self) -> list[WaitingWorkload]:
         objects = self.cluster.session.cluster.objects
@@ -221,16 +257,14 @@ class StuckWorkloads:
         report = shortfall_report(shortfalls[0], count, *self.pod_counts(workload))
         if report.blocked_by.stage != "create" or report.blocked_by.code in CONSEQUENCES:
             return report
-        if not exceeds_quota(text):
+        if not (shortfalls[0].record and shortfalls[0].reason.exceeds_quota):
             return replace(report, remedies=[each.remedy for each in self._refusal_fixes(workload, [workload])])
         # Workloads compete for a quota, so a limit that covers only one of them may admit another's pods instead.
         rivals = self._shortfalls
         if self._workload is not None:
-            rivals = find_shortfalls(self._records, self.cluster.session, workload.namespace)
+            rivals = self._find(workload.namespace)
         rivals = [
-            each
-            for each in rivals
-            if each.workload.namespace == workload.namespace and exceeds_quota(each.reason.text)
+            each for each in rivals if each.workload.namespace == workload.namespace and each.reason.exceeds_quota
         ]
         increases = recorded_increases(text, workload.namespace, ((each.reason.text, each.count) for each in rivals))
         remedies = [each.remedy for each in self._refusal_fixes(workload, [each.workload for each in rivals])]

@@ -29,6 +29,7 @@ from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.orders import order_fixes, repeat_question
 from kschedctl.operations.prepared import PreparedSimulation, head_of
 from kschedctl.operations.rollout_notes import spread_notes
+from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.simulate.build import simulation_report
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -156,7 +157,24 @@ def simulate_with_report(
         uneven_notes, background_notes = spread_notes(cluster, options, spec, result)
         notes = [*report.notes, *uneven_notes, *background_notes]
         report = replace(report, notes=notes, background_notes=background_notes)
+    if report.verdict == "no":
+        from kschedctl.operations import blocked  # only a failure needs it
+
+        settled = blocked.blocked_cluster(cluster, result, manifest_set)
+        report = blocked.with_blocked(report, settled, blocked.blocked_in(result))
+        report = _with_blocked_details(report) if wants_detail else report
     return SimulationRun(result, report, scale_up)
+
+
+def _with_blocked_details(report: Simulation) -> Simulation:
+    entries = {entry.workload: [entry] for entry in report.blocked_workloads}
+    pods = [
+        replace(pod, detail=replace(pod.detail, blocked_workloads=entries.get(named_workload(pod.workload), [])))
+        if pod.detail
+        else pod
+        for pod in report.pods
+    ]
+    return replace(report, pods=pods)
 
 
 def simulate_without_report(

@@ -8,9 +8,7 @@ from typing import Annotated
 from msgspec.structs import replace
 
 from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
-from kschedctl.reports.blocked import cause_of_finding
 from kschedctl.reports.model import (
-    BlockedCause,
     Caveat,
     ClusterSummary,
     PodSummary,
@@ -19,7 +17,8 @@ from kschedctl.reports.model import (
     StageName,
     failure,
 )
-from kschedctl.simulation.stages import BlockCode, BlockReason
+from kschedctl.reports.quota_increases import QuotaIncrease, quota_advice
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.workloads import WorkloadKey
 
 
@@ -34,6 +33,23 @@ class BlockedBy(ReportObject, frozen=True, kw_only=True):
     message: Annotated[str, doc("The reason in words.")]
     unset_fields: Annotated[list[str], doc("The requests and limits that a quota demands and the pods lack.")] = []
     settings: Annotated[list[Setting], doc("The fields behind a refusal, if they are known.")] = []
+    rule: Annotated[str, doc("The admission rule, such as limit-range-rejected, if `code` does not tell.")] = ""
+    next_step: Annotated[str, doc("What to do, if the rule's usual advice does not apply.")] = ""
+
+    @property
+    def reason(self) -> BlockReason:
+        """It as the simulation has it, with the whole message as its text."""
+        blocker = WorkloadKey(self.kind, self.namespace or "", self.name) if self.kind and self.name else None
+        fields = tuple(self.unset_fields), tuple(self.settings)
+        return BlockReason(Stage(self.stage), self.code, blocker, self.message, *fields, self.rule, self.next_step)
+
+    def advice(self, increases: Sequence[QuotaIncrease] = (), *, in_rollout: bool = False) -> str:
+        """Return the hint of its cause, or the limits that a quota needs if they are known."""
+        from kschedctl.causes.stages.registry import cause_of_reason  # only a failure needs it
+
+        if increases and self.reason.exceeds_quota:
+            return quota_advice(increases, in_rollout=in_rollout)
+        return cause_of_reason(self.reason, WorkloadKey("", "", "")).hint()
 
     def failure(self, workloads: Iterable[str] = (), source: SourcePlace | None = None) -> Caveat:
         """Return it as a finding."""
@@ -60,6 +76,8 @@ def blocked_by(block_reason: BlockReason | None) -> BlockedBy | None:
         message=block_reason.message,
         unset_fields=list(block_reason.unset_fields),
         settings=list(block_reason.settings),
+        rule=block_reason.rule,
+        next_step=block_reason.next_step,
     )
 
 
@@ -75,6 +93,7 @@ def blocked_by_caveat(caveat: Caveat) -> BlockedBy:
         name=blocker.name if blocker else None,
         message=caveat.message,
         settings=caveat.settings,
+        next_step=caveat.next_step,
     )
 
 
@@ -89,18 +108,11 @@ def pod_failure(outcome: str, message: str, pod: PodSummary, block_reason: Block
     """Return why a single pod gets no node."""
     block_code = BlockCode.OTHER_SCHEDULER if outcome == "NoProfile" else BlockCode.UNSCHEDULABLE
     return (block_reason or BlockedBy(stage="schedule", code=block_code.value, message=message)).failure(
-        [_workload_name(pod)], pod.source
+        [str(workload_of_pod(pod))], pod.source
     )
 
 
-def causes_of_pod(pod: PodSummary, findings: Sequence[Caveat], cause: BlockedCause | None) -> dict[str, BlockedCause]:
-    """Return the cause for a single pod's workload. A refusal comes first, since that pod reaches no scheduler."""
-    name = _workload_name(pod)
-    blockers = [replace(each, workloads=[name]) for each in findings if each.blocks]
-    refusal = next((each for each in blockers if each.stage == "create"), None)
-    return {name: cause if cause and not refusal else cause_of_finding(refusal or blockers[0])} if blockers else {}
-
-
-def _workload_name(pod: PodSummary) -> str:
+def workload_of_pod(pod: PodSummary) -> WorkloadKey:
+    """Return the workload that a single pod stands for."""
     owner = pod.workload or pod.owner or NamedObject(kind="Pod", namespace=pod.namespace, name=pod.name)
-    return str(WorkloadKey(owner.kind, pod.namespace, owner.name))
+    return WorkloadKey(owner.kind, pod.namespace, owner.name)

@@ -119,6 +119,7 @@ class BlockedCause(ReportObject, frozen=True, kw_only=True):
     """Why a workload does not get its pods."""
 
     code: Annotated[str, doc("A stable identifier for scripts.")]
+    type: Annotated[str, doc("The precise cause, such as QuotaExceeded. It is the same in every command.")] = ""
     text: Annotated[str, doc("The cause in words.")]
     settings: Annotated[list[Setting], doc("The fields that are responsible, the most likely first.")] = []
 
@@ -127,6 +128,9 @@ class Blocked(ReportObject, frozen=True, kw_only=True):
     """A workload that does not get its pods, or whose pods cannot be evicted."""
 
     workload: Annotated[NamedObject, doc("The workload, or a pod without a controller.")]
+    stage: Annotated[StageName | None, doc("Where it stops. Null if its pods run, but not as expected.")] = None
+    pods: Annotated[int | None, doc("How many of its pods that affects, if known.")] = None
+    during: Annotated[str | None, doc("The event that blocks it, such as node-loss, if several were tried.")] = None
     cause: BlockedCause
 
 

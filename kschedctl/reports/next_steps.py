@@ -12,10 +12,6 @@ from kschedctl.reports.model import Caveat
 SHARED_VOLUME_ROLLOUT: Final = (
     "The old pod stays until the new one is ready, so a rollout completes only if both are on the same node"
 )
-QUOTA_ADVICE: Final = (
-    "Raise the ResourceQuota to what is used plus what the blocked pods request, or change the pods' requests and "
-    "limits to satisfy it (kubectl describe resourcequota -A shows its usage)"
-)
 
 
 def failure_command(failed_domains: Sequence[str], zones: Container[str | None], fail_mode: str) -> str:

@@ -11,7 +11,6 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.objects.units import format_quantity
-from kschedctl.reports.next_steps import QUOTA_ADVICE
 
 if TYPE_CHECKING:
     from kschedctl.objects.core import LimitRange
@@ -116,16 +115,8 @@ def _parse_refusal(message: str) -> tuple[str, _Amounts, _Amounts, _Amounts] | N
     return (match[1], requested, used, hard) if requested.keys() == used.keys() == hard.keys() else None
 
 
-def unset_fields_advice(unset_fields: Iterable[str]) -> str:
-    """Return the next step for pods that lack what a quota demands. No limit is high enough for them."""
-    fields = ", ".join(dict.fromkeys(unset_fields)) or "the requests and limits that the quota names"
-    return f"Set {fields} on every container and init container, or add a LimitRange with defaults to the namespace"
-
-
 def quota_advice(increases: Sequence[QuotaIncrease], *, in_rollout: bool = False) -> str:
-    """Return the next step. It is general if the limits are unknown."""
-    if not increases:
-        return QUOTA_ADVICE
+    """Return the next step for some limits that are too low."""
     quota_texts = [
         f"ResourceQuota {quota} to at least "
         + " and ".join(

@@ -13,7 +13,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.products.node_upgrades import drain_controller
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.node_edits import with_cordon
-from kschedctl.simulation.stages import BlockReason, Stage
+from kschedctl.simulation.stages import REFUSED_REQUEST, BlockReason, Stage
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 
@@ -48,7 +48,7 @@ def refused_write(response: Refused, action: str, stage: Stage) -> BlockReason:
     rejection = AdmissionRejection(response.reasons)
     culprit = WorkloadKey(*violation.culprit) if violation.culprit else None
     text = f"admission refuses the {action}: {rejection}"
-    return BlockReason(stage, violation.rule, culprit, text, settings=rejection.settings)
+    return BlockReason(stage, violation.rule, culprit, text, settings=rejection.settings, next_step=REFUSED_REQUEST)
 
 
 class DrainRequests:

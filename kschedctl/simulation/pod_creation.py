@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterable
 from itertools import chain
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.apps import StatefulSet
@@ -182,8 +184,12 @@ class PodCreation:
         tracked_pod.message = admission_rejection.explained
         tracked_pod.invalid_field = admission_rejection.errors[0].path
         stage = Stage.APPLY if reason.blocker is None else Stage.CREATE
-        tracked_pod.blocked = self._earlier_replica_block(pod) or BlockReason(
-            stage, BlockCode.INVALID, reason.blocker or tracked_pod.workload, tracked_pod.message, (), reason.settings
+        tracked_pod.blocked = self._earlier_replica_block(pod) or replace(
+            reason,
+            stage=stage,
+            code=BlockCode.INVALID,
+            blocker=reason.blocker or tracked_pod.workload,
+            text=tracked_pod.message,
         )
 
     def on_idle(self) -> bool:

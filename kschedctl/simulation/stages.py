@@ -7,9 +7,12 @@ from typing import ClassVar, Final
 
 from msgspec import Struct
 
-from kschedctl.admission.rejection import AdmissionRejection, RuleViolation
+from kschedctl.admission.rejection import AdmissionRejection, RequiredValues, RuleViolation
 from kschedctl.objects.report_object import Setting
 from kschedctl.workloads import WorkloadKey
+
+REFUSED_REQUEST: Final = "Ask the owner of that admission rule for an exception"
+"""The next step if the request has no object that the user could change."""
 
 
 class TypedNote(str):
@@ -81,6 +84,10 @@ class BlockReason(Struct, frozen=True):
         text: The details. If `is_waiting`, they continue the words "waits for".
         unset_fields: The requests and limits that a quota demands and the pod does not set.
         settings: The fields at fault. One without an object is the pod's.
+        rule: The id of the admission rule, if `code` does not tell.
+        next_step: What to do, if the rule's usual advice does not apply.
+        required_values: The fields of the pod that the rule demands, with their values.
+        server_message: The API server's own words, if a dry run gave the refusal.
     """
 
     stage: Stage
@@ -89,12 +96,21 @@ class BlockReason(Struct, frozen=True):
     text: str
     unset_fields: tuple[str, ...] = ()
     settings: tuple[Setting, ...] = ()
+    rule: str = ""
+    next_step: str = ""
+    required_values: RequiredValues = ()
+    server_message: str = ""
 
     @property
     def is_waiting(self) -> bool:
         """Whether the pod is valid, but is not created until the blocker changes."""
         is_final = self.code in (BlockCode.INVALID, BlockCode.ROLLOUT_STUCK)
         return self.stage in (Stage.APPLY, Stage.CREATE) and not is_final
+
+    @property
+    def exceeds_quota(self) -> bool:
+        """Whether a higher limit in a ResourceQuota would help."""
+        return BlockCode.QUOTA in (self.code, self.rule) and not self.unset_fields
 
     @property
     def message(self) -> str:
@@ -108,11 +124,17 @@ _RULES_WITHOUT_OWN_CODE: Final = ("", "limit-range-rejected", "priority-class-mi
 
 def refusal_reason(rejection: AdmissionRejection) -> BlockReason:
     """Return the reason for a pod that admission refuses, with the object behind the first error."""
-    error = rejection.errors[0]
-    blocker = WorkloadKey(*error.culprit) if isinstance(error, RuleViolation) and error.culprit else None
-    text = f"admission, which rejects it ({rejection.explained})"
-    if isinstance(error, RuleViolation) and error.kind:
-        text = f"a {error.kind} that admission rejects ({rejection.explained})"
-    rule = error.rule if isinstance(error, RuleViolation) else ""
-    code = BlockCode.ADMISSION if rule in _RULES_WITHOUT_OWN_CODE else rule
-    return BlockReason(Stage.CREATE, code, blocker, text, (), rejection.settings)
+    first = rejection.errors[0]
+    error = first if isinstance(first, RuleViolation) else RuleViolation.of(first, rule="")
+    refused = f"a {error.kind} that admission rejects" if error.kind else "admission, which rejects it"
+    return BlockReason(
+        Stage.CREATE,
+        BlockCode.ADMISSION if error.rule in _RULES_WITHOUT_OWN_CODE else error.rule,
+        WorkloadKey(*error.culprit) if error.culprit else None,
+        f"{refused} ({rejection.explained})",
+        settings=rejection.settings,
+        rule=error.rule,
+        next_step=error.next_step,
+        required_values=error.required_values,
+        server_message=error.message if error.rule == "dry-run-pod-rejected" else "",
+    )

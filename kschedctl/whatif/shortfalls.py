@@ -153,7 +153,7 @@ def missing_count(records: Records, controller: Workload) -> int:
 
 def model_refusal(records: Records, session: Session, controller: Workload) -> BlockReason | None:
     """Return why the simulated API server refuses a controller's next pod, if it does."""
-    if (pod := _next_pod(records, controller)) is None:
+    if (pod := next_pod(records, controller)) is None:
         return None
     admitted_pod = session.admit(pod)
     if isinstance(admitted_pod, AdmissionRejection):
@@ -180,7 +180,8 @@ def refused_workloads(records: Records, session: Session, concerns: Callable[[Wo
             yield owner if isinstance(owner := records.owner(controller), Deployment) else controller
 
 
-def _next_pod(records: Records, controller: Workload) -> Pod | None:
+def next_pod(records: Records, controller: Workload) -> Pod | None:
+    """Return the pod that a controller would create next."""
     match controller:
         case StatefulSet():
             pods = expand_stateful_set(controller, ordinals=[_first_missing_ordinal(records, controller)]).pods
@@ -287,7 +288,7 @@ def _missing_pods(records: Records, session: Session, controller: Workload, stuc
         return Shortfall(workload, BlockReason(Stage.CREATE, BlockCode.EARLIER_REPLICA, key_of(earlier_pod), text))
     if (refusal := records.refusal(controller)) is not None:
         shortfall = _with_injector(_recorded(workload, Stage.CREATE, "failed-create", refusal), session, controller)
-        return _with_settings(shortfall, session, _next_pod(records, controller), controller)
+        return _with_settings(shortfall, session, next_pod(records, controller), controller)
     if not _was_observed(controller) or any(pod.is_terminating for pod in pods):
         return None
     if (reason := model_refusal(records, session, controller)) is not None:
@@ -422,7 +423,8 @@ def _with_settings(shortfall: Shortfall, session: Session, pod: Pod | None, cont
         settings = recorded_settings(reason.text, pod.namespace, spec, controller)
         return replace(shortfall, reason=replace(reason, settings=settings))
     limit_range, text = WorkloadKey("LimitRange", pod.namespace, error.limit_range), f"{reason.text}; {error.origin}"
-    return replace(shortfall, reason=BlockReason(reason.stage, reason.code, limit_range, text, (), error.settings))
+    reason = replace(reason, blocker=limit_range, text=text, settings=error.settings, rule="limit-range-rejected")
+    return replace(shortfall, reason=reason)
 
 
 def _recorded(workload: WorkloadKey, stage: Stage, code: str, record: Record) -> Shortfall:

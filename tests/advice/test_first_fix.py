@@ -4,9 +4,10 @@ import msgspec
 import pytest
 
 from kschedctl.admission.pod_security_standards import security_violations
-from kschedctl.apiserver.plugins.pod_security import host_access_step
 from kschedctl.causes.lost_groups import lasting_node_types
+from kschedctl.causes.refusals import with_recorded_rule
 from kschedctl.objects.node import Node
+from kschedctl.simulation.stages import BlockReason, Stage
 from tests.support import manifests as m
 from tests.support.builders import node
 from tests.support.causes import DATA, bound_claim, owned, result
@@ -139,4 +140,6 @@ def test_a_job_is_not_told_to_stop_its_own_pod(ask):
 @pytest.mark.parametrize("level", ["baseline", "restricted"])
 def test_only_host_access_asks_for_the_privileged_level(fields, needs_label, level):
     violations = security_violations({"spec": m.pod_spec(100, **fields)}, level)
-    assert bool(host_access_step(", ".join(violations), "logs")) == needs_label
+    message = f"violates PodSecurity {level}: {', '.join(violations)}"
+    reason = with_recorded_rule(BlockReason(Stage.CREATE, "failed-create", None, ""), message, "logs")
+    assert bool(reason.next_step) == needs_label

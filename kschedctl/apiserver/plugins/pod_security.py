@@ -76,7 +76,7 @@ class PodSecurity(AdmissionPlugin):
             required=namespace.metadata.labels[ENFORCE_LABEL],
             settings=(*fields, label) if isinstance(pod.spec, ManifestPodSpec) else (label, *fields),
             is_certain=not mutator,
-            next_step=host_access_step(message, pod.namespace),
+            next_step=host_access_step(pod.namespace) if any(c in message for c in _HOST_ACCESS_CONTROLS) else "",
         )
 
     def _template(self, request: AdmissionRequest) -> Mapping[str, Any] | None:
@@ -132,10 +132,8 @@ def _pod_owners(cluster: KnownCluster) -> set[WorkloadKey]:
     return {ownership.root_owner(obj) for obj in cluster.objects if type(obj) is Pod}
 
 
-def host_access_step(violations: str, namespace: str) -> str:
-    """Return the step for the API server's Pod Security message, if it names access that no other field can give."""
-    if not any(control in violations for control in _HOST_ACCESS_CONTROLS):
-        return ""
+def host_access_step(namespace: str) -> str:
+    """Return the step for pods that ask for access that no other field can give."""
     return (
         f"If the pods need this host access, ask the owner of namespace {namespace} to set "
         f"{ENFORCE_LABEL}=privileged, which allows privileged pods in the whole namespace. If not, remove it"

@@ -25,7 +25,7 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.simulation.replacement import running_pod
-from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.stages import REFUSED_REQUEST, Stage
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import setting_of
@@ -133,8 +133,6 @@ ADMISSION_DENIED = register(
     "Change the object as the message asks, or change the rule that it names",
 )
 
-REFUSED_REQUEST: Final = "Ask the owner of that admission rule for an exception"
-"""The next step if the request has no object that the user could change."""
 _CLASS_MISSING: Final = (
     '{culprit.kind} "{culprit.name}" not found, so the API server rejects the new pods that name it'
 )

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.causes.base import named
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import DrainedNodes, SettledCluster
@@ -13,6 +14,7 @@ from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.report_object import Setting
 from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP
 from kschedctl.simulation.controllers.node_drainer import DrainAction
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
@@ -75,6 +77,7 @@ def bypassed_budgets(settled_cluster: SettledCluster) -> Iterator[Finding]:
             "so kubectl drain would not finish. "
             "This result shows only what would happen if the pods were evicted anyway",
             sorted(workload_key(pdb.source) for pdb in pdbs),
+            settings=[Setting(object=named(pdb.source), path="/spec") for pdb in pdbs],
             blocks=dict.fromkeys(each.workload for each in evicted_pods if any(pdb.selects(each.pod) for pdb in pdbs)),
         )
 

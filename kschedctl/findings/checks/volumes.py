@@ -14,6 +14,7 @@ from kschedctl.findings.subjects import CreatedPods, Disruptions, PlannedNodes, 
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.report_object import Setting
 from kschedctl.objects.storage import CsiNode
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.volumes.attachments import AttachmentError, attachable_volumes
@@ -127,6 +128,7 @@ def multi_attach(
         weight=blocker_if(conflict.is_certain and not may_resolve),
         blocks=workloads,
         next_step=RECREATE_STEP if are_revisions(conflict.pod, conflict.holder) else "",
+        settings=[Setting(path="/spec/strategy")] if are_revisions(conflict.pod, conflict.holder) else (),
     )
 
 

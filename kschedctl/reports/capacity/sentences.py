@@ -5,11 +5,12 @@ from __future__ import annotations
 from typing import Final
 
 from kschedctl.objects.phrases import plural
+from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
 from kschedctl.reports.cause.build import cause_of_reasons
-from kschedctl.reports.quota_increases import quota_advice
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.suggest.sentences import action_rows
+from kschedctl.simulation.stages import BlockCode
 
 MAX_WORKLOAD_COLUMNS: Final = 4
 """With more workloads than this, they get their own table."""
@@ -85,8 +86,10 @@ def notes(report: Capacity) -> list[tuple[str, str]]:
         note_rows.append(("bottleneck", f"{report.blocking} is the first workload that no longer fits"))
     misses_target = report.target is not None and report.target.missing > 0
     if report.blocked_by_quota and (misses_target or not report.sets):
+        # Reports of earlier releases have no `blocked_by`.
+        reason = report.blocked_by or BlockedBy(stage="create", code=BlockCode.QUOTA, message="")
         note_rows.append(
-            ("next step", f"{quota_advice(report.quota_increases)}. Then check whether the nodes suffice")
+            ("next step", f"{reason.advice(report.quota_increases)}. Then check whether the nodes suffice")
         )
     elif misses_target and report.target and not report.target.shapes and report.blocked_by is None:
         note_rows.append(("next step", "Use --shape like=NODE or --shape FILE to see how many nodes to add"))

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
-from kschedctl.reports.model import BlockedCause
 
 
 class CauseFact(ReportObject, frozen=True):
@@ -35,12 +33,6 @@ class RootCause(ReportObject, frozen=True, kw_only=True):
     next_step_first: Annotated[bool, doc("Whether `nextStep` precedes verified fixes, which only postpone it.")] = (
         False
     )
-
-    def as_blocked_cause(self) -> BlockedCause:
-        """Return it for the `blocked` of a report. Earlier releases named only one object and field."""
-        path = pointer(*self.field.split(".")) if self.field else ""
-        settings = self.settings or [Setting(object=self.object, path=path)] * bool(self.object)
-        return BlockedCause(code=self.code, text=self.full_text, settings=settings)
 
     @property
     def full_text(self) -> str:

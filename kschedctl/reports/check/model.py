@@ -124,7 +124,7 @@ class Check(DiagnosedReport, frozen=True, kw_only=True, dict=True):
         return [failure(cause.code, cause.text, workloads=[name]) for name, cause in self.causes().items()]
 
     def causes(self) -> Mapping[str, BlockedCause]:
-        """See `DiagnosedReport.causes`."""
+        """Return the cause of each failing workload, by its title."""
         causes: dict[str, BlockedCause] = {}
         for risk in self.failing:
             causes.setdefault(risk.title, risk.cause)

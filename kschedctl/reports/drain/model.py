@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from typing import Annotated, Final, Literal
+from collections.abc import Iterable
+from typing import Annotated, Literal
 
 from msgspec import field
 from msgspec.structs import replace
@@ -15,7 +15,6 @@ from kschedctl.reports.drain.scale_down import ScaleDownReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
-    BlockedCause,
     Caveat,
     ClusterSummary,
     SchedulerSummary,
@@ -31,7 +30,6 @@ from kschedctl.reports.simulate.model import (
     ResourceLoad,
     TimelineEvent,
     WorkloadPlacement,
-    pending_causes_by_workload,
     workload_failures,
 )
 from kschedctl.reports.simulate.pod_groups import GroupOfPods
@@ -69,9 +67,6 @@ class DrainedPod(ReportObject, frozen=True, kw_only=True):
     def full_name(self) -> str:
         """`namespace/name`."""
         return f"{self.namespace}/{self.name}"
-
-
-SEVERAL_BUDGETS: Final = "the Eviction API rejects pods that more than one PDB selects"
 
 
 class HeldByBudget(ReportObject, frozen=True):
@@ -206,7 +201,3 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
         return (
             failures if failures or self.denied else [failure("drain-blocked", "the nodes cannot be emptied", "evict")]
         )
-
-    def causes(self) -> Mapping[str, BlockedCause]:
-        """See `DiagnosedReport.causes`."""
-        return pending_causes_by_workload(self.pending)

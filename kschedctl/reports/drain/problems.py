@@ -7,9 +7,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.filter_wording import SEVERAL_BUDGETS
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.reports.document import NEXT_STEP_LABEL, Fact
-from kschedctl.reports.drain.model import SEVERAL_BUDGETS, Drain, HeldByBudget
+from kschedctl.reports.drain.model import Drain, HeldByBudget
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.model import PendingGroup

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from msgspec import field
@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
-from kschedctl.reports.blocked_by import BlockedBy, causes_of_pod, pod_answer, pod_failure
+from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.node_details import NodeStory
 from kschedctl.reports.explain.plugin_context import BackgroundReport
@@ -20,7 +20,6 @@ from kschedctl.reports.explain.queue_state import QueueState
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import (
-    BlockedCause,
     Caveat,
     ClusterSummary,
     Code,
@@ -453,8 +452,3 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
                 self.outcome, self.message or (self.event.message if self.event else ""), self.pod, self.blocked_by
             )
         ]
-
-    def causes(self) -> Mapping[str, BlockedCause]:
-        """See `DiagnosedReport.causes`."""
-        cause = self.cause.as_blocked_cause() if self.cause else None
-        return {} if self.shortfall else causes_of_pod(self.pod, self.findings, cause)

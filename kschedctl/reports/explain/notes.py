@@ -16,7 +16,6 @@ from kschedctl.reports.explain.resource_consumers import blocked_by_rows, device
 from kschedctl.reports.explain.resource_shortage import request_with_decimal_suffix, shortage_texts
 from kschedctl.reports.explain.shortfalls import record_rows
 from kschedctl.reports.next_steps import caveat_steps
-from kschedctl.reports.quota_increases import unset_fields_advice
 from kschedctl.reports.sentences import join_names, pod_notes
 from kschedctl.reports.suggest.sentences import action_rows, fix_rows, with_leading_clause
 from kschedctl.reports.verdicts import caveat_facts
@@ -95,7 +94,7 @@ def specific_hint(report: Explanation) -> str:
     if report.group is not None and report.outcome == "Unschedulable" and not report.needs_preemption:
         return "" if report.suggestions else _GROUP_HINT
     if report.blocked_by is not None and report.blocked_by.unset_fields:
-        return unset_fields_advice(report.blocked_by.unset_fields)
+        return report.blocked_by.advice()
     if (blocker := report.blocked_by) is not None and blocker.kind not in (None, "Pod"):
         return f"Check {blocker.kind} {blocker.name}, which keeps the pod from the scheduler"
     spared_pod = sentences.pod_spared_by_never_policy(report)

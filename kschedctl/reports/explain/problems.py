@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from kschedctl.causes.refusals import find_refusal
+from kschedctl.causes.filter_wording import kueue_next_step
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.explain import sentences
 from kschedctl.reports.explain.model import Explanation, ShortfallReport
@@ -19,7 +19,6 @@ from kschedctl.reports.explain.shortfalls import (
     shortfall_state,
     shortfall_steps,
 )
-from kschedctl.reports.kueue.document import kueue_next_step
 from kschedctl.reports.summary import Problem
 from kschedctl.workloads import WorkloadKey
 
@@ -72,8 +71,8 @@ def _shortfall_problem(report: Explanation, shortfall: ShortfallReport) -> Probl
         key = report.records[0].reason
     elif reason.code in CONSEQUENCES:
         key = reason.code
-    elif (refusal := find_refusal(reason.message)) and refusal.kind == "ResourceQuota":
-        key = str(refusal.culprit(reason.message, report.pod.namespace)) + str(refusal.lacks_resources)
+    elif reason.kind == "ResourceQuota":
+        key = f"{reason.namespace}/{reason.name} {bool(reason.unset_fields)}"
     is_consequence = reason.code in CONSEQUENCES
     return Problem(
         shortfall_facts(shortfall),

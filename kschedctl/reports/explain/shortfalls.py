@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from kschedctl.causes.base import named
+from kschedctl.causes.filter_wording import kueue_next_step
 from kschedctl.findings.checks.control_plane import CONTROL_PLANE_STALLED, repair_step
 from kschedctl.findings.checks.volumes import MULTI_ATTACH, RECREATE_STEP
 from kschedctl.findings.start_failures import StartFailure, start_failure_of
@@ -25,9 +26,7 @@ from kschedctl.reports.document import (
 )
 from kschedctl.reports.explain.model import Explanation, NotStarted, RecordReport, ShortfallReport
 from kschedctl.reports.header import header_line
-from kschedctl.reports.kueue.document import kueue_next_step
 from kschedctl.reports.quota_increases import quota_refusal_facts
-from kschedctl.reports.refusal_advice import refusal_hint
 from kschedctl.reports.suggest.fixes import not_verified
 from kschedctl.reports.suggest.remedies import remedy_rows
 from kschedctl.reports.summary import Problem, cause_facts
@@ -184,7 +183,7 @@ def shortfall_advice(
 ) -> str:
     """Return what to change or where to look if there is no verified fix."""
     reason, increases = shortfall.blocked_by, shortfall.quota_increases
-    hint = refusal_hint(reason, report.pod.namespace, increases, in_rollout=is_surge(shortfall))
+    hint = reason.advice(increases, in_rollout=is_surge(shortfall)) if reason.stage == "create" else ""
     if resource := shortfall.too_large:
         hint = f"Lower the {resource} request. If it is right, the pod needs a larger node and a higher quota"
     return kueue_next_step(reason.code) or format_change(hint) or _inspection_step(report, shortfall)

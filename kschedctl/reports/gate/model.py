@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import filterfalse
 from typing import Annotated, Literal
@@ -12,7 +12,6 @@ from msgspec.structs import replace
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.model import (
-    BlockedCause,
     Caveat,
     SchedulerSummary,
     SimulatedAnswer,
@@ -213,6 +212,17 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
         workloads = {part.workload for each in self.findings for part in each.parts or [each]}
         return "yes" if is_met else "undecided" if workloads and workloads <= unevaluated else "no"
 
+    def failures(self) -> Iterator[Caveat]:
+        """Yield why it fails, apart from its blockers."""
+        if self.simulation is None:
+            yield failure("scenario-failed", self.error or "", source=self.source)
+        elif self.simulated_answer() == "error":
+            yield from self.simulation.failures()
+        for expectation in self.expectations:
+            for finding in filterfalse(self.repeats_blocker, expectation.findings):
+                workloads = filter(None, [finding.workload])
+                yield failure(expectation.rule, finding.message, workloads=workloads, source=finding.source)
+
 
 class Gate(DiagnosedReport, frozen=True, kw_only=True):
     """The results of all scenarios."""
@@ -241,19 +251,7 @@ class Gate(DiagnosedReport, frozen=True, kw_only=True):
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
         for scenario in self.scenarios:
-            if scenario.simulation is None:
-                yield failure("scenario-failed", scenario.error or "", source=scenario.source)
-            elif scenario.simulated_answer() == "error":
-                yield from scenario.simulation.failures()
-            for expectation in scenario.expectations:
-                for finding in filterfalse(scenario.repeats_blocker, expectation.findings):
-                    workloads = filter(None, [finding.workload])
-                    yield failure(expectation.rule, finding.message, workloads=workloads, source=finding.source)
-
-    def causes(self) -> Mapping[str, BlockedCause]:
-        """See `DiagnosedReport.causes`."""
-        simulations = (scenario.simulation for scenario in reversed(self.scenarios) if not scenario.passed)
-        return {name: cause for each in simulations if each is not None for name, cause in each.causes().items()}
+            yield from scenario.failures()
 
     def all_caveats(self) -> Sequence[Caveat]:
         """See `Report.all_caveats`."""

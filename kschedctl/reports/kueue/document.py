@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.filter_wording import kueue_next_step
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.report_object import NamedObject
@@ -18,28 +18,6 @@ from kschedctl.reports.output_media import SHORT_ROW_LIMITS
 from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts
-
-_NEXT_STEPS: Final = {
-    "kueue-quota-in-use": "Wait for workloads to finish, or raise the nominalQuota of the ClusterQueue",
-    "kueue-exceeds-maximum": "Request less, or raise the nominalQuota or borrowingLimit of the ClusterQueue",
-    "kueue-uncovered-resource": "Add the resource to a resource group of the ClusterQueue, or stop requesting it. "
-    "A LimitRange or a RuntimeClass may add the request",
-    "kueue-no-matching-flavor": "Edit the pod template and recreate the workload: add a toleration for the flavor's "
-    "taint, or correct a selector that contradicts its nodeLabels. Waiting, more quota and more nodes do not help",
-    "kueue-behind-head": "Set queueingStrategy: BestEffortFIFO in the ClusterQueue, so that workloads that fit idle "
-    "quota can pass the first one, which may then wait longer. Or give this one a higher priority",
-    "kueue-namespace-mismatch": "Label the namespace to match, or use another queue",
-    "kueue-no-local-queue": "Create the LocalQueue, or correct the label kueue.x-k8s.io/queue-name",
-    "kueue-no-cluster-queue": "Create the ClusterQueue, or use another LocalQueue",
-    "kueue-no-priority-class": "Create the class, or correct its name",
-    "kueue-endless-preemption": "Change the priorities, or the preemption policies of the ClusterQueues",
-}
-
-
-def kueue_next_step(code: str) -> str:
-    """Return the advice for the code of a hold, or an empty string if it is not one of Kueue's."""
-    fallback = "Check the Workload and its queues with kubectl describe" if code.startswith("kueue-") else ""
-    return _NEXT_STEPS.get(code, fallback)
 
 
 def with_kueue(document: ReportDocument, decision: KueueDecision | None, caveats: Sequence[Caveat]) -> ReportDocument:

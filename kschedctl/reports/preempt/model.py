@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import Annotated, Literal
 
 from msgspec import field
@@ -10,13 +10,12 @@ from msgspec.structs import replace
 
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
-from kschedctl.reports.blocked_by import BlockedBy, causes_of_pod, pod_answer, pod_failure
+from kschedctl.reports.blocked_by import BlockedBy, pod_answer, pod_failure
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.free_capacity.model import NodeRoom
 from kschedctl.reports.kueue.model import KueueDecision
 from kschedctl.reports.model import (
-    BlockedCause,
     Caveat,
     ClusterSummary,
     Code,
@@ -212,7 +211,3 @@ class Preemption(DiagnosedReport, frozen=True, kw_only=True):
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
         return [pod_failure(self.outcome, self.event or self.message, self.pod, self.blocked_by)]
-
-    def causes(self) -> Mapping[str, BlockedCause]:
-        """See `DiagnosedReport.causes`."""
-        return causes_of_pod(self.pod, self.findings, self.cause.as_blocked_cause() if self.cause else None)

@@ -8,6 +8,7 @@ from typing import Final, get_args
 
 from msgspec.structs import replace
 
+from kschedctl.causes.base import BlockCause
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import DaemonSetRejection, FilterRejection, filter_rejection
 from kschedctl.errors import Place
@@ -220,7 +221,7 @@ def pending_groups(tracked_pods: Iterable[TrackedPod]) -> list[PendingGroup]:
     groups_by_signature: dict[tuple[object, ...], list[tuple[list[ReasonGroup], list[TrackedPod]]]] = {}
     for group_pods in grouped(pending_pods, lambda pod: (pod.workload, pod.outcome, pod.message, pod.was_pending)):
         first = group_pods[0]
-        reasons = _filter_reasons(group_pods)
+        reasons = filter_reasons(group_pods)
         signature = (first.workload.kind, first.workload.namespace, first.outcome, first.message, first.was_pending)
         similar_groups = groups_by_signature.setdefault(signature, [])
         for other_reasons, other_pods in similar_groups:
@@ -256,9 +257,14 @@ def group_cause(pod: TrackedPod, reasons: Sequence[ReasonGroup]) -> RootCause | 
     if isinstance(pod.inspected, Explanation):
         return pod.inspected.cause
     cause = cause_of_pod(pod)
+    return cause_report(on_all_nodes(cause, reasons)) if cause else None
+
+
+def on_all_nodes(cause: BlockCause, reasons: Sequence[ReasonGroup]) -> BlockCause:
+    """Extend the cause of one DaemonSet pod to the nodes of the others."""
     if isinstance(cause, DaemonSetRejection) and reasons:
-        cause = filter_rejection(reasons, cause.origins, cause.surroundings).with_remarks(*cause.remarks)
-    return cause_report(cause) if cause else None
+        return filter_rejection(reasons, cause.origins, cause.surroundings).with_remarks(*cause.remarks)
+    return cause
 
 
 def _traced(tracked_pod: TrackedPod) -> object:
@@ -429,7 +435,7 @@ def _first_suggestions(tracked_pods: Sequence[TrackedPod]) -> list[SuggestionRep
     return []
 
 
-def _filter_reasons(tracked_pods: Sequence[TrackedPod]) -> list[ReasonGroup]:
+def filter_reasons(tracked_pods: Sequence[TrackedPod]) -> list[ReasonGroup]:
     """Return the filter reasons. For DaemonSet pods, only each pod's target node counts."""
     target_nodes = [node for tracked_pod in tracked_pods if (node := _daemon_set_target_node(tracked_pod)) is not None]
     if target_nodes:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator
 from typing import Annotated, Literal
 
 from msgspec import field
@@ -10,14 +10,13 @@ from msgspec.structs import replace
 
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.objects.report_object import ReportObject, doc
-from kschedctl.reports.blocked import DiagnosedReport, cause_of_finding
+from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.model import Explanation, OutcomeName
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
 from kschedctl.reports.free_capacity.model import NodeCapacitiesField
 from kschedctl.reports.model import (
-    BlockedCause,
     Caveat,
     ClusterSummary,
     SchedulerSummary,
@@ -404,18 +403,3 @@ class Simulation(DiagnosedReport, frozen=True, kw_only=True):
     def failures(self) -> Iterable[Caveat]:
         """See `Report.failures`."""
         return workload_failures(self.workloads, self.cluster)
-
-    def causes(self) -> Mapping[str, BlockedCause]:
-        """See `DiagnosedReport.causes`."""
-        own = {name: cause_of_finding(each) for each in reversed(list(self.failures())) for name in each.workloads}
-        return own | pending_causes_by_workload(self.pending)
-
-
-def pending_causes_by_workload(groups: Sequence[PendingGroup]) -> dict[str, BlockedCause]:
-    """Return the cause of each workload that has unschedulable pods."""
-    return {
-        name: cause
-        for group in reversed(groups)
-        if group.cause is not None and (cause := group.cause.as_blocked_cause())
-        for name in (group.workload, *group.other_workloads)
-    }

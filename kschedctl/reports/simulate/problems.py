@@ -7,17 +7,14 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.filter_wording import STEP_BY_OUTCOME
+from kschedctl.causes.filter_wording import STEP_BY_OUTCOME, kueue_next_step
 from kschedctl.causes.reasons import main_reason
 from kschedctl.objects.phrases import lower_first, plural
-from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.document import CAUSE_LABEL, NEXT_STEP_LABEL
-from kschedctl.reports.kueue.document import kueue_next_step
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.next_steps import SHARED_VOLUME_ROLLOUT, caveat_steps
 from kschedctl.reports.quota_increases import QuotaIncrease
-from kschedctl.reports.refusal_advice import refusal_hint
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.model import NotCreatedGroup, PendingGroup, RefusedGroup, Simulation
@@ -31,9 +28,6 @@ if TYPE_CHECKING:
     from kschedctl.reports.drain.model import Drain
 
 _NEW_POD_STATES: Final = {"Unschedulable": "is unschedulable", "NotCreated": "cannot be created"}
-_NODE_NAME_HINT: Final = (
-    "Unless the pods need that node's data or hardware, remove spec.nodeName to let the scheduler choose"
-)
 
 
 def pending_problems(groups: Iterable[PendingGroup]) -> Iterator[Problem]:
@@ -65,7 +59,7 @@ def uncreated_problems(
 ) -> Iterator[Problem]:
     """Yield a problem for each workload whose pods are not created. `rolling` are those in a rollout."""
     for group in groups:
-        reason, namespace = group.blocked_by, named_workload(group.workload).namespace or ""
+        reason = group.blocked_by
         yield Problem(
             [sentences.waiting_text(group)],
             group.workload,
@@ -75,7 +69,7 @@ def uncreated_problems(
             kind=reason.code if reason else "",
             name=group.workload,
             pods=group.count,
-            hint=refusal_hint(reason, namespace, increases, in_rollout=group.workload in rolling) if reason else "",
+            hint=reason.advice(increases, in_rollout=group.workload in rolling) if reason else "",
         )
 
 
@@ -90,8 +84,10 @@ def without_reported(groups: Iterable[NotCreatedGroup], caveats: Iterable[Caveat
 def rejected_problems(groups: Iterable[RefusedGroup]) -> Iterator[Problem]:
     """Yield a problem for each workload whose pods a kubelet rejects."""
     for group in groups:
+        from kschedctl.causes.stages.start import KubeletRejects  # only a failure needs it
+
         facts, name = sentences.kubelet_rejection_facts(group), group.workload
-        yield Problem(facts, name, group.reason, "kubelet", name, group.count, hint=_NODE_NAME_HINT)
+        yield Problem(facts, name, group.reason, "kubelet", name, group.count, hint=KubeletRejects.usual_hint)
 
 
 def split_waiting_replicas(

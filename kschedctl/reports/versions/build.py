@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from kschedctl.reports.blocked import merged_entries
 from kschedctl.reports.explain.model import Explanation, NodeReport
 from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.simulate.model import PodPlacement, Simulation
@@ -44,6 +45,7 @@ def compare_explanations(
         nodes=nodes,
         events=events if len({*events}) > 1 else [],
         api=list(api_differences),
+        blocked_workloads=merged_entries(report.blocked_workloads for report in reports),
         answers=reports,
     )
 
@@ -65,6 +67,7 @@ def compare_simulations(
         pods=pods,
         evicted=preempted_in_one,
         api=list(api_differences),
+        blocked_workloads=merged_entries(report.blocked_workloads for report in reports),
         answers=[side.brief() for side in reports],
     )
 

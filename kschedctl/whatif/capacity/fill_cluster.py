@@ -106,6 +106,8 @@ class CapacityResult(Struct, frozen=True):
     """The quota limits that are too low for the target, or for one set if there is no target."""
     refused_pods: Sequence[tuple[Pod, tuple[RuleViolation, ...]]] = ()
     """The counted pods that admission refuses or may refuse, with what it has found."""
+    source_pods: Sequence[Pod] = ()
+    """One pod of each counted workload."""
 
 
 class MissingNodes(Struct, frozen=True):
@@ -270,6 +272,7 @@ class CapacityCounter:
             growth.pods_without_new_node,
             exceeded_quotas,
             refused_pods,
+            [pods[0] for pods in source_pods],
         )
 
 

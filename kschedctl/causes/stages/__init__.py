@@ -1,0 +1,1 @@
+"""The causes at every stage other than the scheduler's filters."""

@@ -1,0 +1,169 @@
+"""The causes of refusals by the API server."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
+from kschedctl.causes.base import FixCandidate, named
+from kschedctl.causes.stages.base import StageCause
+from kschedctl.causes.suspect import value_text
+from kschedctl.objects.json_patch import pointer, split_pointer
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.report_object import Setting
+from kschedctl.products.sidecar_injectors import injector_of
+
+_FIELD_BY_MISSING_KIND: Final = {
+    "ServiceAccount": "serviceAccountName",
+    "PriorityClass": "priorityClassName",
+    "RuntimeClass": "runtimeClassName",
+}
+
+
+class AdmissionDenied(StageCause, frozen=True, kw_only=True):
+    """An admission plugin refuses a request."""
+
+    usual_hint = "Change the object as the message asks, or change the rule that it names"
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        if container := self._injected_container:
+            return f"Change {container} in its injector's settings; the template cannot set its fields"
+        return self.reason.next_step or self._rule_hint()
+
+    def _rule_hint(self) -> str:
+        return self.usual_hint
+
+    @property
+    def _injected_container(self) -> str:
+        blocker = self.reason.blocker
+        return blocker.name if blocker and blocker.kind == "Container" else ""
+
+    def candidates(self) -> Iterator[FixCandidate]:
+        """Set the values that the rule demands."""
+        if values := self.reason.required_values:
+            fields = format_names([f"{split_pointer(path)[-1]}: {value_text(value)}" for path, value in values])
+            yield FixCandidate(f"Set {fields}", named(self.workload), kind="required-value", pod_values=values)
+
+
+class InvalidPod(AdmissionDenied, frozen=True, kw_only=True):
+    """A pod is invalid, possibly only with what admission adds to it."""
+
+    usual_hint = "Update the template to satisfy the current LimitRanges and PriorityClasses, or change those first"
+
+
+class RecordedRefusal(AdmissionDenied, frozen=True, kw_only=True):
+    """A controller has recorded a refusal by a rule that is not simulated."""
+
+    usual_hint = ""
+
+
+class QuotaExceeded(AdmissionDenied, frozen=True, kw_only=True):
+    """A ResourceQuota is too low, or demands requests or limits that the pods lack."""
+
+    rule_kind = "ResourceQuota"
+    usual_hint = (
+        "Raise the ResourceQuota to what is used plus what the blocked pods request, or change the pods' requests and "
+        "limits to satisfy it (kubectl describe resourcequota -A shows its usage)"
+    )
+
+    field: str = "spec.hard"
+
+    def key(self) -> str:
+        """See `BlockCause.key`."""
+        return f"{super().key()} {bool(self.reason.unset_fields)}"
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`. No limit is high enough for pods that lack a field."""
+        if not self.reason.unset_fields:
+            return super().hint()
+        step = f"Set {', '.join(dict.fromkeys(self.reason.unset_fields))} on every container and init container"
+        if container := self._injected_container:
+            step = f"Set requests and limits for {container} in its injector's settings"
+            if injector := injector_of(container):
+                keys = ", ".join([*injector.request_annotations.values(), *injector.limit_annotations.values()])
+                step = f"Annotate the pod template with {keys}"
+        return f"{step}, or add a LimitRange with defaults to the namespace"
+
+
+class QuotaRequired(AdmissionDenied, frozen=True, kw_only=True):
+    """The cluster admits a PriorityClass only under a ResourceQuota."""
+
+    usual_hint = (
+        "No quota is exceeded, but this cluster admits that PriorityClass only under one. Create a ResourceQuota in "
+        "the namespace whose scopeSelector selects it, or use another PriorityClass"
+    )
+    field: str = "spec.priorityClassName"
+
+
+class OutsideLimitRange(AdmissionDenied, frozen=True, kw_only=True):
+    """A request or limit conflicts with the bounds or defaults of a LimitRange."""
+
+    rule_kind = "LimitRange"
+    field: str = "spec.limits"
+
+    def _rule_hint(self) -> str:
+        if (blocker := self.reason.blocker) is None or blocker.kind != self.rule_kind:
+            return "Bring the template's requests and limits within the namespace's LimitRange, or widen it"
+        return (
+            f"Set explicit requests and limits in the template that LimitRange {blocker.name} allows, with each limit "
+            "at least its request, or change that field of the LimitRange"
+        )
+
+
+class MissingReference(AdmissionDenied, frozen=True, kw_only=True):
+    """The pods name an object that does not exist."""
+
+    def _rule_hint(self) -> str:
+        kind = self.reason.blocker.kind if self.reason.blocker else "object"
+        return f"Create that {kind}, or correct {_FIELD_BY_MISSING_KIND.get(kind, 'its name')} in the template"
+
+    def own_settings(self) -> Iterator[Setting]:
+        """Yield the reference, and then the missing object."""
+        yield from self.reason.settings
+        if missing := self.reason.blocker:
+            if not self.reason.settings and missing.kind in _FIELD_BY_MISSING_KIND:
+                yield Setting(path=pointer("spec", _FIELD_BY_MISSING_KIND[missing.kind]))
+            yield Setting(object=named(missing), path="")
+
+    def candidates(self) -> Iterator[FixCandidate]:
+        """Create a ServiceAccount. Any other kind needs values that only its owner knows."""
+        if (missing := self.reason.blocker) and missing.kind == "ServiceAccount":
+            metadata = {"name": missing.name, "namespace": missing.namespace}
+            yield FixCandidate(
+                f"Create ServiceAccount {missing.namespace}/{missing.name}",
+                named(missing),
+                kind="new-service-account",
+                manifest={"apiVersion": "v1", "kind": missing.kind, "metadata": metadata},
+            )
+
+
+class PodSecurityViolated(AdmissionDenied, frozen=True, kw_only=True):
+    """The pods do not meet the level that their namespace enforces."""
+
+    usual_hint = (
+        "Set the fields that the message names. If the pods need those privileges, ask for a namespace whose "
+        f"{ENFORCE_LABEL} label allows them"
+    )
+
+    def candidates(self) -> Iterator[FixCandidate]:
+        """Add the fields that the restricted level demands."""
+        for candidate in super().candidates():
+            yield replace(candidate, text="Set the restricted level's securityContext", kind="security-context")
+
+
+class PolicyDenied(AdmissionDenied, frozen=True, kw_only=True):
+    """A ValidatingAdmissionPolicy denies a request. An expression does not say which value is right."""
+
+    rule_kind = "ValidatingAdmissionPolicy"
+    usual_hint = "Change the template to meet the policy, or ask the policy's owner for an exemption"
+    field: str = "spec.validations"
+
+
+class WebhookUnavailable(AdmissionDenied, frozen=True, kw_only=True):
+    """The API server cannot call a webhook that must not be skipped."""
+
+    usual_hint = "Restore the Service and pods behind that webhook; the controller then retries"

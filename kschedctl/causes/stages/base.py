@@ -1,0 +1,70 @@
+"""A cause whose facts come from the component that blocks the pods."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import ClassVar
+
+from kschedctl.causes.base import BlockCause, BlockedWorkload, Remark, named
+from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.report_object import Setting
+from kschedctl.simulation.stages import BlockReason
+from kschedctl.workloads import WorkloadKey
+
+
+class StageCause(BlockCause, frozen=True, kw_only=True):
+    """Why pods stop before or after the filters. A subclass adds the advice and the fixes for one kind of rule.
+
+    Attributes:
+        workload: The blocked workload.
+        reason: What the component has found.
+        further_facts: What follows from that.
+        rule_kind: The kind of object that holds such rules, at `field`. Without one, `field` is the workload's.
+        usual_hint: The advice, unless the reason has its own.
+        is_fixable: Whether a simulation can verify a fix.
+    """
+
+    rule_kind: ClassVar[str] = ""
+    usual_hint: ClassVar[str] = ""
+    is_fixable: ClassVar[bool] = True
+
+    workload: WorkloadKey
+    reason: BlockReason
+    further_facts: tuple[str, ...] = ()
+
+    @property
+    def precise_code(self) -> str:
+        """The name of the subclass, or else the code."""
+        return self.code if type(self) is StageCause else type(self).__name__
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        return self.reason.text
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        return (Remark(self.code, fact) for fact in self.further_facts)
+
+    def key(self) -> str:
+        """See `BlockCause.key`."""
+        reason = self.reason
+        is_shared = reason.blocker not in (None, self.workload)
+        return f"{self.code} {reason.stage} {reason.blocker}" if is_shared else reason.text
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        return self.reason.next_step or self.usual_hint
+
+    def own_settings(self) -> Iterator[Setting]:
+        """Yield the fields that the component names, and `field` if it names none of that object."""
+        blocker = self.reason.blocker
+        owner = named(blocker) if blocker and blocker.kind == self.rule_kind else None
+        yield from self.reason.settings
+        is_known = self.field and (owner or not self.rule_kind)
+        if is_known and all(setting.object != owner for setting in self.reason.settings):
+            yield Setting(object=owner, path=pointer(*self.field.split(".")))
+
+    def entry(self, pod_count: int = 0, pod: Pod | None = None) -> BlockedWorkload:
+        """Return its workload as blocked by it."""
+        return BlockedWorkload(self.workload, self.reason.stage, self, pod_count, pod)

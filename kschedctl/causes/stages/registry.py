@@ -1,0 +1,49 @@
+"""The cause of each rule."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from kschedctl.causes.refusals import with_recorded_rule
+from kschedctl.causes.stages import admission, controllers, holds, start
+from kschedctl.causes.stages.base import StageCause
+from kschedctl.simulation.stages import BlockCode, BlockReason
+from kschedctl.workloads import WorkloadKey
+
+CAUSE_BY_RULE: Final[dict[str, type[StageCause]]] = {
+    "admission-denied": admission.AdmissionDenied,
+    BlockCode.ADMISSION: admission.InvalidPod,
+    BlockCode.INVALID: admission.InvalidPod,
+    "failed-create": admission.RecordedRefusal,
+    BlockCode.QUOTA: admission.QuotaExceeded,
+    "quota-scope": admission.QuotaRequired,
+    "priority-needs-quota": admission.QuotaRequired,
+    "limit-range-rejected": admission.OutsideLimitRange,
+    "namespace-missing": admission.MissingReference,
+    "service-account-missing": admission.MissingReference,
+    "priority-class-missing": admission.MissingReference,
+    "runtime-class-missing": admission.MissingReference,
+    "config-missing": admission.MissingReference,
+    "pvc-missing": admission.MissingReference,
+    "pod-security": admission.PodSecurityViolated,
+    "admission-policy": admission.PolicyDenied,
+    "webhook-unavailable": admission.WebhookUnavailable,
+    BlockCode.ROLLOUT_STUCK: controllers.RolloutStuck,
+    BlockCode.NEVER_EVICTED: controllers.NeverEvicted,
+    BlockCode.NO_CONTROLLER: controllers.NoController,
+    "single-replica": controllers.SingleReplica,
+    BlockCode.SCHEDULING_GATE: holds.SchedulingGated,
+    BlockCode.OTHER_SCHEDULER: holds.OtherScheduler,
+    BlockCode.KUBELET: start.KubeletRejects,
+    "multi-attach": start.MultiAttach,
+}
+"""The keys are the codes of reasons and the ids of findings. Any other has only what its reason says."""
+
+
+def cause_of_reason(reason: BlockReason, workload: WorkloadKey) -> StageCause:
+    """Return the cause of a workload that a component blocks."""
+    if reason.server_message:
+        reason = with_recorded_rule(reason, reason.server_message, workload.namespace)
+    rule = str(reason.rule or reason.code)
+    cause_type = CAUSE_BY_RULE.get(rule, holds.QueueHolds if rule.startswith("kueue-") else StageCause)
+    return cause_type(code=rule, workload=workload, reason=reason)

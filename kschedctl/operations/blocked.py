@@ -1,0 +1,202 @@
+"""Collect what blocks each workload, and list it in a report. Only a failing question imports this module."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
+
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.fix_context import as_unbound_pod
+from kschedctl.causes.base import BlockCause, BlockedWorkload
+from kschedctl.causes.blocked import BlockedCluster, blocked_workloads
+from kschedctl.causes.diagnose import diagnose
+from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.stages.base import StageCause
+from kschedctl.causes.stages.controllers import RolloutStuck
+from kschedctl.causes.stages.evictions import blocked_evictions
+from kschedctl.causes.stages.registry import cause_of_reason
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.inspectors import add_causes
+from kschedctl.reports.blocked import DiagnosedReport, key_of_title
+from kschedctl.reports.blocked_by import blocked_by_caveat, workload_of_pod
+from kschedctl.reports.cause.build import blocked_report
+from kschedctl.reports.model import Caveat
+from kschedctl.reports.simulate.build import filter_reasons, on_all_nodes, stuck_reasons
+from kschedctl.reports.simulate.pending_inspection import Inspector, cause_of_pod
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Outcome
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.scheduler.loop import ReportingOptions
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
+from kschedctl.simulation.tracked_pod import TrackedPod, pod_count, workload_reason
+from kschedctl.whatif.disruption.drain import DrainSimulation
+from kschedctl.whatif.disruption.failure_tolerance import FailureUnit, failure_domains, lose_nodes
+from kschedctl.whatif.scenarios.baseline import by_workload
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.manifest_set import ManifestSet
+
+if TYPE_CHECKING:
+    from kschedctl.reports.explain.model import Explanation
+    from kschedctl.reports.preempt.model import Preemption
+
+ReportT = TypeVar("ReportT", bound=DiagnosedReport)
+PodReportT = TypeVar("PodReportT", "Explanation", "Preemption")
+
+
+def blocked_cluster(
+    cluster: Cluster, settled: SimulationResult | Session | None = None, release: ManifestSet | None = None
+) -> BlockedCluster:
+    """Describe a cluster as loaded, or as it has `settled`."""
+    result = settled if isinstance(settled, SimulationResult) else None
+    session = settled.session if isinstance(settled, SimulationResult) else settled or cluster.session
+    return BlockedCluster(session, release, cluster.records, partial(_diagnose_pod, cluster, session), result)
+
+
+def _diagnose_pod(cluster: Cluster, session: Session, pod: PodRecord) -> BlockedWorkload | None:
+    decision = session.scheduler.decide(pod, session.cluster)
+    if decision.outcome is not Outcome.UNSCHEDULABLE:
+        return None
+    inspection = Inspector(keep_node_results=False).inspect(decision)
+    if not inspection.reasons:
+        return None
+    source = pod.pod.source
+    records = cluster.records.of_unbound_pod(source) if source else ()
+    facts = PodFacts(session, pod, inspection.reasons, inspection.find_symptom(), records=records)
+    return BlockedWorkload(facts.workload, Stage.SCHEDULE, diagnose(facts), 1, source, reasons=inspection.reasons)
+
+
+def with_blocked(report: ReportT, cluster: BlockedCluster, found: Iterable[BlockedWorkload] = ()) -> ReportT:
+    """Return a report with the workloads that its findings block. `found` has the simulation's causes."""
+    entries = named_by_findings(found, report.findings, report.all_caveats())
+    return replace(report, blocked_workloads=list(map(blocked_report, blocked_workloads(entries, cluster))))
+
+
+def named_by_findings(
+    found: Iterable[BlockedWorkload], findings: Sequence[Caveat], caveats: Sequence[Caveat]
+) -> list[BlockedWorkload]:
+    """Return one entry for each workload that `findings` block, or else all that were `found`.
+
+    `caveats` are those of the findings that come from checks, which know more than the simulation.
+    """
+    simulated = {key: own[0] for key, own in group_pairs((entry.workload, entry) for entry in found).items()}
+    checked = _blockers_by_workload(caveats)
+    entries = []
+    for key, blockers in _blockers_by_workload(findings).items():
+        if key in simulated:
+            entries.append(_with_checks(simulated[key], checked.get(key, ())))
+        else:
+            entries.append(blocked_by_finding(checked.get(key, blockers)[0], key))
+    return entries or list(simulated.values())
+
+
+def _blockers_by_workload(findings: Iterable[Caveat]) -> dict[WorkloadKey, list[Caveat]]:
+    blockers = (finding for finding in findings if finding.blocks)
+    return group_pairs((key_of_title(title), finding) for finding in blockers for title in finding.workloads)
+
+
+def _with_checks(entry: BlockedWorkload, blockers: Sequence[Caveat]) -> BlockedWorkload:
+    """Word a cause as its finding does, or replace it with a blocker that comes first."""
+    cause = entry.cause
+    if not blockers or not isinstance(cause, StageCause):
+        return entry
+    if same := next((blocker for blocker in blockers if blocker.code == cause.reason.code), None):
+        reason = replace(cause.reason, text=same.message, next_step=same.next_step)
+        return replace(entry, cause=replace(cause, reason=reason))
+    other = blocked_by_finding(blockers[0], entry.workload)
+    if isinstance(cause, RolloutStuck):
+        return replace(entry, stage=other.stage, cause=other.cause, general_code=cause.code)
+    stages = [*Stage, None]
+    is_earlier = stages.index(other.stage) < stages.index(entry.stage)
+    return replace(entry, stage=other.stage, cause=other.cause) if is_earlier else entry
+
+
+def blocked_by_finding(finding: Caveat, workload: WorkloadKey) -> BlockedWorkload:
+    """Return a workload that only a finding blocks. An unmet expectation has no stage."""
+    reason = blocked_by_caveat(replace(finding, stage=finding.stage or "schedule")).reason
+    return BlockedWorkload(workload, reason.stage if finding.stage else None, cause_of_reason(reason, workload))
+
+
+def blocked_by_reason(
+    reason: BlockReason, workload: WorkloadKey, count: int = 0, pod: Pod | None = None
+) -> BlockedWorkload:
+    """Return a workload that a simulated component blocks."""
+    return cause_of_reason(replace(reason, text=reason.message), workload).entry(count, pod)
+
+
+def blocked_pods(unscheduled: Iterable[TrackedPod]) -> Iterator[BlockedWorkload]:
+    """Yield the workloads of inspected pods. An unschedulable pod holds up those that are not created yet."""
+    for key, pods in by_workload(unscheduled).items():
+        if diagnosed := next(((pod, cause) for pod in pods if pod.pending and (cause := cause_of_pod(pod))), None):
+            pod, cause = diagnosed
+            reasons = filter_reasons([other for other in pods if other.message == pod.message and other.pending])
+            cause = on_all_nodes(cause, reasons)
+            yield BlockedWorkload(key, Stage.SCHEDULE, cause, pod_count(pods), pod.pod, reasons=reasons)
+        elif reason := workload_reason(pods):
+            yield blocked_by_reason(
+                reason, key, pod_count(pods), next(pod.pod for pod in pods if pod.reason == reason)
+            )
+
+
+def blocked_in(result: SimulationResult) -> Iterator[BlockedWorkload]:
+    """Yield what blocks workloads in an inspected simulation. A workload's first entry has its cause."""
+    yield from blocked_pods(result.unscheduled)
+    yield from kept_on_nodes(result)
+    for key, reason in stuck_reasons(result.stuck_rollouts).items():
+        yield blocked_by_reason(reason, key)
+
+
+def kept_on_nodes(result: SimulationResult) -> list[BlockedWorkload]:
+    """Return the workloads whose pods do not leave the nodes, if the simulation is a drain."""
+    blocked = blocked_evictions(result).values() if isinstance(result, DrainSimulation) else ()
+    return [cause.entry(len(pods), next(iter(pods), None)) for cause, pods in blocked]
+
+
+def blocked_by_loss(
+    cluster: Cluster, settled: SimulationResult, failed: Sequence[str], fail_mode: FailMode
+) -> list[BlockedWorkload]:
+    """Repeat the loss of some nodes or zones, to diagnose the pods while those are gone."""
+    nodes_by_zone = failure_domains(settled.simulator, FailureUnit.ZONES)
+    zones = () if settled.api_state.find(Node, failed[0]) else failed
+    nodes = [node for zone in zones for node in nodes_by_zone.get(zone, ())] or failed
+    with settled.simulator.fork() as fork:
+        fork.reporting = ReportingOptions(Inspector(keep_node_results=False).inspect)
+        pods = lose_nodes(fork, nodes, fail_mode, zones, explain=True)
+        add_causes(SimulationResult(fork, SimulationSpec(ignore_pending=True), settled.session), cluster)
+        return [replace(entry, during="zone-loss" if zones else "node-loss") for entry in blocked_pods(pods)]
+
+
+def as_unschedulable(found: Iterable[BlockedWorkload]) -> Iterator[BlockedWorkload]:
+    """Give the filters' causes the general code that `capacity` and `plan` report."""
+    return (replace(entry, general_code=BlockCode.UNSCHEDULABLE) if entry.reasons else entry for entry in found)
+
+
+def with_blocked_pod(
+    report: PodReportT,
+    cluster: BlockedCluster,
+    pod: Pod | PodRecord,
+    found: BlockCause | AdmissionRejection | None = None,
+) -> PodReportT:
+    """List the workload of a single pod. A refusal comes first, since that pod reaches no scheduler."""
+    key = workload_of_pod(report.pod)
+    blockers = [finding for finding in report.findings if finding.blocks]
+    refusal = next((blocker for blocker in blockers if blocker.stage == "create"), None)
+    if isinstance(found, AdmissionRejection):
+        reason = refusal_reason(found)
+        entry = cause_of_reason(replace(reason, text=refusal.message if refusal else found.explained), key).entry()
+        entry = replace(entry, general_code="" if refusal else blockers[0].code)
+    elif found is not None and refusal is None:
+        entry = BlockedWorkload(key, Stage.SCHEDULE, found, reasons=getattr(report, "reasons", ()))
+    elif report.blocked_by is not None and (refusal is None or report.blocked_by.stage == "create"):
+        entry = cause_of_reason(report.blocked_by.reason, key).entry()
+    else:
+        entry = blocked_by_finding(refusal or blockers[0], key)
+    entries = blocked_workloads([replace(entry, pod=as_unbound_pod(pod), pod_count=report.pod.count)], cluster)
+    return replace(report, blocked_workloads=list(map(blocked_report, entries)))
