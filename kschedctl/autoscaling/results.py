@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from decimal import Decimal
 from enum import StrEnum
+from typing import Literal
 
 from msgspec import Struct, field
 
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.report_object import NamedObject, Setting
 
 
 class AutoscalerName(StrEnum):
@@ -95,6 +97,23 @@ def in_cores(resource: str, amount_text: str) -> str:
     return f"{Decimal(amount_text[:-1]) / 1000:f}" if is_millicores else amount_text
 
 
+class UnusableNode(Struct, frozen=True):
+    """A node that the real autoscaler added for a pod, and the obstacle there as a kind, a clause and fields."""
+
+    name: str
+    obstacle: Literal["size", "resource", "port", "taint", "startup", "label", "volume"]
+    text: str
+    settings: tuple[Setting, ...]
+
+
+class AutoscalerOutage(Struct, frozen=True):
+    """Why an autoscaler cannot act, as a clause. One that the cloud provider runs has no `deployment`."""
+
+    text: str
+    deployment: NamedObject | None
+    is_stuck_starting: bool = False
+
+
 class NoScaleUpReason(Struct, frozen=True):
     """Why one pool adds no node for a pod.
 
@@ -106,7 +125,9 @@ class NoScaleUpReason(Struct, frozen=True):
         limits: The limits that were reached.
         event: The message of the event that the autoscaler would record on the pod, if known.
         remedy: The change to the pool that would help, if the pod suits it otherwise.
-        if_refused: The message if only missing instance types make it unknown, and a record rules those out.
+        lacks_types: Whether only missing instance types make it unknown, so that a record can settle it.
+        unusable_node: The node that the pool has already added for the pod, in vain.
+        outage: Why the autoscaler does not work, if it could otherwise help the pod.
         requirement: The key of the NodePool's requirement that the remedy changes, if known.
         is_too_small: Whether the pod suits the pool's labels and taints, but fits on none of its node types.
     """
@@ -118,9 +139,11 @@ class NoScaleUpReason(Struct, frozen=True):
     limits: tuple[PoolLimit, ...] = ()
     event: str = ""
     remedy: str = ""
-    if_refused: str = ""
+    lacks_types: bool = False
     requirement: str = ""
     is_too_small: bool = False
+    unusable_node: UnusableNode | None = None
+    outage: AutoscalerOutage | None = None
 
     def __str__(self) -> str:
         return f"{pool_title(self.autoscaler, self.pool)}: {self.message}"

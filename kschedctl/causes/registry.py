@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes import (
+    autoscalers,
     cluster_changes,
     cordons,
     jobs,
@@ -35,11 +36,16 @@ DETECTORS: Final[list[Callable[[PodFacts], BlockCause | None]]] = [
     other_pods.too_few_domains,
     jobs.job_deadlock,
     node_agents.missing_agent,
+    autoscalers.unusable_new_node,
     jobs.whole_job,
 ]
 """Find a cause behind what the filters show. A new cause is registered here."""
 
-REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [rollouts.with_old_pods, pools.with_scale_up]
+REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [
+    rollouts.with_old_pods,
+    pools.with_scale_up,
+    autoscalers.with_outage,
+]
 """Add to whichever cause was found. All of them run."""
 
 ATTEMPT_DETECTORS: Final[list[Callable[[FailedAttempt], BlockCause | None]]] = [

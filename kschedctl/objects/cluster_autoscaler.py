@@ -35,6 +35,7 @@ class AutoscalerStatus(KubeObject, frozen=True):
 
     node_groups: tuple[NodeGroupStatus, ...] = ()
     time: str = ""
+    initializing: bool = False
 
 
 class GroupPriority(KubeObject, frozen=True):

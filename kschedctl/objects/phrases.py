@@ -16,6 +16,14 @@ def plural(count: int, noun: str) -> str:
     return f"{count:,} {noun}" if count == 1 else f"{count:,} {noun}s"
 
 
+def duration_phrase(seconds: float) -> str:
+    """Round a duration down to minutes, hours or days."""
+    minutes = int(seconds // 60)
+    if minutes < 120:
+        return f"{minutes} min"
+    return f"{minutes // 60} h" if minutes < 48 * 60 else f"{minutes // (24 * 60):,} d"
+
+
 def format_names(names: Sequence[str], max_names: int = _MAX_NAMES) -> str:
     """Join the first `max_names` names and count the rest: `a, b and 3 more`."""
     return join_with_remainder(names[: readable_count(names, max_names)], len(names))

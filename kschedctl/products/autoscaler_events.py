@@ -1,9 +1,9 @@
-"""The Warnings of node autoscalers that say nothing about new nodes. Every other Warning counts as a failure."""
+"""What node autoscalers record. A Warning counts as a failure unless it is known not to concern new nodes."""
 
 from __future__ import annotations
 
 import re
-from typing import Final
+from typing import Any, Final
 
 from kschedctl.products.fact import ProductFact
 
@@ -33,3 +33,94 @@ AUTOSCALER_COMPONENTS: Final = tuple(row.component for row in AUTOSCALER_EVENTS)
 def may_concern_new_nodes(reason: str) -> bool:
     """Return whether an autoscaler's Warning is not known to be about something else."""
     return not any(re.search(row.unrelated, reason) for row in AUTOSCALER_EVENTS)
+
+
+class ScaleUpEvent(ProductFact, frozen=True):
+    """The Event that announces a node for a pod, and a pattern for what its message names."""
+
+    reason: str
+    pattern: str
+
+    def targets(self, message: str) -> list[Any]:
+        """Return the groups of each match."""
+        return re.findall(self.pattern, message)
+
+
+NOMINATION: Final = ScaleUpEvent(
+    "Nominated",
+    r"\b(nodeclaim|node)/([^\s,]+)",
+    source="kubernetes-sigs/karpenter 226646810: pkg/controllers/provisioning/scheduling/events.go",
+)
+TRIGGERED_SCALE_UP: Final = ScaleUpEvent(
+    "TriggeredScaleUp",
+    r"\{([^\s{]+) ([0-9]{1,9})->([0-9]{1,9})",
+    source="kubernetes/autoscaler: cluster-autoscaler/processors/nodegroupset/nodegroup_set_processor.go",
+)
+
+
+class NodeStateTaints(ProductFact, frozen=True):
+    """A pattern for the taint keys of starting nodes, and the prefixes of those that the next node need not have."""
+
+    startup: str
+    passing: tuple[str, ...]
+
+    def is_startup(self, key: str) -> bool:
+        """Return whether an agent is expected to remove a taint."""
+        return bool(re.search(self.startup, key, re.IGNORECASE))
+
+
+NODE_STATE_TAINTS: Final = NodeStateTaints(
+    "not-?ready|readiness|startup|ignore-taint|initializ|unregistered",
+    ("node.kubernetes.io/", "karpenter.sh/disrupt", "ToBeDeletedByClusterAutoscaler"),
+    source="kubernetes-sigs/karpenter 226646810: pkg/scheduling/taints.go",
+)
+
+
+class InstanceTypeRefusal(ProductFact, frozen=True):
+    """A pattern in Karpenter's FailedScheduling message, what it means, and the step for NodePool `{pool}`."""
+
+    pattern: str
+    meaning: str
+    step: str
+
+
+_SCHEDULING: Final = "kubernetes-sigs/karpenter 226646810: pkg/controllers/provisioning/scheduling"
+_REQUIREMENTS: Final = "spec.template.spec.requirements of NodePool {pool}"
+INSTANCE_TYPE_REFUSALS: Final = (
+    InstanceTypeRefusal(
+        "instance types exceed limits",
+        "every instance type exceeds the NodePool's limits",
+        "Raise spec.limits of NodePool {pool}",
+        source=f"{_SCHEDULING}/scheduler.go",
+    ),
+    InstanceTypeRefusal(
+        "no instance type has enough resources|offering had the required resources",
+        "no instance type has enough resources for the pod and the DaemonSets",
+        f"Lower the pod's requests, or allow a larger instance type in {_REQUIREMENTS}",
+        source=f"{_SCHEDULING}/nodeclaim.go",
+    ),
+    InstanceTypeRefusal(
+        "no instance type has the required offering|resources, had a required offering",
+        "no instance type is available in the required zone and capacity type",
+        f"Allow more zones, capacity types or instance types in {_REQUIREMENTS}",
+        source=f"{_SCHEDULING}/nodeclaim.go",
+    ),
+    InstanceTypeRefusal(
+        "instance type",
+        "no instance type fits",
+        f"Allow instance types that fit the pod in {_REQUIREMENTS}",
+        source=f"{_SCHEDULING}/nodeclaim.go",
+    ),
+)
+"""The first match counts."""
+
+
+def instance_type_refusal(message: str, pool: str) -> InstanceTypeRefusal | None:
+    """Classify what Karpenter recorded about one NodePool. Its message has a clause for each."""
+    clauses = [clause for clause in message.split("; ") if "instance type" in clause]
+    if not clauses:
+        return None
+    name = re.compile(rf'nodepool(?: In \[|:? "|=){re.escape(pool)}(?![\w.-])', re.IGNORECASE)
+    own = [*filter(name.search, clauses), *(clause for clause in clauses if "nodepool" not in clause.lower())]
+    rows = (row for clause in own for row in INSTANCE_TYPE_REFUSALS if re.search(row.pattern, clause))
+    return next(rows, INSTANCE_TYPE_REFUSALS[-1])

@@ -13,6 +13,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.objects.apps import Deployment, ReplicaSet
 from kschedctl.objects.events import CoreEvent
 from kschedctl.objects.meta import TimedCondition, TopLevel
@@ -277,6 +278,11 @@ class Records:
             reason = reasons[0] if reasons else "Pending"
             return Record(key_of(pod), reason, f"has not started for {age // 60:,.0f} min")
         return None
+
+
+def loaded_records(loaded: LoadedCluster) -> Records:
+    """Return the records of a cluster before any change. All its simulations share them."""
+    return loaded.cached(Records, lambda: Records(loaded.objects, loaded.headers))
 
 
 def is_from_scheduler(event: Record, pod: Pod) -> bool:

@@ -38,6 +38,8 @@ _TEXT_STATUS_PREFIX: Final = "Cluster-autoscaler status at"
 """Starts the status up to 1.29, which is not YAML."""
 _STATUS_TIME: Final = re.compile(r"(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d)[.\d]* \+0000")
 """In both layouts, the first time is that of the last update."""
+_INITIALIZING: Final = re.compile(r"(?m)^(?:autoscalerStatus: )?Initializing$")
+"""Both layouts have this from the start until the first pass has ended."""
 
 
 class _Registered(KubeObject, frozen=True):
@@ -141,6 +143,7 @@ def _parse_status(status_text: str) -> AutoscalerStatus:
             for group in decode(raw_status, _StatusDocument).node_groups
         ),
         time="{}T{}Z".format(*time.groups()) if (time := _STATUS_TIME.search(status_text)) else "",
+        initializing=bool(_INITIALIZING.search(status_text)),
     )
 
 

@@ -296,7 +296,7 @@ class Contradictions:
 
     def of_pools(self, pools: Iterable[str] | None) -> Iterator[Contradiction]:
         """Yield one recorded failure to add a node for each of some NodePools or node groups, or of all."""
-        records_by_pool = self._declined_scale_ups | self._launch_failures
+        records_by_pool = self._futile_launches | self._declined_scale_ups | self._launch_failures
         for pool in records_by_pool if pools is None else dict.fromkeys(pools):
             record = records_by_pool.get(pool) or self._group_failure(pool)
             if record is not None:
@@ -320,6 +320,17 @@ class Contradictions:
             for node in scale_up_for_pod(self._present, pod_record, (), settings).scale_up.nodes:
                 records_by_pool.setdefault(node.pool, record)
         return records_by_pool
+
+    @cached_property
+    def _futile_launches(self) -> dict[str, Record]:
+        """For each pool, a scale-up whose node cannot take its pod."""
+        from kschedctl.simulation.futile_launches import futile_launch
+
+        launches = (futile_launch(self.records, pod) for pod in self._pending_pods if not pod.spec.node_name)
+        return {
+            launch.pool: replace(launch.record, message=f"node {launch.node.name} did not help: {launch.node.text}")
+            for launch in filter(None, launches)
+        }
 
     @cached_property
     def _launch_failures(self) -> dict[str, Record]:

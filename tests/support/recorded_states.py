@@ -70,6 +70,13 @@ def pod(name, owner=None, on="a1", age=30, waiting=None, *, phase=None, ready=Tr
     return aged(m.pod(name, spec | {"nodeName": on}), age, owner, labels=labels, **metadata) | {"status": status}
 
 
+def unschedulable(name, owner, message="", **fields):
+    """Return a pod that its scheduler has tried."""
+    result = pod(name, owner, on="", **fields)
+    result["status"]["conditions"] = [condition("PodScheduled", "False", "Unschedulable", message)]
+    return result
+
+
 def observed(workload, age=60, owner=None, **status):
     return aged(workload, age, owner, generation=1) | {"status": {"observedGeneration": 1, **status}}
 

@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.objects.apps import Deployment
-from kschedctl.objects.cluster_autoscaler import AutoscalerCommand, AutoscalerConfigMap
+from kschedctl.objects.cluster_autoscaler import AutoscalerCommand, AutoscalerConfigMap, AutoscalerStatus
 from kschedctl.objects.meta import TopLevel
 
 
@@ -18,6 +18,12 @@ class AutoscalerObjects(Struct, frozen=True):
     config_maps: tuple[AutoscalerConfigMap, ...]
     commands: tuple[AutoscalerCommand, ...]
     is_running: bool
+
+    @property
+    def status(self) -> AutoscalerStatus | None:
+        """The latest status, since a renamed ConfigMap leaves the old one behind."""
+        statuses = (config_map.kschedctl_status for config_map in self.config_maps)
+        return max(filter(None, statuses), key=lambda status: status.time, default=None)
 
 
 def autoscaler_objects(autoscaling: AutoscalingSettings) -> AutoscalerObjects:

@@ -68,7 +68,7 @@ def _discover(autoscaling: AutoscalingSettings, minor_version: int) -> ClusterAu
     unmodeled = [f"Cluster Autoscaler's --{name} could not be read; assuming its default" for name in invalid_flags]
     unmodeled += _unmodeled_features(objects, flags, groups, nodes)
     assumes_flags = not (objects.commands or groups_file.flags)
-    return ClusterAutoscaler(groups, membership, flags, version_rules, tuple(unmodeled), assumes_flags)
+    return ClusterAutoscaler(groups, membership, flags, version_rules, tuple(unmodeled), assumes_flags, objects.status)
 
 
 def _default_flags(version_rules: AutoscalerBehavior, managed_nodes: Sequence[Node]) -> AutoscalerFlags:

@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from kschedctl.autoscaling.results import NewNode
 from kschedctl.objects.autoscaler_flags import AutoscalerFlags
+from kschedctl.objects.cluster_autoscaler import AutoscalerStatus
 from kschedctl.objects.meta import ResourceList
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION, GroupMatcher
@@ -91,6 +92,7 @@ class ClusterAutoscaler(Struct, frozen=True):
         version_rules: The behavior of its version.
         unmodeled: The features in use that are not simulated.
         assumes_flags: Whether the input does not show the flags.
+        status: Its status ConfigMap, if the input has it.
     """
 
     groups: Mapping[str, AutoscaledGroup]
@@ -99,6 +101,7 @@ class ClusterAutoscaler(Struct, frozen=True):
     version_rules: AutoscalerBehavior
     unmodeled: tuple[str, ...]
     assumes_flags: bool
+    status: AutoscalerStatus | None = None
 
 
 def is_unready(node: Node, flags: AutoscalerFlags) -> bool:

@@ -76,6 +76,10 @@ def _inactive_reason(autoscaler: ClusterAutoscaler, snapshot: ClusterSnapshot) -
         return no_scale_up_reason("", NoScaleUpCode.UNAVAILABLE, message)
     if not autoscaler.groups:
         message = "node groups are unknown; add the cluster-autoscaler-status ConfigMap or use --node-groups"
+        if autoscaler.status and autoscaler.status.initializing:
+            message = "it is still starting, so its node groups are unknown; try again later or use --node-groups"
+        elif autoscaler.status:
+            message = "its status lists no node group; check its logs, --nodes and --node-group-auto-discovery"
         return no_scale_up_reason("", NoScaleUpCode.UNKNOWN, message)
     return None
 

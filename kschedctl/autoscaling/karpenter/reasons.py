@@ -149,7 +149,9 @@ class PoolDiagnosis:
             return self._explain_contradiction(pool_requirements, keys)
         if not type_table.types:
             text = "the input shows no instance types"
-            return replace(self._new_reason(f"{text}; {_INSTANCE_TYPES_HINT}", NoScaleUpCode.UNKNOWN), if_refused=text)
+            return replace(
+                self._new_reason(f"{text}; {_INSTANCE_TYPES_HINT}", NoScaleUpCode.UNKNOWN), lacks_types=True
+            )
         launchable_types = self._template.table.launchable(requirements)
         if not launchable_types and type_table.launchable(requirements):
             return self._new_reason("the node would have to be in a failed domain", NoScaleUpCode.UNAVAILABLE)
@@ -267,7 +269,7 @@ class PoolDiagnosis:
     def _reason_with_partial_caveat(self, message: str, requirements: Requirements) -> NoScaleUpReason:
         if self._may_have_other_types(requirements):
             text = f"{message}, but only some types are known; {_INSTANCE_TYPES_HINT}"
-            return replace(self._new_reason(text, NoScaleUpCode.UNKNOWN), if_refused=message)
+            return replace(self._new_reason(text, NoScaleUpCode.UNKNOWN), lacks_types=True)
         return self._new_reason(message)
 
     def _may_have_other_types(self, requirements: Requirements) -> bool:

@@ -1,12 +1,14 @@
-"""Whether a node autoscaler inside the cluster still has a pod, how it is reconfigured, and what it refused."""
+"""Whether a node autoscaler works, how it is reconfigured, and what it refused or did in vain."""
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from kschedctl.autoscaling.results import AutoscalerName
+from kschedctl.autoscaling.cluster_autoscaler.detection import autoscaler_objects
+from kschedctl.autoscaling.results import AutoscalerName, AutoscalerOutage
 from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.objects.apps import CronJob, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.cluster_autoscaler import AutoscalerConfigMap, NodeGroupStatus
@@ -17,13 +19,22 @@ from kschedctl.objects.karpenter import CONTROLLER_IMAGE, Ec2NodeClass, NodePool
 from kschedctl.objects.kinds import KIND_BY_TYPE, object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import duration_phrase
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.storage import CsiNode, PersistentVolume, PersistentVolumeClaim
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.store import Store
 from kschedctl.workloads import workload_key
+from kschedctl.workloads.readiness import is_ready
 
+if TYPE_CHECKING:
+    from kschedctl.simulation.futile_launches import FutileLaunch
+    from kschedctl.simulation.records import Records
+
+_MAX_SILENCE: Final = 900
+"""For how many seconds Cluster Autoscaler's status may stay the same. By default, it is written every 10."""
 _REFUSAL_REASONS: Final = {
     AutoscalerName.KARPENTER: ("FailedScheduling",),
     AutoscalerName.CLUSTER_AUTOSCALER: ("NotTriggerScaleUp", "FailedScaleUp"),
@@ -43,14 +54,44 @@ REFUSAL_STEPS: Final = {
 }
 
 
-def outage_reason(api_state: ApiState, autoscaler: AutoscalerName) -> str:
-    """Explain why an autoscaler cannot act, or return "". One whose Deployment is not in the input always can."""
+def autoscaler_outage(api_state: ApiState, autoscaler: AutoscalerName) -> AutoscalerOutage | None:
+    """Return why an autoscaler cannot act, if its pods or its status show that."""
     deployments = api_state.autoscaling.loaded.cached(
         (_autoscaler_deployments, autoscaler), lambda: _autoscaler_deployments(api_state.original, autoscaler)
     )
-    if not deployments or any(_is_running(api_state, deployment) for deployment in deployments):
+    first = next((NamedObject(kind="Deployment", namespace=d.namespace, name=d.name) for d in deployments), None)
+    if first and not any(_is_running(api_state, deployment) for deployment in deployments):
+        return AutoscalerOutage(f"its Deployment {first.namespace}/{first.name} has no running pod", first)
+    if silence := _silence(api_state, autoscaler, initializing=True):
+        text = f"it has not finished starting (its status has been Initializing for {silence})"
+        return AutoscalerOutage(text, first, is_stuck_starting=True)
+    return None
+
+
+def health_assumptions(api_state: ApiState, autoscaler: AutoscalerName) -> Iterator[str]:
+    """Point out an old status. It proves no outage, since it may be exported earlier or no longer be written."""
+    if silence := _silence(api_state, autoscaler, initializing=False):
+        yield f"{autoscaler} has not updated its status for {silence}; check that it runs, and read its logs"
+
+
+def _silence(api_state: ApiState, autoscaler: AutoscalerName, *, initializing: bool) -> str:
+    """Return the age of an overdue status, unless the autoscaler has acted since or the question redeploys it."""
+    status = autoscaler_objects(api_state.autoscaling).status
+    if autoscaler is AutoscalerName.KARPENTER or status is None or status.initializing != initializing:
         return ""
-    return f"its Deployment {deployments[0].namespace}/{deployments[0].name} has no running pod"
+    records = _records(api_state)
+    if not (records.time.is_known and records.is_older(_MAX_SILENCE, status.time)):
+        return ""
+    event_times = (event.time for event in records.events() if event.component == "cluster-autoscaler")
+    if not records.is_older(_MAX_SILENCE, status.time, *event_times) or _is_redeployed(api_state, autoscaler):
+        return ""
+    return duration_phrase(records.age(status.time) or 0)
+
+
+def _records(api_state: ApiState) -> Records:
+    from kschedctl.simulation.records import loaded_records  # most simulations need none
+
+    return loaded_records(api_state.autoscaling.loaded)
 
 
 def _autoscaler_deployments(store: Store, autoscaler: AutoscalerName) -> list[Deployment]:
@@ -73,7 +114,8 @@ def _is_running(api_state: ApiState, loaded_deployment: Deployment) -> bool:
         return False
     key = workload_key(deployment)
     if pods := api_state.descendant_pods(key):
-        return any(pod.spec.node_name and not pod.is_terminating for pod in pods)
+        bound_pods = (pod for pod in pods if pod.spec.node_name and not pod.is_terminating)
+        return any(is_ready(pod) or not _records(api_state).start_failure(pod) for pod in bound_pods)
     # A partial input may have no pods. A simulation for a single pod omits the pending ones, which the input shows.
     return not api_state.original.descendant_pods(key)
 
@@ -92,7 +134,7 @@ def autoscaler_updates(api_state: ApiState) -> list[TopLevel]:
 def _settings(obj: TopLevel | None) -> object:
     if isinstance(obj, Deployment):
         if obj.spec.replicas == 0:
-            return None  # `outage_reason` covers a stopped one
+            return None  # `autoscaler_outage` covers a stopped one
         return (obj.kschedctl_vm_memory_overhead,) if _runs_karpenter(obj) else obj.kschedctl_autoscaler
     return obj.kschedctl_priorities if isinstance(obj, AutoscalerConfigMap) else None
 
@@ -138,12 +180,9 @@ def recorded_refusal(api_state: ApiState, autoscaler: AutoscalerName, pod: Pod) 
     After a change or with a description of the node groups, the simulation decides. A record that it does not
     reproduce on the unchanged cluster then makes the result uncertain (`recorded-scale-up-failure`).
     """
-    settings = api_state.autoscaling
-    if not settings.obeys_records or settings.max_sizes or settings.pool_limits or settings.node_groups:
-        return ""
-    refusals = settings.loaded.cached(_refusals, lambda: _refusals(api_state))[autoscaler]
+    refusals = api_state.autoscaling.loaded.cached(_refusals, lambda: _refusals(api_state))[autoscaler]
     refused_pod, text = refusals.get(_replica_key(pod), (None, "")) if refusals else (None, "")
-    if refused_pod is None or _node_requirements(refused_pod) != _node_requirements(pod):
+    if refused_pod is None or api_state.autoscaling.node_groups:
         return ""
     affinity = pod.spec.affinity
     has_pod_rules = pod.spec.topology_spread_constraints or (
@@ -151,7 +190,38 @@ def recorded_refusal(api_state: ApiState, autoscaler: AutoscalerName, pod: Pod) 
     )
     if has_pod_rules and any(tracked_pod.node for tracked_pod in api_state.tracked_by_key.values()):
         return ""
-    return "" if _is_changed(api_state, autoscaler, pod) else text
+    return text if _is_same_question(api_state, autoscaler, refused_pod, pod) else ""
+
+
+def recorded_launch(api_state: ApiState, autoscaler: AutoscalerName, pod: Pod) -> FutileLaunch | None:
+    """Return a scale-up that has not helped a pod or an equivalent replica, if it answers the same question."""
+    launches = api_state.autoscaling.loaded.cached(_futile_launches, lambda: _futile_launches(_records(api_state)))
+    if not launches or _replica_key(pod) not in launches:
+        return None
+    replica, launch = launches[_replica_key(pod)]
+    return (
+        launch if launch.autoscaler is autoscaler and _is_same_question(api_state, autoscaler, replica, pod) else None
+    )
+
+
+def _futile_launches(records: Records) -> dict[object, tuple[Pod, FutileLaunch]]:
+    pods = {
+        _replica_key(pod): pod
+        for pod in records.objects
+        if type(pod) is Pod and not pod.spec.node_name and records.of_unbound_pod(pod)
+    }
+    if not pods:
+        return {}
+    from kschedctl.simulation.futile_launches import futile_launch
+
+    return {key: (pod, launch) for key, pod in pods.items() if (launch := futile_launch(records, pod))}
+
+
+def _is_same_question(api_state: ApiState, autoscaler: AutoscalerName, recorded_pod: Pod, pod: Pod) -> bool:
+    settings = api_state.autoscaling
+    if not settings.obeys_records or settings.max_sizes or settings.pool_limits:
+        return False
+    return _node_requirements(recorded_pod) == _node_requirements(pod) and not _is_changed(api_state, autoscaler, pod)
 
 
 def was_refused(api_state: ApiState, pod: Pod) -> bool:
@@ -162,9 +232,7 @@ def was_refused(api_state: ApiState, pod: Pod) -> bool:
 
 def is_recorded_empty(api_state: ApiState, pool: NodePool) -> bool:
     """Return whether Karpenter found no instance type for a NodePool whose template and node class are unchanged."""
-    from kschedctl.simulation.records import Records
-
-    original, loaded = api_state.original, api_state.autoscaling.loaded
+    original = api_state.original
     loaded_pool, class_name = original.find(NodePool, pool.name), pool.spec.template.spec.node_class_ref.name
     if (
         not api_state.autoscaling.obeys_records
@@ -174,19 +242,16 @@ def is_recorded_empty(api_state: ApiState, pool: NodePool) -> bool:
         return False
     if original.find(Ec2NodeClass, class_name) != api_state.find(Ec2NodeClass, class_name):
         return False
-    records = loaded.cached(Records, lambda: Records(loaded.objects, loaded.headers))
+    records = _records(api_state)
     return any(event.reason == "NoCompatibleInstanceTypes" for event in records.events_of(loaded_pool))
 
 
 def _refusals(api_state: ApiState) -> dict[AutoscalerName, dict[object, tuple[Pod, str]]]:
-    from kschedctl.simulation.records import Records
-
-    loaded = api_state.autoscaling.loaded
-    records = Records(loaded.objects, loaded.headers)
+    records = _records(api_state)
     return {
         autoscaler: {
             _replica_key(pod): (pod, record.text)
-            for pod in loaded.objects
+            for pod in records.objects
             if type(pod) is Pod and not pod.spec.node_name
             for record in reversed(records.of_unbound_pod(pod))
             if record.reason in reasons
@@ -218,8 +283,12 @@ def _is_changed(api_state: ApiState, autoscaler: AutoscalerName, pod: Pod) -> bo
     return (
         any(len(api_state.all(kind)) != len(original.all(kind)) for kind in kinds - _NODE_KINDS)
         or any(api_state.find(type(obj), obj.name, object_key(obj)[0]) != obj for obj in objects)
-        or any(
-            (current := api_state.find(Deployment, each.name, each.namespace)) is None or current.spec != each.spec
-            for each in _autoscaler_deployments(original, autoscaler)
-        )
+        or _is_redeployed(api_state, autoscaler)
+    )
+
+
+def _is_redeployed(api_state: ApiState, autoscaler: AutoscalerName) -> bool:
+    return any(
+        (current := api_state.find(Deployment, loaded.name, loaded.namespace)) is None or current.spec != loaded.spec
+        for loaded in _autoscaler_deployments(api_state.original, autoscaler)
     )

@@ -10,16 +10,26 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.cluster_autoscaler.detection import has_cluster_autoscaler
-from kschedctl.autoscaling.results import AutoscalerName, NewNode, NoScaleUpCode, NoScaleUpReason, ScaleUp
+from kschedctl.autoscaling.results import (
+    AutoscalerName,
+    AutoscalerOutage,
+    NewNode,
+    NoScaleUpCode,
+    NoScaleUpReason,
+    ScaleUp,
+)
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.phrases import format_names
+from kschedctl.products.autoscaler_events import instance_type_refusal
 from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.autoscaler_health import (
     REFUSAL_STEPS,
-    outage_reason,
+    autoscaler_outage,
+    health_assumptions,
+    recorded_launch,
     recorded_refusal,
     was_refused,
 )
@@ -117,11 +127,11 @@ class NodeAutoscalers(Controller):
             tracked_pod for tracked_pod in pending_pods if tracked_pod.key not in self._abandoned_pod_reasons
         ]
         for autoscaler_name, run_pass in detected_autoscalers(api_state).items() if pending_pods else ():
-            if outage_message := outage_reason(api_state, autoscaler_name):
-                reason = NoScaleUpReason(autoscaler_name, "", NoScaleUpCode.UNAVAILABLE, outage_message)
-                pass_result = ScaleUp(reasons={tracked_pod.key: (reason,) for tracked_pod in pending_pods})
-            else:
-                pass_result = _pass_without_refused_pods(api_state, autoscaler_name, run_pass, pending_pods)
+            pass_result = _pass_without_refused_pods(api_state, autoscaler_name, run_pass, pending_pods)
+            if outage := autoscaler_outage(api_state, autoscaler_name):
+                pass_result = _during_outage(pass_result, autoscaler_name, outage, pending_pods)
+            elif pass_result.nodes:
+                pass_result.add_assumptions(health_assumptions(api_state, autoscaler_name))
             total_scale_up.add_assumptions(pass_result.unmodeled, pass_result.notes)
             for pending_pod_key, reasons in pass_result.reasons.items():
                 total_scale_up.reasons[pending_pod_key] = total_scale_up.reasons.get(pending_pod_key, ()) + reasons
@@ -167,39 +177,67 @@ class NodeAutoscalers(Controller):
 def _pass_without_refused_pods(
     api_state: ApiState, autoscaler: AutoscalerName, run_pass: ScaleUpPass, pods: Sequence[TrackedPod]
 ) -> ScaleUp:
-    """Run a pass. If it adds a node for a pod that the real autoscaler refuses, the record wins."""
-    result, reasons = run_pass(api_state, pods), dict[Key, tuple[NoScaleUpReason, ...]]()
-    while result.nodes:
+    """Run a pass. If the real autoscaler refuses a pod, or has added a node for it in vain, the record wins."""
+    result = run_pass(api_state, pods)
+    reasons: dict[Key, tuple[NoScaleUpReason, ...]] = {}
+    while True:
         pool_by_pod = {key: node.pool for node in result.nodes for key in node.pods}
         for pod in pods:
-            if pod.key in pool_by_pod and (text := recorded_refusal(api_state, autoscaler, pod.pod)):
-                message = f"{autoscaler} recorded {shorten(text, _MAX_QUOTE, placeholder=' [...]')}"
-                code, step = NoScaleUpCode.UNAVAILABLE, REFUSAL_STEPS[autoscaler]
-                reasons[pod.key] = (NoScaleUpReason(autoscaler, pool_by_pod[pod.key], code, message, remedy=step),)
+            if reason := _recorded_reason(api_state, autoscaler, pod, pool_by_pod.get(pod.key)):
+                others = (other for other in result.reasons.get(pod.key, ()) if other.pool not in ("", reason.pool))
+                reasons[pod.key] = (reason, *others)
+        pods = [pod for pod in pods if pod.key not in reasons]
         if reasons.keys().isdisjoint(pool_by_pod):
             break
-        pods = [pod for pod in pods if pod.key not in reasons]
         result = run_pass(api_state, pods) if pods else ScaleUp()
     for pod in pods:
         pod_reasons = result.reasons.get(pod.key, ())
-        if any(each.if_refused for each in pod_reasons) and "instance type" in recorded_refusal(
-            api_state, autoscaler, pod.pod
-        ):
-            reasons[pod.key] = tuple(map(_as_refused, pod_reasons))
+        if any(reason.lacks_types for reason in pod_reasons):
+            text = recorded_refusal(api_state, autoscaler, pod.pod)
+            reasons[pod.key] = tuple(_as_refused(reason, text) for reason in pod_reasons)
     result.reasons.update(reasons)
     return result
 
 
-def _as_refused(reason: NoScaleUpReason) -> NoScaleUpReason:
-    """The autoscaler knows all instance types, so its record settles what the known ones leave open."""
-    if not reason.if_refused:
+def _recorded_reason(
+    api_state: ApiState, autoscaler: AutoscalerName, pod: TrackedPod, pool: str | None
+) -> NoScaleUpReason | None:
+    """Return the record that overrules the simulation, which grows a `pool` for the pod or none."""
+    code = NoScaleUpCode.UNAVAILABLE
+    launch = recorded_launch(api_state, autoscaler, pod.pod)
+    # Cluster Autoscaler learns from a group's real node, and may turn to another group. Karpenter repeats its choice.
+    if launch and (autoscaler is AutoscalerName.KARPENTER or pool in (None, launch.pool)):
+        message = f"its new node {launch.node.name} did not help"
+        return NoScaleUpReason(autoscaler, launch.pool, code, message, unusable_node=launch.node)
+    if pool is not None and (text := recorded_refusal(api_state, autoscaler, pod.pod)):
+        message = f"{autoscaler} recorded {shorten(text, _MAX_QUOTE, placeholder=' [...]')}"
+        return NoScaleUpReason(autoscaler, pool, code, message, remedy=REFUSAL_STEPS[autoscaler])
+    return None
+
+
+def _as_refused(reason: NoScaleUpReason, recorded: str) -> NoScaleUpReason:
+    """The autoscaler knows all instance types, so its record replaces what the known ones suggest."""
+    if not reason.lacks_types or (refusal := instance_type_refusal(recorded, reason.pool)) is None:
         return reason
     return replace(
         reason,
         code=NoScaleUpCode.INCOMPATIBLE,
-        message=f"{reason.if_refused}; {reason.autoscaler} recorded that no instance type fits",
-        remedy=f"Allow instance types that fit the pod in spec.template.spec.requirements of NodePool {reason.pool}",
+        message=f"{reason.autoscaler} recorded that {refusal.meaning}",
+        remedy=f"{refusal.step.format(pool=reason.pool)}. For the details, pass --instance-types",
     )
+
+
+def _during_outage(
+    result: ScaleUp, autoscaler: AutoscalerName, outage: AutoscalerOutage, pods: Sequence[TrackedPod]
+) -> ScaleUp:
+    """Add no node. The outage is a cause only for the pods that the `result` of a working autoscaler may help."""
+    reason = NoScaleUpReason(autoscaler, "", NoScaleUpCode.UNAVAILABLE, outage.text)
+
+    def reason_of(pod: TrackedPod) -> NoScaleUpReason:
+        codes = {other.code for other in result.reasons.get(pod.key, ())}
+        return replace(reason, outage=outage) if not codes or NoScaleUpCode.UNKNOWN in codes else reason
+
+    return ScaleUp(reasons={pod.key: (reason_of(pod),) for pod in pods})
 
 
 def _boot_batches(api_state: ApiState, nodes: list[NewNode], pending_count: int) -> list[list[NewNode]]:

@@ -14,7 +14,7 @@ from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.controllers.autoscaler_health import outage_reason
+from kschedctl.simulation.controllers.autoscaler_health import autoscaler_outage
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradePool
 
 
@@ -73,8 +73,8 @@ def drift_obstacles(api_state: ApiState, nodes: Sequence[Node]) -> Iterator[tupl
     """Yield what keeps Karpenter from replacing nodes of one NodePool, and whether it lasts until a user acts."""
     assert api_state.session is not None
     now, node_names = api_state.session.cluster.looked_at, [node.name for node in nodes]
-    if reason := outage_reason(api_state, AutoscalerName.KARPENTER):
-        yield f"Karpenter is stopped: {reason}", True
+    if outage := autoscaler_outage(api_state, AutoscalerName.KARPENTER):
+        yield f"Karpenter is stopped: {outage.text}", True
     node_pool = api_state.find(NodePool, nodes[0].metadata.labels[NODE_POOL]) or NodePool()
     for disruption_budget in node_pool.spec.disruption.budgets:
         if not disruption_budget.nodes.strip("0%") and "Drifted" in (disruption_budget.reasons or ["Drifted"]):
