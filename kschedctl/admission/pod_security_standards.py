@@ -6,8 +6,8 @@ Violations have the wording of k8s.io/pod-security-admission. The standards are 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any, Final
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final, NamedTuple
 
 from kschedctl.admission.validation.field import Field
 from kschedctl.objects.go_semantics import quote
@@ -41,10 +41,35 @@ _RULES_SINCE: Final = {
 }
 _APPARMOR_PREFIX: Final = "container.apparmor.security.beta.kubernetes.io/"
 _PROFILE_TYPES: Final = ("RuntimeDefault", "Localhost")
-_Violations = Iterator[tuple[str, str]]
 
 
-def security_violations(pod: Mapping[str, Any], security_level: str, *versions: str) -> list[str]:
+class BrokenControl(NamedTuple):
+    """A control that a pod violates.
+
+    Attributes:
+        name: Its name in the API server's message.
+        detail: The rest of that message.
+        paths: The fields at fault, as JSON Pointers into the pod.
+        required: The value that they must have, if a single one meets the control.
+        is_host_access: Whether the pod asks for access that only the privileged level gives.
+    """
+
+    name: str
+    detail: str
+    paths: Sequence[str] = ()
+    required: str | bool | tuple[str, ...] | None = None
+    is_host_access: bool = False
+
+    def __str__(self) -> str:
+        return f"{self.name} ({self.detail})"
+
+
+_Offenders = tuple[str, list[str], list[str]]
+"""The containers, and possibly the pod, that break a rule: in words, then their values and their fields."""
+_Violations = Iterator[BrokenControl]
+
+
+def security_violations(pod: Mapping[str, Any], security_level: str, *versions: str) -> list[BrokenControl]:
     """Return the controls of a level that the manifest of a pod or pod template violates.
 
     Args:
@@ -56,7 +81,7 @@ def security_violations(pod: Mapping[str, Any], security_level: str, *versions: 
         return []
     minors = [int(match[1]) for version in versions if (match := re.fullmatch(r"v?1\.([0-9]{1,9})", version))]
     policy = _Policy(Field("", pod), min(minors, default=None), is_restricted=security_level == "restricted")
-    return [f"{control} ({detail})" for control, detail in policy.violations()]
+    return list(policy.violations())
 
 
 class _Policy:
@@ -64,7 +89,11 @@ class _Policy:
 
     def __init__(self, pod: Field, policy_version: int | None, *, is_restricted: bool) -> None:
         self._spec, self._annotations = pod["spec"], pod["metadata"]["annotations"].entries
-        self._containers = [*self._spec["initContainers"].items, *self._spec["containers"].items]
+        self._containers = {
+            f"/spec/{name}/{index}": container
+            for name in ("initContainers", "containers")
+            for index, container in enumerate(self._spec[name].items)
+        }
         self._policy_version, self._is_restricted = policy_version, is_restricted
         self._rules = self._names_since(_RULES_SINCE)
         self._allows_root = "user-namespace-exemption" in self._rules and self._spec["hostUsers"].is_false
@@ -83,55 +112,75 @@ class _Policy:
         return self._is_restricted and rule in self._rules
 
     def _offenders(
-        self, bad_values: Callable[[Field], Iterable[object]], *, with_pod: bool = False
-    ) -> tuple[str, list[str]]:
-        """Name the containers, and possibly the pod, for which a function yields something. Also return that."""
-        values_by_name = {container["name"].text: list(bad_values(container)) for container in self._containers}
-        pod_values = list(bad_values(self._spec)) if with_pod else []
-        names = [name for name, values in values_by_name.items() if values]
-        subjects = (["pod"] if pod_values else []) + ([_listed("container", names)] if names else [])
-        return " and ".join(subjects), sorted({str(v) for vs in (pod_values, *values_by_name.values()) for v in vs})
+        self, field: str, bad_values: Callable[[Field], Iterable[object]], *, with_pod: bool = False
+    ) -> _Offenders:
+        """Find the containers, and possibly the pod, for whose `field` a function yields something."""
+        owners = {"/spec": self._spec, **self._containers} if with_pod else self._containers
+        values = {path: bad for path, owner in owners.items() if (bad := list(bad_values(owner)))}
+        names = [owners[path]["name"].text for path in values if path != "/spec"]
+        subjects = (["pod"] if "/spec" in values else []) + ([_listed("container", names)] if names else [])
+        return (
+            " and ".join(subjects),
+            sorted({str(value) for bad in values.values() for value in bad}),
+            [f"{path}/{field.replace('.', '/')}".rstrip("/") for path in values],
+        )
 
-    def _setting(self, path: str, is_bad: Callable[[Any], object], *, with_pod: bool = False) -> tuple[str, list[str]]:
+    def _volume_paths(self, names: Collection[str]) -> list[str]:
+        volumes = enumerate(self._spec["volumes"].items)
+        return [f"/spec/volumes/{index}" for index, volume in volumes if volume["name"].text in names]
+
+    def _setting(self, path: str, is_bad: Callable[[Any], object], *, with_pod: bool = False) -> _Offenders:
         """Like `_offenders`, for one field of the security context."""
 
         def bad_values(owner: Field) -> list[object]:
             field = owner["securityContext"].at(path)
             return [field.value] if is_bad(field.value) else []
 
-        return self._offenders(bad_values, with_pod=with_pod)
+        return self._offenders(f"securityContext.{path}", bad_values, with_pod=with_pod)
 
-    def _added_capabilities(self, allowed: Iterable[str]) -> Iterator[str]:
-        who, names = self._offenders(lambda c: set(c.at("securityContext.capabilities.add").strings) - {*allowed})
+    def _added_capabilities(self, allowed: Iterable[str]) -> _Violations:
+        field = "securityContext.capabilities.add"
+        who, names, paths = self._offenders(field, lambda container: set(container.at(field).strings) - {*allowed})
         if who:
-            yield f"{who} must not include {_quoted(names)} in securityContext.capabilities.add"
+            yield BrokenControl(
+                "non-default capabilities", f"{who} must not include {_quoted(names)} in {field}", paths
+            )
 
     def violations(self) -> _Violations:
         """Yield each violated control with its details, in the API server's order."""
         yield from self._apparmor()
         if not self._replaces("drop-capabilities"):
-            for text in self._added_capabilities(_BASELINE_CAPABILITIES):
-                yield "non-default capabilities", text
+            yield from self._added_capabilities(_BASELINE_CAPABILITIES)
         yield from self._host_access()
-        if who := self._setting("privileged", bool)[0]:
-            yield "privileged", f"{who} must not set securityContext.privileged=true"
-        who, values = self._setting("procMount", lambda value: value not in (None, "Default"))
+        who, _, paths = self._setting("privileged", bool)
+        if who:
+            yield BrokenControl(
+                "privileged", f"{who} must not set securityContext.privileged=true", paths, is_host_access=True
+            )
+        who, values, paths = self._setting("procMount", lambda value: value not in (None, "Default"))
         if who and (self._is_restricted or not self._allows_root):
-            yield "procMount", f"{who} must not set securityContext.procMount to {_quoted(values)}"
+            yield BrokenControl(
+                "procMount", f"{who} must not set securityContext.procMount to {_quoted(values)}", paths
+            )
         yield from self._selinux()
         if not self._replaces("seccomp-field"):
             yield from self._seccomp()
         allowed = {"kernel.shm_rmid_forced", *(f"net.ipv4.{name}" for name in self._names_since(_IPV4_SYSCTLS_SINCE))}
         sysctls = [sysctl["name"].text for sysctl in self._spec.at("securityContext.sysctls").items]
         if forbidden := [name for name in sysctls if name not in allowed]:
-            yield "forbidden sysctls", ", ".join(forbidden)
-        if who := self._setting("windowsOptions.hostProcess", bool, with_pod=True)[0]:
-            yield "hostProcess", f"{who} must not set securityContext.windowsOptions.hostProcess=true"
+            yield BrokenControl("forbidden sysctls", ", ".join(forbidden), ["/spec/securityContext/sysctls"])
+        who, _, paths = self._setting("windowsOptions.hostProcess", bool, with_pod=True)
+        if who:
+            yield BrokenControl(
+                "hostProcess", f"{who} must not set securityContext.windowsOptions.hostProcess=true", paths
+            )
         if self._is_restricted:
             yield from self._restricted()
 
     def _apparmor(self) -> _Violations:
-        who, values = self._setting("appArmorProfile.type", lambda v: v not in (None, *_PROFILE_TYPES), with_pod=True)
+        who, values, paths = self._setting(
+            "appArmorProfile.type", lambda v: v not in (None, *_PROFILE_TYPES), with_pod=True
+        )
         annotations = [
             f"{key}={quote(value.text)}"
             for key, value in self._annotations.items()
@@ -140,24 +189,47 @@ class _Policy:
         if values := values + annotations:
             who = " and ".join(filter(None, (who, _plural("annotation", annotations) if annotations else "")))
             detail = f"{who} must not set AppArmor profile type to {_quoted(values)}"
-            yield _plural("forbidden AppArmor profile", values), detail
+            yield BrokenControl(
+                _plural("forbidden AppArmor profile", values), detail, paths or ["/metadata/annotations"]
+            )
 
     def _host_access(self) -> _Violations:
         spec = self._spec
-        if namespaces := [f"{name}=true" for name in ("hostNetwork", "hostPID", "hostIPC") if spec[name].is_true]:
-            yield "host namespaces", ", ".join(namespaces)
+        if namespaces := [name for name in ("hostNetwork", "hostPID", "hostIPC") if spec[name].is_true]:
+            yield BrokenControl(
+                "host namespaces",
+                ", ".join(f"{name}=true" for name in namespaces),
+                [f"/spec/{name}" for name in namespaces],
+                is_host_access=True,
+            )
         volumes = [volume["name"].text for volume in spec["volumes"].items if volume["hostPath"].is_set]
         if volumes and not self._is_restricted:
-            yield "hostPath volumes", _listed("volume", volumes)
+            yield BrokenControl(
+                "hostPath volumes", _listed("volume", volumes), self._volume_paths(volumes), is_host_access=True
+            )
         port_field = "containerPort" if spec["hostNetwork"].is_true else "hostPort"
-        who, ports = self._offenders(lambda c: filter(None, (port[port_field].number for port in c["ports"].items)))
+        who, ports, paths = self._offenders(
+            "", lambda c: filter(None, (port[port_field].number for port in c["ports"].items))
+        )
         if who:
-            yield "hostPort", f"{_uses(who)} {_plural('hostPort', ports)} {', '.join(ports)}"
+            paths = [
+                f"{path}/ports/{index}/hostPort"
+                for path in paths
+                for index, port in enumerate(self._containers[path]["ports"].items)
+                if port["hostPort"].number
+            ]
+            yield BrokenControl(
+                "hostPort", f"{_uses(who)} {_plural('hostPort', ports)} {', '.join(ports)}", paths, is_host_access=True
+            )
         handlers = ("livenessProbe", "readinessProbe", "startupProbe", "lifecycle.postStart", "lifecycle.preStop")
-        paths = [f"{handler}.{action}.host" for handler in handlers for action in ("httpGet", "tcpSocket")]
-        who, hosts = self._offenders(lambda container: filter(None, (container.at(path).text for path in paths)))
+        fields = [f"{handler}.{action}.host" for handler in handlers for action in ("httpGet", "tcpSocket")]
+        who, hosts, paths = self._offenders(
+            "", lambda container: filter(None, (container.at(path).text for path in fields))
+        )
         if who and "no-probe-host" in self._rules:
-            yield "probe or lifecycle host", f"{_uses(who)} {_listed('probe or lifecycle host', hosts)}"
+            yield BrokenControl(
+                "probe or lifecycle host", f"{_uses(who)} {_listed('probe or lifecycle host', hosts)}", paths
+            )
 
     def _selinux(self) -> _Violations:
         allowed_types = {"", *self._names_since(_SELINUX_TYPES_SINCE)}
@@ -168,35 +240,54 @@ class _Policy:
                 yield f"type {quote(options['type'].text)}"
             yield from (f"{name} may not be set" for name in ("user", "role") if options[name].text)
 
-        who, details = self._offenders(bad_values, with_pod=True)
+        who, details, paths = self._offenders("securityContext.seLinuxOptions", bad_values, with_pod=True)
         if who:
             details.sort(key=lambda detail: detail.startswith("role"))
-            yield "seLinuxOptions", f"{who} set forbidden securityContext.seLinuxOptions: {'; '.join(details)}"
+            yield BrokenControl(
+                "seLinuxOptions", f"{who} set forbidden securityContext.seLinuxOptions: {'; '.join(details)}", paths
+            )
 
     def _seccomp(self) -> _Violations:
         if "seccomp-field" in self._rules:
-            who, types = self._setting(
+            who, types, paths = self._setting(
                 "seccompProfile.type", lambda v: v not in (None, *_PROFILE_TYPES), with_pod=True
             )
             if who:
-                yield "seccompProfile", f"{who} must not set securityContext.seccompProfile.type to {_quoted(types)}"
+                yield BrokenControl(
+                    "seccompProfile",
+                    f"{who} must not set securityContext.seccompProfile.type to {_quoted(types)}",
+                    paths,
+                )
         elif annotations := [
             f"{key}={quote(value.text)}"
             for key, value in self._annotations.items()
             if re.match(r"(container\.)?seccomp\.security\.alpha\.kubernetes\.io/", key) and value.text == "unconfined"
         ]:
-            yield "seccompProfile", f"forbidden {_plural('annotation', annotations)} {', '.join(annotations)}"
+            yield BrokenControl(
+                "seccompProfile",
+                f"forbidden {_plural('annotation', annotations)} {', '.join(annotations)}",
+                ["/metadata/annotations"],
+            )
 
     def _restricted(self) -> _Violations:
         rules, pod_context = set() if self._is_windows else self._rules, self._spec["securityContext"]
-        who = self._setting("allowPrivilegeEscalation", lambda value: value is not False)[0]
+        who, _, paths = self._setting("allowPrivilegeEscalation", lambda value: value is not False)
         if who and "no-escalation" in rules:
-            yield "allowPrivilegeEscalation != false", f"{who} must set securityContext.allowPrivilegeEscalation=false"
-        who = self._setting("capabilities.drop", lambda value: "ALL" not in Field("", value).strings)[0]
+            yield BrokenControl(
+                "allowPrivilegeEscalation != false",
+                f"{who} must set securityContext.allowPrivilegeEscalation=false",
+                paths,
+                required=False,
+            )
+        who, _, paths = self._setting("capabilities.drop", lambda value: "ALL" not in Field("", value).strings)
         details = [f'{who} must set securityContext.capabilities.drop=["ALL"]'] if who else []
-        details += self._added_capabilities(["NET_BIND_SERVICE"])
+        if added := next(self._added_capabilities(["NET_BIND_SERVICE"]), None):
+            details.append(added.detail)
+            paths += added.paths
         if details and "drop-capabilities" in rules:
-            yield "unrestricted capabilities", "; ".join(details)
+            yield BrokenControl(
+                "unrestricted capabilities", "; ".join(details), paths, required=None if added else ("ALL",)
+            )
         if type_by_volume := {
             volume["name"].text: name
             for volume in self._spec["volumes"].items
@@ -204,7 +295,12 @@ class _Policy:
             if source.is_set and name not in _RESTRICTED_VOLUME_FIELDS
         }:
             types = _listed("restricted volume type", sorted(set(type_by_volume.values())))
-            yield "restricted volume types", f"{_uses(_listed('volume', list(type_by_volume)))} {types}"
+            yield BrokenControl(
+                "restricted volume types",
+                f"{_uses(_listed('volume', list(type_by_volume)))} {types}",
+                self._volume_paths(type_by_volume),
+                is_host_access="hostPath" in type_by_volume.values(),
+            )
         if not self._allows_root:
             yield from self._root()
         if "seccomp-field" in rules:
@@ -212,17 +308,28 @@ class _Policy:
             who = self._setting("seccompProfile", lambda value: value is None)[0]
             if who and not unconfined and not pod_context["seccompProfile"].is_set:
                 profiles = '"RuntimeDefault" or "Localhost"'
-                yield "seccompProfile", f"pod or {who} must set securityContext.seccompProfile.type to {profiles}"
+                yield BrokenControl(
+                    "seccompProfile",
+                    f"pod or {who} must set securityContext.seccompProfile.type to {profiles}",
+                    ["/spec/securityContext/seccompProfile/type"],
+                    required="RuntimeDefault",
+                )
 
     def _root(self) -> _Violations:
         control, is_inherited = "runAsNonRoot != true", self._spec.at("securityContext.runAsNonRoot").is_true
-        if who := self._setting("runAsNonRoot", lambda value: value is False, with_pod=True)[0]:
-            yield control, f"{who} must not set securityContext.runAsNonRoot=false"
+        who, _, paths = self._setting("runAsNonRoot", lambda value: value is False, with_pod=True)
+        if who:
+            yield BrokenControl(control, f"{who} must not set securityContext.runAsNonRoot=false", paths)
         elif not is_inherited and (who := self._setting("runAsNonRoot", lambda value: value is None)[0]):
-            yield control, f"pod or {who} must set securityContext.runAsNonRoot=true"
-        who = self._setting("runAsUser", lambda value: value == 0, with_pod=True)[0]
+            yield BrokenControl(
+                control,
+                f"pod or {who} must set securityContext.runAsNonRoot=true",
+                ["/spec/securityContext/runAsNonRoot"],
+                required=True,
+            )
+        who, _, paths = self._setting("runAsUser", lambda value: value == 0, with_pod=True)
         if who and "no-root-user" in self._rules:
-            yield "runAsUser=0", f"{who} must not set runAsUser=0"
+            yield BrokenControl("runAsUser=0", f"{who} must not set runAsUser=0", paths)
 
 
 def _plural(noun: str, items: list[str]) -> str:

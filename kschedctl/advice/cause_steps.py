@@ -2,62 +2,113 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence, Set
 from contextlib import suppress
-from itertools import islice
+from itertools import chain, islice
 from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.change_step import Fix, Steps
-from kschedctl.advice.question import Review
+from kschedctl.admission.rejection import AdmissionRejection, RequiredValues
+from kschedctl.advice.change_step import ChangeStep, Steps
+from kschedctl.advice.fix_step import Reference
+from kschedctl.advice.question import Failures, WholeQuestion
 from kschedctl.advice.suspect_steps import suspect_step
 from kschedctl.advice.trials import Trials
+from kschedctl.advice.workload_changes import patch_changes
+from kschedctl.causes.stages.base import StageCause
+from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.causes.suspect import Suspect
 from kschedctl.errors import UsageError
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch, split_pointer
+from kschedctl.objects.pod import Pod
+from kschedctl.simulation.stages import BlockReason
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.known_fields import known_document
+from kschedctl.whatif.changes.object_changes import AddObject
 from kschedctl.whatif.evaluation.candidates import template_pod
-from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.workloads.pod_template import template_path
 
 _MAX_SUSPECTS: Final = 6
 _MAX_WORKLOADS: Final = 6
 
 
-def refusals(trials: Trials, review: Review, steps: Steps = ()) -> Mapping[WorkloadKey, Sequence[Setting]] | None:
-    """Return the workloads that a finding refuses after some steps, with its settings. None if anything else fails."""
-    if not review.parts:
-        return review.refused
-    failures = trials.failures(review.parts, steps)
-    refused = {pod.workload: pod.blocked.settings for pod in failures.pods if pod.blocked and pod.is_denied}
-    return refused if refused and failures.blocked <= refused.keys() else None
+def refused_workloads(trials: Trials, failures: Failures) -> Mapping[WorkloadKey, BlockReason]:
+    """Return what admission refuses in the failing parts. Without parts, only the checks show a refusal."""
+    if not failures.parts:
+        return trials.review(failures.steps).refused
+    return {pod.workload: pod.blocked for pod in failures.pods if pod.blocked and pod.is_denied}
 
 
-def refusal_fix(trials: Trials, review: Review, earlier: Steps = ()) -> Fix | None:
-    """Correct a suspect of each refused workload. Only the whole question shows whether that works."""
-    question = trials.question
-    refused = refusals(trials, review, earlier) or {}
-    remaining = frozenset(refused)
-    steps = earlier
-    for key, settings in islice(refused.items(), _MAX_WORKLOADS):
-        suspects = [
-            *question.what_changed.suspects(key, with_images=True),
-            *question.what_changed.removals(key, settings),
-        ]
-        paths = tuple(each.path for each in settings)
-        for suspect in sorted(suspects, key=lambda each: not _is_near(each, paths))[:_MAX_SUSPECTS]:
-            step = replace(suspect_step(suspect, key, question.definitions), workloads=frozenset([key]))
-            is_possible = key in remaining and trials.runs_left and question.definitions.can_make(step.changes)
-            if is_possible and not trials.refuses((*steps, step)):
-                with suppress(UsageError):
-                    tried = (*steps, step)
-                    left = refusals(trials, trial := trials.review(tried), tried)
-                    if left is not None and left.keys() <= remaining - {key} and _gets_pods(trials, tried, key):
-                        remaining = frozenset(left)
-                        review = trial
-                        steps = tried
-    helps = frozenset(refused) - remaining
-    return Fix(steps, review.passes, remaining, helps=helps) if helps else None
+def cause_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
+    """Yield the steps that get a workload past its refusal: what undoes a suspect, then the cause's candidates."""
+    refused = refused_workloads(trials, failures)
+    for key, reason in islice(refused.items(), _MAX_WORKLOADS):
+        cause = cause_of_reason(reason, key)
+        for step in chain(_corrections(trials.question, cause), _candidate_steps(trials.question, cause)):
+            if not (trials.runs_left and failures.definitions.can_make(step.changes)):
+                continue
+            with suppress(UsageError):  # two values may be valid only together
+                if _gets_further(trials, failures, step, cause, refused.keys()):
+                    yield (step,)
+
+
+def _gets_further(
+    trials: Trials, failures: Failures, step: ChangeStep, cause: StageCause, refused: Set[WorkloadKey]
+) -> bool:
+    steps = (*failures.steps, step)
+    if trials.refuses(steps) or (not failures.parts and trials.review(steps).parts):
+        return False
+    left = refused_workloads(trials, trials.failures(failures.parts, steps))
+    if not left.keys() <= refused:
+        return False
+    if (reason := left.get(cause.workload)) is not None:  # what one rule demands may uncover the next rule
+        return not step.evidence and reason.code != cause.reason.code
+    return _gets_pods(trials, steps, cause.workload)
+
+
+def _corrections(question: WholeQuestion, cause: StageCause) -> Iterator[ChangeStep]:
+    key = cause.workload
+    settings = cause.reason.settings
+    suspects = [*question.what_changed.suspects(key, with_images=True), *question.what_changed.removals(key, settings)]
+    paths = [setting.path for setting in settings]
+    for suspect in sorted(suspects, key=lambda suspect: not _is_near(suspect, paths))[:_MAX_SUSPECTS]:
+        yield replace(suspect_step(suspect, key, question.definitions), workloads=frozenset([key]))
+
+
+def _candidate_steps(question: WholeQuestion, cause: StageCause) -> Iterator[ChangeStep]:
+    for candidate in cause.candidates():
+        target = WorkloadKey(candidate.target.kind, candidate.target.namespace or "", candidate.target.name)
+        changes: list[Change] = []
+        if candidate.manifest is not None:
+            changes = [AddObject(candidate.manifest)]
+        elif operations := candidate.patch or _template_patch(question, target, candidate.pod_values):
+            changes = patch_changes(Reference(*target), operations, question.definitions)
+        yield ChangeStep(
+            candidate.kind,
+            candidate.text,
+            tuple(changes),
+            consequence=candidate.note,
+            workloads=frozenset([cause.workload]),
+            places=(str(target),) if target == cause.workload else (),
+        )
+
+
+def _template_patch(question: WholeQuestion, key: WorkloadKey, values: RequiredValues) -> list[Operation]:
+    """Set fields of a pod template. Adding a parent that exists would overwrite its other fields."""
+    document = question.what_changed.document(key)
+    definitions = question.definitions
+    if definitions.file_of(Reference(*key)) is None and (live := definitions.live_object(Reference(*key))):
+        document = known_document(live, {})
+    is_built_in = key.kind in (kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
+    operations = []
+    for path, value in values if document and is_built_in else ():
+        tokens = (int(token) if token.isdecimal() else token for token in split_pointer(path))
+        data = list(value) if isinstance(value, tuple) else value
+        operations.append(add_with_parents(document, data, *template_path(key.kind), *tokens))
+        document = apply_patch(document, operations[-1:])
+    return operations
 
 
 def _gets_pods(trials: Trials, steps: Steps, key: WorkloadKey) -> bool:

@@ -31,6 +31,8 @@ class Trait(Flag):
     """It needs a person, so there is no command."""
     CAPACITY = auto()
     """It makes up for missing capacity instead of correcting a setting."""
+    COMPLIES = auto()
+    """It meets a rule, which does not show whether the rule or the workload has changed."""
     DISPLACES = auto()
     """It evicts or preempts other pods."""
 
@@ -70,6 +72,16 @@ FIX_KINDS: Final[Mapping[str, FixKind]] = {
     "new-node": FixKind(1.8, Risk.SAFE, "adds cost", Trait.CAPACITY),
     "pool-limit": FixKind(1.8, Risk.TRADE_OFF, "adds cost"),
     "quota": FixKind(1.8, Risk.SAFE, "ask the quota's owner"),
+    "required-value": FixKind(2, Risk.TRADE_OFF, "check that the value is right for these pods", Trait.COMPLIES),
+    "new-service-account": FixKind(
+        2, Risk.TRADE_OFF, "the pods may also need its roles, pull secrets and cloud identity", Trait.ASSUMED
+    ),
+    "security-context": FixKind(
+        2,
+        Risk.TRADE_OFF,
+        "an image that runs as root or needs capabilities then fails, so test it first",
+        Trait.ASSUMED | Trait.COMPLIES,
+    ),
     "scale-up": FixKind(2, Risk.TRADE_OFF, "the application must support the extra replica"),
     "pdb": FixKind(2, Risk.TRADE_OFF, "one replica can be down at a time"),
     "toleration": FixKind(2, Risk.TRADE_OFF, "the pod can use any node with this taint"),

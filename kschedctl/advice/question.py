@@ -17,11 +17,11 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.report_object import Setting
 from kschedctl.objects.well_known import ZONE
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.stages import BlockReason
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.sources.custom_workloads import PodTemplates
 from kschedctl.whatif.changes.changes import Cordon, DrainNodes, FailDomain
@@ -96,8 +96,8 @@ class Review(Struct, frozen=True):
 
     parts: Sequence[FailedPart] = ()
     is_blocked: bool = False
-    refused: Mapping[WorkloadKey, Sequence[Setting]] = {}
-    """The workloads that a check refuses although the simulation gives them their pods, with the fields at fault."""
+    refused: Mapping[WorkloadKey, BlockReason] = {}
+    """The workloads that a check refuses although the simulation gives them their pods."""
 
     @property
     def passes(self) -> bool:

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from kschedctl.advice.admission_steps import limit_range_steps, quota_steps, request_steps
 from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.advice.cause_steps import refusal_fix, refusals
+from kschedctl.advice.cause_steps import cause_steps, refused_workloads
 from kschedctl.advice.change_step import ChangeStep, Fix, Steps
 from kschedctl.advice.confirmation import Confirmation
 from kschedctl.advice.costs import fix_cost
@@ -67,6 +67,7 @@ _GENERATORS: Final[tuple[_Generator, ...]] = (
     workload_steps,
     surge_steps,
     headroom_steps,
+    cause_steps,
 )
 """In order of preference: slips, what adding nodes cannot replace, then capacity, then what has a trade-off."""
 _FOR_OTHER_ORDERS: Final[tuple[_Generator, ...]] = (binding_mode_steps, autoscaler_steps, node_steps)
@@ -85,14 +86,12 @@ class FixSearch:
         trials = self.trials
         if trials.question.review_cycles > MAX_CYCLES or trials.runs_left < MIN_RUNS:
             return []
-        if not review.parts or refusals(trials, review) is not None:
-            return list(filter(None, [refusal_fix(trials, review)]))
-        fix, blocked = self._solve(review.parts, _GENERATORS), trials.failures(review.parts).blocked
+        if not (review.parts or review.refused):
+            return []
+        fix = self._solve(review.parts, _GENERATORS)
+        blocked = trials.failures(review.parts).blocked.union(review.refused)
         if not fix.steps or (blocked and blocked <= fix.remaining):
             return []
-        is_refused = not fix.remaining or any(pod.is_denied for pod in trials.failures(review.parts).pods)
-        if is_refused and not fix.is_complete and (both := refusal_fix(trials, trials.review(fix.steps), fix.steps)):
-            return [replace(both, helps=(blocked - fix.remaining) | both.helps)]
         fixes = [fix, *self._alternatives(review, fix)] if fix.is_complete else [fix]
         return [replace(each, helps=blocked - each.remaining) for each in fixes]
 
@@ -158,11 +157,12 @@ class FixSearch:
             if trials.failures(parts, steps).any_left:
                 continue
             review = trials.review(steps)
-            if review.is_blocked and not review.parts:
+            is_refused = bool(review.refused) and cause_steps in generators
+            if review.is_blocked and not (review.parts or is_refused):
                 return Fix(self._without_spare_steps(first_parts, steps, is_complete=False), is_complete=False)
-            if review.parts:
+            if review.parts or is_refused:
                 parts, passed_once = review.parts, False
-            elif (passed_once or parts[0].unordered) and trials.runs_left < RUNS_FOR_ORDERS:
+            elif (passed_once or (parts and parts[0].unordered)) and trials.runs_left < RUNS_FOR_ORDERS:
                 passed_once = True
                 break  # an order has failed before, and the others can no longer be tried
             elif order_parts := trials.other_orders(parts, steps):
@@ -171,18 +171,21 @@ class FixSearch:
                 return Fix(self._without_spare_steps(first_parts, steps), is_complete=True)
         if passed_once and trials.review(steps).passes:
             return Fix(steps, is_complete=True, depends_on_order=True)
-        return self._partial_fix(parts, steps)
+        return self._partial_fix(first_parts, parts, steps)
 
-    def _partial_fix(self, parts: Sequence[FailedPart], steps: Steps) -> Fix:
+    def _partial_fix(self, first_parts: Sequence[FailedPart], parts: Sequence[FailedPart], steps: Steps) -> Fix:
         """Return the steps without those that only add a replica that cannot run."""
         if not steps:
             return Fix((), is_complete=False)
-        real_parts = [part for part in (*parts, *self.trials.review(steps).parts) if not part.is_hypothetical]
+        review = self.trials.review(steps)
+        real_parts = [part for part in (*parts, *review.parts) if not part.is_hypothetical]
         failures = self.trials.failures(real_parts, steps)
         useful_steps = tuple(step for step in steps if all(step.scaled != pod.workload for pod in failures.pods))
         if len(useful_steps) < len(steps):
-            return self._partial_fix(parts, useful_steps)
-        return Fix(steps, is_complete=False, remaining=failures.blocked)
+            return self._partial_fix(first_parts, parts, useful_steps)
+        # The steps still help a workload whose pods they schedule, even if a check refuses it.
+        refused = review.refused.keys() - self.trials.failures(first_parts).blocked
+        return Fix(steps, is_complete=False, remaining=failures.blocked | refused)
 
     def _without_spare_steps(self, parts: Sequence[FailedPart], steps: Steps, *, is_complete: bool = True) -> Steps:
         """Drop each step that later ones have made unnecessary."""
@@ -196,6 +199,7 @@ class FixSearch:
                 and (failures := trials.attempt(parts, others)) is not None
                 and not failures.any_left
                 and not (review := trials.review(others)).parts
+                and not review.refused
                 and not (is_complete and (review.is_blocked or trials.other_orders(parts, others)))
             ):
                 steps = others
@@ -207,10 +211,14 @@ class FixSearch:
         tried = {_approach(step) for step in fix.steps}
         if not tried.isdisjoint({"autoscale", "pool-limit"}):
             tried.add("new-node")
-        generators: list[_Generator] = [pdb_steps]
-        generators += [node_steps] if "new-node" not in tried and nodes_may_help(trials, failures) else []
-        generators += [] if fix.steps[0].evidence else [undo_steps]
-        generators += [workload_steps, surge_steps] if len(failures.workloads) == 1 else [surge_steps]
+        generators: list[_Generator] = [cause_steps]
+        if not self._is_only_refused(failures):
+            generators = [pdb_steps]
+            generators += [node_steps] if "new-node" not in tried and nodes_may_help(trials, failures) else []
+            generators += [] if fix.steps[0].evidence else [undo_steps]
+            generators += [workload_steps, surge_steps] if len(failures.workloads) == 1 else [surge_steps]
+        elif fix.steps[0].kind != "undo":  # a slip needs no alternative
+            return
         for steps in (steps for generator in generators for steps in self._candidates(generator, failures)):
             if _approach(steps[0]) in tried or not trials.runs_left:
                 continue
@@ -222,13 +230,21 @@ class FixSearch:
 
     def _with_next_steps(self, failures: Failures, generators: Sequence[_Generator]) -> Steps:
         """Return the steps with the first candidate that gets further, or nothing if none does."""
+        if cause_steps in generators and self._is_only_refused(failures):
+            generators = [cause_steps]
         for generator in generators:
             for new_steps in self._candidates(generator, failures):
                 kept_steps = (step for step in failures.steps if not any(new.replaces(step) for new in new_steps))
                 trial = self.trials.attempt(failures.parts, more_steps := (*kept_steps, *new_steps))
-                if trial is not None and trial.improves_on(failures, new_steps[0]):
+                if trial is not None and (generator is cause_steps or trial.improves_on(failures, new_steps[0])):
                     return more_steps
         return ()
+
+    def _is_only_refused(self, failures: Failures) -> bool:
+        """Return whether no pod of a failure reaches a quota or the scheduler, so that no other step can help."""
+        if not failures.parts:
+            return True
+        return bool(failures.blocked) and failures.blocked <= refused_workloads(self.trials, failures).keys()
 
     def _candidates(self, generator: _Generator, failures: Failures) -> Iterator[Steps]:
         if self.trials.runs_left:

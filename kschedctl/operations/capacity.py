@@ -38,7 +38,7 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.fix_reports import node_fixes
 from kschedctl.operations.options import ChangeSet, SimulationOptions
-from kschedctl.operations.prepared import PreparedSimulation, checked_scale_up
+from kschedctl.operations.prepared import PreparedSimulation, checked_scale_up, has_faulty_setting
 from kschedctl.reports.capacity.build import capacity_report, target_report
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity
 from kschedctl.reports.explain.build import ReportHeader, explanation_and_symptom
@@ -107,12 +107,19 @@ def capacity(
             is below 1.
         InputError: The manifests are invalid.
     """
-    target_sets, changes = question.target, question.changes
+    target_sets = question.target
     if target_sets is not None and target_sets < 1:
         raise UsageError(f"the target must be at least 1, got {target_sets}")
     cluster = cluster.for_sizing() if question.shapes else cluster
     cluster = cluster.with_autoscaler_changes(question.changes)
     prepared = PreparedSimulation.read(cluster, SimulationOptions.of(question), stdin, observer)
+    return _count(prepared, question, observer)
+
+
+def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: Observer = SILENT) -> Capacity:
+    cluster = prepared.cluster
+    changes = prepared.options.changes
+    target_sets = question.target
     manifest_set, header = prepared.release, prepared.head
     ignored_hook_ids = ignored_hooks(manifest_set.objects, cluster.objects, finished=True)
     long_running = replace(
@@ -195,7 +202,17 @@ def capacity(
     fixes = node_fixes(additions, (each.key for each in sources), summary.caveats, Store(()))
     if report.verdict == "no":
         report = _with_blocked(report, prepared, sources, filled, next_pod)
-    return replace(report, autoscalers=reaches, fixes=fixes)
+    report = replace(report, autoscalers=reaches, fixes=fixes)
+    if cluster.options.fixes and not report.fixes and has_faulty_setting(report.blocked_workloads):
+        from kschedctl.operations.sizing_fixes import sizing_fixes, spec_with_sets  # only a failure needs a search
+
+        reported = sizing_fixes(
+            prepared,
+            spec_with_sets(prepared, sources, target_sets or 1),
+            lambda changed: _count(changed, question).verdict != "no",
+        )
+        report = replace(report, remedies=[fix.remedy for fix in reported], fixes=[fix.fix for fix in reported])
+    return report
 
 
 class _NextPodExplainer:

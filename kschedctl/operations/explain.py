@@ -183,15 +183,22 @@ def explain_request(
         return report
     if report.outcome in ("Unschedulable", "Gated"):
         report = replace(report, searched="fully" if search_limits is FULL_LIMITS else "briefly")
-    if not _wants_fixes(report, evaluation_request):
+    is_rejected = _wants_fixes(report, evaluation_request)
+    is_refused = any(entry.stage in ("apply", "create", "start") for entry in report.blocked_workloads)
+    if not (is_rejected or is_refused):
         return report
-    from kschedctl.operations.pod_fixes import advice_for_pod  # only a failure needs it
+    from kschedctl.operations.pod_fixes import advice_for_pod, fixes_for_refused_pod  # only a failure needs them
 
     announce_failure(evaluation_request.cluster, observer)
     preview = scale_up.preview if scale_up else None
     cause = found if isinstance(found, BlockCause) and not report.needs_preemption else None
-    for advice in advice_for_pod(evaluation_request, report, cause, preview, search_limits, fix_costs):
+    for advice in (
+        advice_for_pod(evaluation_request, report, cause, preview, search_limits, fix_costs) if is_rejected else ()
+    ):
         report = replace(report, suggestions=advice.suggestions, fixes=advice.fixes)
+    if is_refused and not report.suggestions:
+        reported = fixes_for_refused_pod(evaluation_request, report)
+        report = replace(report, remedies=[fix.remedy for fix in reported], fixes=[fix.fix for fix in reported])
     return report
 
 

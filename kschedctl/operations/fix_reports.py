@@ -74,6 +74,8 @@ def reported_fix(found: Fix, definitions: Definitions) -> ReportedFix:
 
 def _corrections(step: ChangeStep, fix: Fix, definitions: Definitions) -> Iterator[Correction]:
     """Yield the settings that a step corrects, for each workload that it is known to be for."""
+    if has_trait(step.kind, Trait.COMPLIES):
+        return
     if has_trait(step.kind, Trait.CAPACITY) and step.kind != "uncordon" and not step.evidence:
         return
     settings = [

@@ -18,7 +18,8 @@ from kschedctl.operations.blocked_pods import blocked_at_end
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.fix_reports import ReportedFix, reported_fix
 from kschedctl.operations.prepared import PreparedSimulation
-from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.blocked import key_of_title
+from kschedctl.reports.blocked_by import blocked_by_caveat
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.model import Simulation
@@ -89,11 +90,13 @@ def whole_question(
 def review_of_checks(caveats: Iterable[Caveat], *, is_blocked: bool = False) -> Review:
     """Return the review of a simulation that succeeds, given the findings about it."""
     blockers = [each for each in caveats if each.blocks]
-    refused = ((named_workload(name), each) for each in blockers if each.settings for name in each.workloads)
-    return Review(
-        is_blocked=is_blocked or bool(blockers),
-        refused={WorkloadKey(key.kind, key.namespace or "", key.name): each.settings for key, each in refused},
-    )
+    refused = {
+        key_of_title(title): blocked_by_caveat(blocker).reason
+        for blocker in reversed(blockers)
+        if blocker.stage and blocker.settings
+        for title in blocker.workloads
+    }
+    return Review(is_blocked=is_blocked or bool(blockers), refused=refused)
 
 
 class Advice:

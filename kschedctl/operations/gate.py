@@ -285,8 +285,7 @@ def _run_scenario(
 
         blocked = blocked_in_scenario(gate_result, baseline, result, check_results, by_drains)
     fixes: list[FixReport] = []
-    is_refused = any(each.settings for each in gate_result.blockers)
-    if cluster.options.fixes and (is_refused or not all(check_result.passed for check_result in check_results)):
+    if cluster.options.fixes and (blocked or not all(check_result.passed for check_result in check_results)):
         from kschedctl.operations.scenario_fixes import scenario_advice, with_preemption_note
 
         advice = scenario_advice(baseline, result, check_results, gate_result.blockers, excused_caveats)

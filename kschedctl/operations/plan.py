@@ -17,6 +17,7 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
+from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
 from kschedctl.autoscaling.settings import read_instance_types
 from kschedctl.causes.lost_groups import lasting_node_types
 from kschedctl.errors import InputError, Place, UsageError
@@ -27,10 +28,9 @@ from kschedctl.objects.node import Node
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.fix_reports import node_fixes
-from kschedctl.operations.inspectors import add_causes
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.orders import repeat_question
-from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.operations.prepared import PreparedSimulation, has_faulty_setting
 from kschedctl.reports.plan.build import plan_report
 from kschedctl.reports.plan.model import NodePlan
 from kschedctl.reports.simulate.pending_inspection import Inspector
@@ -83,6 +83,16 @@ def plan(
     cluster = cluster.with_autoscaler_changes(question.changes)
     type_file = read_instance_types(question.catalogue or cluster.session.autoscaling.instance_types, stdin)
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    return _plan(prepared, question, type_file, observer)
+
+
+def _plan(
+    prepared: PreparedSimulation,
+    question: PlanQuestion,
+    type_file: InstanceTypeFile | None,
+    observer: Observer = SILENT,
+) -> NodePlan:
+    cluster = prepared.cluster
     spec = prepared.plan(manifests=sorted(prepared.release.objects, key=lambda obj: not isinstance(obj, DaemonSet)))
     spec = replace(spec, measures_slack=cluster.options.orders != 1)
     inspect, first_results = Inspector(keep_node_results=False).inspect, []
@@ -129,6 +139,8 @@ def plan(
         *(_repeats(prepared, planned, tolerance) if node_plan.meets_requirements else ()),
     )
     if not node_plan.meets_requirements:
+        from kschedctl.operations.inspectors import add_causes  # only a failure needs it
+
         add_causes(planned, cluster)
     report = plan_report(
         node_plan,
@@ -155,7 +167,15 @@ def plan(
     ]
     helped = {pod.workload for pod in planned.tasks if pod.node and not planned.api_state.loaded.find(Node, pod.node)}
     helped = {key for key in helped if key.kind != "DaemonSet"}
-    return replace(report, fixes=node_fixes(additions, helped, report.cluster.caveats, planned.api_state.loaded))
+    report = replace(report, fixes=node_fixes(additions, helped, report.cluster.caveats, planned.api_state.loaded))
+    if cluster.options.fixes and not report.fixes and has_faulty_setting(report.blocked_workloads):
+        from kschedctl.operations.sizing_fixes import sizing_fixes  # only a failure needs a search
+
+        reported = sizing_fixes(
+            prepared, planned.spec, lambda changed: _plan(changed, question, type_file).verdict != "no"
+        )
+        report = replace(report, remedies=[fix.remedy for fix in reported], fixes=[fix.fix for fix in reported])
+    return report
 
 
 def _repeats(

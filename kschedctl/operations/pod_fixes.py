@@ -33,6 +33,7 @@ from kschedctl.operations.fixes import review_of_checks, whole_question
 from kschedctl.operations.inspectors import add_causes, inspector
 from kschedctl.operations.pod_selection import PodEvaluationRequest
 from kschedctl.operations.prepared import head_of
+from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.suggest.build import suggestion_reports
@@ -256,3 +257,18 @@ def fixes_for_all(
         ]
         return [reported_fix(fix, question.definitions) for fix in fixes]
     return []
+
+
+def fixes_for_refused_pod(request: PodEvaluationRequest, report: Explanation) -> list[ReportedFix]:
+    """Return the fixes with which the workload of a refused pod gets all its pods."""
+    key = workload_of_pod(report.pod)
+    found = fixes_for_all(request.loaded_cluster, [request], [key])
+    # The trials reproduce the refusals of new pods, and look at the blockers that name this workload.
+    blockers = (caveat for caveat in report.cluster.caveats if caveat.blocks and caveat.stage != "create")
+    stays_blocked = any(str(key) not in blocker.workloads for blocker in blockers)
+    return [
+        replace(fix, fix=replace(fix.fix, proof="partial"), remedy=replace(fix.remedy, complete=False))
+        if stays_blocked
+        else fix
+        for fix in found
+    ]

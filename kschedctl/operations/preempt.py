@@ -92,7 +92,7 @@ def evaluate_preemption(
     `rooms` includes every node's capacity in the report. `with_fixes` searches for fixes if preemption does not help.
     """
     report = _with_new_nodes(evaluation_request, rooms=rooms)
-    is_rejected = report.outcome == "Unschedulable" or report.simulated_answer() == "no"
+    is_rejected = report.outcome == "Unschedulable" or (report.verdict == "no" and report.outcome != "Preempts")
     if is_rejected and not report.resize:
         from kschedctl.operations.explain import explain_request  # only a failure needs it
 

@@ -9,6 +9,7 @@ from typing import Any, BinaryIO
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.causes.reasons import SHORTAGES
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import NodeAutoscaling, SettledCluster, Subject
 from kschedctl.observer import SILENT, Observer
@@ -16,7 +17,7 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.manifests import read_manifests
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.reports.explain.build import ReportHeader
-from kschedctl.reports.model import ClusterSummary
+from kschedctl.reports.model import Blocked, ClusterSummary
 from kschedctl.reports.scale_up.build import with_scale_up
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
@@ -99,3 +100,8 @@ def checked_scale_up(
     if session.has_autoscaler:
         cluster_summary = with_scale_up(cluster_summary, scale_up_outcome, counts_new_nodes=counts_new_nodes)
     return cluster.checked(cluster_summary, NodeAutoscaling(session, scale_up_outcome, counts_new_nodes))
+
+
+def has_faulty_setting(blocked: Sequence[Blocked]) -> bool:
+    """Return whether a workload is blocked by something other than full nodes."""
+    return any(entry.cause.type not in SHORTAGES for entry in blocked)

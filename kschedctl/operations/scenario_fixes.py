@@ -49,7 +49,14 @@ def scenario_advice(
     prepared = PreparedSimulation(cluster, baseline.question, baseline.release)
     # A blocker that these checks do not find comes from elsewhere, so no trial can show that it is gone.
     rechecked = {each.code for each in cluster.caveats(prepared.settled(first))} if blockers else set()
-    stays_blocked, known = any(each.code not in rechecked for each in blockers), {each.code for each in excused}
+    parts = (part for outcome in outcomes for violation in outcome.findings for part in violation.parts or [violation])
+    reproduced = {(part.task.blocked.rule, str(part.workload)) for part in parts if part.task and part.task.blocked}
+    stays_blocked = any(
+        blocker.code not in rechecked and (blocker.code, title) not in reproduced
+        for blocker in blockers
+        for title in blocker.workloads or [""]
+    )
+    known = {caveat.code for caveat in excused}
 
     def review(result: SimulationResult, trial: TrialInputs) -> Review:
         results = outcomes

@@ -84,8 +84,9 @@ def simulate(
     cluster = cluster.with_autoscaler_changes(question.changes)
     prepared_simulation = PreparedSimulation.read(cluster, question, stdin, observer)
     run = simulate_with_report(cluster, question, prepared_simulation.release, observer, stdin)
-    is_refused = any(each.blocks and each.settings for each in run.report.cluster.caveats)
-    if not cluster.options.fixes or (run.result.succeeds and not run.report.pending and not is_refused):
+    if not cluster.options.fixes or (
+        run.result.succeeds and not run.report.pending and not run.report.blocked_workloads
+    ):
         return run.report
     from kschedctl.operations.fixes import Advice  # only a failure needs it
 

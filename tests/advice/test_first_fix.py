@@ -140,6 +140,6 @@ def test_a_job_is_not_told_to_stop_its_own_pod(ask):
 @pytest.mark.parametrize("level", ["baseline", "restricted"])
 def test_only_host_access_asks_for_the_privileged_level(fields, needs_label, level):
     violations = security_violations({"spec": m.pod_spec(100, **fields)}, level)
-    message = f"violates PodSecurity {level}: {', '.join(violations)}"
+    message = f"violates PodSecurity {level}: {', '.join(map(str, violations))}"
     reason = with_recorded_rule(BlockReason(Stage.CREATE, "failed-create", None, ""), message, "logs")
-    assert bool(reason.next_step) == needs_label
+    assert bool(reason.next_step) == any(control.is_host_access for control in violations) == needs_label

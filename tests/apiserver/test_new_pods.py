@@ -106,7 +106,9 @@ def test_handwritten_workload_runs_although_its_next_pod_is_refused():
 def test_setting_the_image_back_is_no_fix_for_a_refusal():
     cluster = [*NODES, enforcing("restricted"), *app("web", "a1")]
     report = Case("gate", cluster, [web(image="example.com/app:2")]).run().report
-    assert (report["verdict"], report["fixes"]) == ("no", [])
+    (fix,) = report["fixes"]
+    assert (report["verdict"], fix["proof"]) == ("no", "assumed")
+    assert all("/securityContext" in operation["path"] for change in fix["changes"] for operation in change["patch"])
 
 
 def session_of(*objects):

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
 
-from kschedctl.admission.pod_security_standards import ENFORCE_LABEL, VERSION_LABEL, security_violations
-from kschedctl.admission.refused_fields import recorded_settings
-from kschedctl.admission.rejection import RuleViolation
+from kschedctl.admission.pod_security_standards import ENFORCE_LABEL, VERSION_LABEL, BrokenControl, security_violations
+from kschedctl.admission.rejection import RequiredValues, RuleViolation
 from kschedctl.apiserver.plugin import AdmissionPlugin
 from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.apiserver.state import AdmissionState, KnownCluster
@@ -18,6 +17,7 @@ from kschedctl.objects.extensions import MutatingWebhookConfiguration
 from kschedctl.objects.manifest_spec import ManifestPodSpec, PatchedPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.report_object import Setting
 from kschedctl.objects.security_fields import security_template
 from kschedctl.products.verbatim_templates import VERBATIM_TEMPLATES
 from kschedctl.scheduler.cache.mutation.existing_pods import find_workload
@@ -25,14 +25,6 @@ from kschedctl.scheduler.cache.mutation.workload_sample import selecting_webhook
 from kschedctl.sources.embedded_template import embedded_template_path, has_synthesized_template
 from kschedctl.workloads import WORKLOAD_TYPES, Ownership, Workload, WorkloadKey
 from kschedctl.workloads.workload import key_of, pod_template, setting_of
-
-_HOST_ACCESS_CONTROLS: Final = (
-    "hostPath volumes (",
-    'volume type "hostPath"',
-    "host namespaces (",
-    "hostPort (",
-    "privileged (",
-)
 
 
 class PodSecurity(AdmissionPlugin):
@@ -43,7 +35,7 @@ class PodSecurity(AdmissionPlugin):
 
     def __init__(self, state: AdmissionState) -> None:
         super().__init__(state)
-        self._last_result: tuple[object, str] = None, ""
+        self._last_result: tuple[object, list[BrokenControl]] = None, []
 
     @property
     def is_enabled(self) -> bool:
@@ -57,7 +49,7 @@ class PodSecurity(AdmissionPlugin):
         namespace = self.state.objects.find(Namespace, pod.namespace)
         if namespace is None or request.is_answered or not namespace.metadata.labels.get(ENFORCE_LABEL):
             return
-        if not (message := self._message(self._template(request), namespace)):
+        if not (controls := self._controls(self._template(request), namespace)):
             return
         mutator = "a webhook" if self._may_be_mutated(request, namespace) else ""
         if (manifest := self._completed_by_operator(request)) is not None:
@@ -65,7 +57,12 @@ class PodSecurity(AdmissionPlugin):
             if has_synthesized_template(manifest) or request.workload in self.inputs.cluster.cached(_pod_owners):
                 return
             mutator = "the operator"
-        fields = recorded_settings(message, pod.namespace, pod.spec)
+        level, version = _policy(namespace)
+        message = f'violates PodSecurity "{level}:{version}": {", ".join(map(str, controls))}'
+        paths = (path for control in controls for path in control.paths)
+        if not isinstance(pod.spec, ManifestPodSpec):  # of a live template's volumes, only the types are stored
+            paths = ("/spec/volumes" if path.startswith("/spec/volumes/") else path for path in paths)
+        fields = [Setting(path=path) for path in dict.fromkeys(paths)]
         # The pods of a live template were admitted once, so there the label is what has changed.
         label = setting_of(key_of(namespace), "metadata", "labels", ENFORCE_LABEL)
         yield RuleViolation(
@@ -75,8 +72,9 @@ class PodSecurity(AdmissionPlugin):
             culprit=key_of(namespace),
             required=namespace.metadata.labels[ENFORCE_LABEL],
             settings=(*fields, label) if isinstance(pod.spec, ManifestPodSpec) else (label, *fields),
+            required_values=_required_values(controls),
             is_certain=not mutator,
-            next_step=host_access_step(pod.namespace) if any(c in message for c in _HOST_ACCESS_CONTROLS) else "",
+            next_step=host_access_step(pod.namespace) if any(control.is_host_access for control in controls) else "",
         )
 
     def _template(self, request: AdmissionRequest) -> Mapping[str, Any] | None:
@@ -101,17 +99,13 @@ class PodSecurity(AdmissionPlugin):
         asks_for_privileges = security_violations(self._template(request) or {}, "baseline", self.inputs.minor_version)
         return None if asks_for_privileges or (is_verbatim and not has_synthesized_template(manifest)) else manifest
 
-    def _message(self, template: Mapping[str, Any] | None, namespace: Namespace) -> str:
+    def _controls(self, template: Mapping[str, Any] | None, namespace: Namespace) -> list[BrokenControl]:
         if template is None:
-            return ""
+            return []
         if self._last_result[0] != (template, namespace):  # the pods of one template follow each other
-            level = namespace.metadata.labels[ENFORCE_LABEL]
-            version = namespace.metadata.labels.get(VERSION_LABEL) or "latest"
-            controls = ", ".join(security_violations(template, level, self.inputs.minor_version, version))
-            self._last_result = (
-                (template, namespace),
-                controls and f'violates PodSecurity "{level}:{version}": {controls}',
-            )
+            level, version = _policy(namespace)
+            controls = security_violations(template, level, self.inputs.minor_version, version)
+            self._last_result = (template, namespace), controls
         return self._last_result[1]
 
     def _may_be_mutated(self, request: AdmissionRequest, namespace: Namespace) -> bool:
@@ -121,10 +115,22 @@ class PodSecurity(AdmissionPlugin):
         if not (objects.has_any(MutatingAdmissionPolicyBinding) or any(webhooks)):
             return False
         templates = (security_template(pod_template(owner)) for owner in self._live_owners(request))
-        return any(self._message(template, namespace) for template in templates)
+        return any(self._controls(template, namespace) for template in templates)
 
     def _live_owners(self, request: AdmissionRequest) -> Iterator[Workload]:
         return filter(None, (find_workload(owner, self.inputs.cluster.store) for owner in request.owners))
+
+
+def _policy(namespace: Namespace) -> tuple[str, str]:
+    return namespace.metadata.labels[ENFORCE_LABEL], namespace.metadata.labels.get(VERSION_LABEL) or "latest"
+
+
+def _required_values(controls: Sequence[BrokenControl]) -> RequiredValues:
+    """Return what meets all controls. There is nothing for a pod that asks for root or other privileges."""
+    values = [
+        (path, control.required) for control in controls if control.required is not None for path in control.paths
+    ]
+    return tuple(values) if all(control.required is not None for control in controls) else ()
 
 
 def _pod_owners(cluster: KnownCluster) -> set[WorkloadKey]:

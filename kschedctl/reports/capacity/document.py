@@ -8,6 +8,7 @@ from typing import Final
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity
+from kschedctl.reports.cause.settings import change_rows
 from kschedctl.reports.charts import NodeGrid, NodeGroup
 from kschedctl.reports.document import (
     CAUSE_LABEL,
@@ -76,6 +77,7 @@ def _blocks(report: Capacity) -> Iterator[Block]:
             yield FactList.from_pairs([("next pod", sentences.limit_text(report))])
     elif not report.is_refusal_reported:
         yield FactList.from_pairs([(CAUSE_LABEL, sentences.limit_text(report))])
+    yield FactList.from_pairs(change_rows(report.blocked_workloads))
     yield FactList.from_pairs(sentences.notes(report))
     yield from cluster_blocks(report.cluster)
     if report.reasons:

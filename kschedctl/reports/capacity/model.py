@@ -24,6 +24,7 @@ from kschedctl.reports.model import (
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.simulate.model import ClosedNode, ResourceLoad
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
+from kschedctl.reports.suggest.remedies import REMEDIES_DOC, RemedyReport
 
 
 class AskedPod(ReportObject, frozen=True):
@@ -84,6 +85,7 @@ class Capacity(DiagnosedReport, frozen=True, kw_only=True):
 
     kind: Annotated[Literal["Capacity"], doc("The report kind.")] = "Capacity"
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
+    remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("Changes applied first, in order.")]

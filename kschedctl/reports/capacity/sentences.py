@@ -9,6 +9,7 @@ from kschedctl.reports.blocked_by import BlockedBy
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
 from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.sentences import join_names
+from kschedctl.reports.suggest.remedies import remedy_rows
 from kschedctl.reports.suggest.sentences import action_rows
 from kschedctl.simulation.stages import BlockCode
 
@@ -85,7 +86,9 @@ def notes(report: Capacity) -> list[tuple[str, str]]:
     if report.blocking is not None and len(report.pods) > 1:
         note_rows.append(("bottleneck", f"{report.blocking} is the first workload that no longer fits"))
     misses_target = report.target is not None and report.target.missing > 0
-    if report.blocked_by_quota and (misses_target or not report.sets):
+    if report.remedies:
+        note_rows += remedy_rows(report.remedies)
+    elif report.blocked_by_quota and (misses_target or not report.sets):
         # Reports of earlier releases have no `blocked_by`.
         reason = report.blocked_by or BlockedBy(stage="create", code=BlockCode.QUOTA, message="")
         note_rows.append(

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import format_names, plural
-from kschedctl.reports.cause.settings import change_rows
+from kschedctl.reports.cause.settings import change_rows, with_evidence
 from kschedctl.reports.charts import PoolChart, ShareChange
 from kschedctl.reports.check import sentences
 from kschedctl.reports.check.model import Check, PoolReserve, WorkloadRisk, workload_title
@@ -136,12 +136,14 @@ def _group_facts(report: Check, risks: Sequence[WorkloadRisk], *, is_brief: bool
         lines.append(f"same cause{effect}: {format_names([risk.title for risk in same], 1 if is_brief else 10)}")
     problem = Problem(group.facts[: 2 if is_brief else None], hint=group.next_step, cause=group.diagnosis)
     steps = list(step_rows([problem], group.remedies[: 1 if is_brief else None]))
-    helped = (each.setting for fix in report.fixes for each in fix.corrects if each.workload == worst.workload)
-    changed = change_rows([Blocked(workload=worst.workload, cause=replace(worst.cause, settings=list(helped)))])
+    # A risk below --fail-on is not in `blocked`, and a workload's entry there is only that of its worst risk.
+    entry = Blocked(workload=worst.workload, cause=worst.cause)
+    listed = [own for own in report.blocked_workloads if (own.workload, own.during) == (worst.workload, worst.event)]
+    changed = change_rows(listed or with_evidence([entry], report.findings, report.fixes if group.remedies else ()))
     return [
         Fact(sentences.EFFECT_LABELS[worst.effect], [worst.title], [(0, line) for line in lines]),
         *cause_facts([problem]),
-        *FactList.from_pairs([*changed[: 1 if group.remedies else 0], *steps]).facts,
+        *FactList.from_pairs([*changed[: 1 if is_brief else None], *steps]).facts,
     ]
 
 

@@ -30,7 +30,7 @@ from kschedctl.reports.model import (
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.reports.suggest.remedies import RemedyReport
+from kschedctl.reports.suggest.remedies import REMEDIES_DOC, RemedyReport
 from kschedctl.scheduler.framework.rejection_cause import Cause
 from kschedctl.workloads import WorkloadKey
 
@@ -348,6 +348,7 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
 
     kind: Annotated[Literal["Explanation"], doc("The report kind.")] = "Explanation"
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
+    remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     pod: PodSummary

@@ -17,6 +17,7 @@ from kschedctl.reports.explain.resource_shortage import request_with_decimal_suf
 from kschedctl.reports.explain.shortfalls import record_rows
 from kschedctl.reports.next_steps import caveat_steps
 from kschedctl.reports.sentences import join_names, pod_notes
+from kschedctl.reports.suggest.remedies import remedy_rows
 from kschedctl.reports.suggest.sentences import action_rows, fix_rows, with_leading_clause
 from kschedctl.reports.verdicts import caveat_facts
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
@@ -67,6 +68,8 @@ def _preemption_rows(report: Explanation, *, show_all: bool) -> Iterator[tuple[s
 
 def pod_steps(report: Explanation) -> list[tuple[str, str]]:
     """Return the next step and the fixes as alternatives, the preferred one first."""
+    if report.remedies:
+        return list(remedy_rows(report.remedies))
     if report.needs_preemption and (rows := _steps_without_eviction(report)):
         return rows
     if report.scheduled:

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import nodes_phrase, plural
+from kschedctl.reports.cause.settings import change_rows
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.document import (
@@ -142,11 +143,11 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
     pending += report.pending_without if needs_nodes else []
     yield FactList.from_pairs(_cause_rows(report))
     yield FactList(cause_facts([*refusals, *pending_problems(pending)]))
-    yield FactList.from_pairs([*waiting_rows, *step_rows(refusals)])
+    yield FactList.from_pairs(change_rows(report.blocked_workloads))
+    yield FactList.from_pairs([*waiting_rows, *step_rows(refusals, report.remedies)])
     if unplaceable_groups := [pending_group for pending_group in report.homeless if not pending_group.already_pending]:
-        yield FactList.from_pairs(
-            [*_catalog_type_rows(report), ("next step", _catalog_advice(report, unplaceable_groups))]
-        )
+        steps = [] if report.remedies else [("next step", _catalog_advice(report, unplaceable_groups))]
+        yield FactList.from_pairs([*_catalog_type_rows(report), *steps])
     if report.failed:
         simulate_command = failure_command(
             report.failed, {node_capacity.zone for node_capacity in report.rooms}, report.fail_mode

@@ -30,6 +30,7 @@ from kschedctl.reports.simulate.model import (
     workload_failures,
 )
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
+from kschedctl.reports.suggest.remedies import REMEDIES_DOC, RemedyReport
 
 
 class BoughtNodes(ReportObject, frozen=True):
@@ -59,6 +60,7 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
 
     kind: Annotated[Literal["NodePlan"], doc("The report kind.")] = "NodePlan"
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
+    remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
     scheduler: SchedulerSummary
     cluster: ClusterSummary
     changes: Annotated[list[str], doc("Changes applied first, in order.")]

@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.reports.cause.settings import change_rows
 from kschedctl.reports.document import (
     Block,
     DocumentContext,
@@ -139,6 +140,7 @@ def _node_names(report: Preemption) -> set[str]:
 def _blocks(report: Preemption, *, is_group_printed: bool) -> Iterator[Block]:
     if report.cause is not None and report.group is None:
         yield FactList(cause_facts([Problem(report.cause.lines(with_detail=False))]))
+    yield FactList.from_pairs(change_rows(report.blocked_workloads))
     if (message_lines := report.problems or [report.message] * bool(report.message)) and not is_group_printed:
         yield TextLines(message_lines)
     if report.group is not None and not is_group_printed:

@@ -209,7 +209,7 @@ def notes(report: Preemption) -> list[tuple[str, str]]:
         be_verb, pronoun = ("is", "it") if len(victims_keeping_claims) == 1 else ("are", "them")
         note_text = f"{join_names(victims_keeping_claims)} {be_verb} evaluated with the old volumes or devices"
         note_rows.append(("note", f"{note_text}, which may tie {pronoun} to the old node"))
-    if report.no_candidates and not report.candidates and not report.resize:
+    if report.fixes or (report.no_candidates and not report.candidates and not report.resize):
         note_rows.append(("next step", _next_step(report)))
     note_rows += [] if report.resize else pod_notes(report.pod, report.cluster)
     note_rows += caveat_facts(report.cluster.caveats)

@@ -201,6 +201,7 @@ class CapacityCounter:
                 api_state.put(source)
         for change in request.changes:
             change.apply(api_state)
+        request = replace(request, wanted=[_as_changed(replicas, api_state) for replicas in request.wanted])
         reserve_headroom(api_state, request.headroom)
         simulator = Simulator.start(api_state, self._base_session, self._options, pending=request.place_pending)
         session = simulator.session
@@ -314,3 +315,11 @@ def in_rotation(node_types: Sequence[AddNode], count: int) -> list[AddNode]:
         dataclasses.replace(node_type, count=node_type.count * len(range(index, count, len(node_types))))
         for index, node_type in enumerate(node_types[:count])
     ]
+
+
+def _as_changed(replicas: ReplicaSource, api_state: ApiState) -> ReplicaSource:
+    """Count a workload of the cluster with the template that the changes have given it."""
+    source = replicas.source
+    if isinstance(source, Pod) or api_state.loaded.find(type(source), source.name, source.namespace) is not source:
+        return replicas
+    return replace(replicas, source=api_state.find(type(source), source.name, source.namespace) or source)
