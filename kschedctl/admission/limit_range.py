@@ -124,7 +124,7 @@ def with_default_limit_origin(
         if problem.path != f"spec.{path}[{index}].resources.requests":
             continue
         for name, request in container.resources.requests.items():
-            if name not in container.resources.limits and f" {name} limit of " in problem.message:
+            if name not in container.resources.limits and name == problem.resource:
                 return default_limit_problem(problem, container.name, name, str(request), limit_ranges)
     return problem
 

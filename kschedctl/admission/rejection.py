@@ -30,6 +30,8 @@ class FieldProblem(Struct, frozen=True):
     """A clause that names the setting of that LimitRange, which the API server's message does not."""
     settings: tuple[Setting, ...] = ()
     """That setting, and the field of the pod that conflicts with it."""
+    resource: str = ""
+    """The resource whose request conflicts with its limit, if that is the error."""
 
     def __str__(self) -> str:
         return f"{self.path}: {self.message}" if self.path else self.message

@@ -72,7 +72,6 @@ FIX_KINDS: Final[Mapping[str, FixKind]] = {
     "new-node": FixKind(1.8, Risk.SAFE, "adds cost", Trait.CAPACITY),
     "pool-limit": FixKind(1.8, Risk.TRADE_OFF, "adds cost"),
     "quota": FixKind(1.8, Risk.SAFE, "ask the quota's owner"),
-    "required-value": FixKind(2, Risk.TRADE_OFF, "check that the value is right for these pods", Trait.COMPLIES),
     "new-service-account": FixKind(
         2, Risk.TRADE_OFF, "the pods may also need its roles, pull secrets and cloud identity", Trait.ASSUMED
     ),

@@ -191,7 +191,10 @@ def with_blocked_pod(
     if isinstance(found, AdmissionRejection):
         reason = refusal_reason(found)
         entry = cause_of_reason(replace(reason, text=refusal.message if refusal else found.explained), key).entry()
-        entry = replace(entry, general_code="" if refusal else blockers[0].code)
+        if refusal is None:  # without a rule at fault, the template itself is invalid
+            entry = replace(
+                entry, stage=Stage.CREATE if reason.blocker else Stage.APPLY, general_code=blockers[0].code
+            )
     elif found is not None and refusal is None:
         entry = BlockedWorkload(key, Stage.SCHEDULE, found, reasons=getattr(report, "reasons", ()))
     elif report.blocked_by is not None and (refusal is None or report.blocked_by.stage == "create"):

@@ -51,8 +51,9 @@ from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload, scale_target
 from kschedctl.simulation.pod_groups import schedules_groups
-from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.simulation.store import Store
+from kschedctl.simulation.tracked_pod import outcome_reason
 from kschedctl.sources.node_templates import warn_without_pod_limit
 from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS, CapacityCounter, FillRequest, in_rotation
 from kschedctl.whatif.capacity.fill_cluster import CapacityResult as Filled
@@ -244,17 +245,21 @@ def _with_blocked(
     found = []
     if (index := filled.fill_result.blocking_supply) is not None:
         source = sources[index]
+        pod = filled.source_pods[index]
         count = source.pods_per_set * (report.target.missing if report.target else 1)
         if (reason := filled.fill_result.reason) is not None:
-            found.append(blocked.blocked_by_reason(reason, source.key, count, filled.source_pods[index]))
+            found.append(blocked.blocked_by_reason(reason, source.key, count, pod))
         elif next_pod is not None and report.reasons:
             record, symptom = next_pod
             pool_reasons = next((pod.no_scale_up_reasons for pod in filled.pods_without_new_node), ())
             cause = diagnose(
                 PodFacts(filled.session, record, report.reasons, symptom, pool_reasons, is_extra_replica=True)
             )
-            pod = filled.source_pods[index]
             found.append(BlockedWorkload(source.key, Stage.SCHEDULE, cause, count, pod, reasons=report.reasons))
+        else:
+            reason = outcome_reason(filled.fill_result.outcome, pod, report.message)
+            entry = blocked.blocked_by_reason(reason, source.key, count, pod)
+            found.append(replace(entry, general_code=BlockCode.UNSCHEDULABLE))
     settled = blocked.blocked_cluster(prepared.cluster, filled.session, prepared.release)
     return blocked.with_blocked(report, settled, blocked.as_unschedulable(found))
 

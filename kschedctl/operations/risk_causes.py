@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Final
 
@@ -43,13 +42,12 @@ from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
 from kschedctl.whatif.risks.disruption import Disruption, refused_restarts
 from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
 from kschedctl.whatif.risks.search import RiskImpact
-from kschedctl.whatif.scenarios.baseline import by_workload
+from kschedctl.whatif.scenarios.baseline import blocking_reasons, by_workload
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 
 _MAX_DIAGNOSES: Final = 40
 """Further workloads get the symptom that their pod's attempt shows."""
-_NUMBER: Final = re.compile(r"\d+")
 _ONE_PER_DOMAIN: Final = (
     CauseCode.POD_ANTI_AFFINITY,
     CauseCode.EXISTING_POD_ANTI_AFFINITY,
@@ -155,7 +153,7 @@ def _signature(pod: TrackedPod) -> Hashable:
     """Return what tells two ways to fail apart. Counts of nodes and names of pods do not."""
     if pod.blocked is not None:
         return pod.blocked.code
-    return _NUMBER.sub("", pod.filter_message), tuple(v.persistent_volume_claim for v in pod.pod.spec.volumes)
+    return tuple(blocking_reasons(pod)), tuple(v.persistent_volume_claim for v in pod.pod.spec.volumes)
 
 
 def confining_code(entry: BlockedWorkload) -> str:

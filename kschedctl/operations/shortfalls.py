@@ -16,7 +16,7 @@ from kschedctl.findings.checks.recorded_failures import WORKLOAD_WAITING
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.core import LimitRange
 from kschedctl.objects.kueue import KueueWorkload, is_queued
-from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.units import format_distinct_amounts
 from kschedctl.operations.cluster import Cluster
@@ -163,6 +163,7 @@ class StuckWorkloads:
         self._records: Records = cluster.records
         self._fixes_by_rivals: dict[tuple[WorkloadKey, ...], list[ReportedFix]] = {}
         self._fixes_by_workload: dict[WorkloadKey, list[ReportedFix]] = {}
+        self._unready_pods: dict[WorkloadKey, Pod | None] = {}
         self._counts_by_workload: dict[WorkloadKey, tuple[int, int | None]] = {}
 
     @cached_property
@@ -231,11 +232,16 @@ class StuckWorkloads:
         from kschedctl.causes.stages.registry import cause_of_reason  # only a failure needs it
 
         key = WorkloadKey(shortfall.workload.kind, shortfall.workload.namespace or "", shortfall.workload.name)
+        pod = self._blocked_pod(key, is_missing=shortfall.blocked_by.stage == "create")
+        return cause_of_reason(shortfall.blocked_by.reason, key).entry(shortfall.count, pod)
+
+    def _blocked_pod(self, key: WorkloadKey, *, is_missing: bool) -> Pod | None:
         store = self._records.store
-        pods = [pod for pod in store.descendant_pods(key) if not is_ready(pod)]
-        if shortfall.blocked_by.stage == "create" and (workload := store.ownership.workload(key)):
-            pods = list(filter(None, [next_pod(self._records, workload)]))
-        return cause_of_reason(shortfall.blocked_by.reason, key).entry(shortfall.count, next(iter(pods), None))
+        if is_missing and (workload := store.ownership.workload(key)):
+            return next_pod(self._records, workload)
+        if key not in self._unready_pods:
+            self._unready_pods[key] = next((pod for pod in store.descendant_pods(key) if not is_ready(pod)), None)
+        return self._unready_pods[key]
 
     def _queued_workloads(self) -> list[WaitingWorkload]:
         objects = self.cluster.session.cluster.objects

@@ -364,6 +364,7 @@ class ApiState(Store):
         tracked_pod.outcome = Outcome.SCHEDULED
         tracked_pod.node = node
         tracked_pod.message = ""
+        tracked_pod.event_reasons = ()
         tracked_pod.record = pod_record
         pod = running_pod(pod_record.pod, node)
         if not self.becomes_ready(pod):

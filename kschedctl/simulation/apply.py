@@ -196,7 +196,7 @@ def _starts_rollout(workload: Workload, old_workload: Workload | None) -> bool:
 def _no_op_reason(api_state: ApiState, workload: Workload, *, is_unchanged_rollout: bool) -> str:
     """Explain why applying a workload replaces or creates no pods. Return "" if that is no surprise."""
     if isinstance(workload, Job) and (reason := idle_reason(workload)):
-        return f"no pods, as {reason}"
+        return f"no pods, as it {reason}"
     if is_paused_before_first_rollout(api_state, workload) and not api_state.pods_of(workload):
         return "no pods before its first rollout, as it is paused"
     if is_paused(workload):

@@ -130,7 +130,9 @@ def _member_decision(member: MemberDecision, group_decision: GroupDecision) -> D
         return decision
     if member.error:
         return decision.updated(outcome=Outcome.ERROR, message=member.message, selected=None)
-    return decision.updated(outcome=Outcome.UNSCHEDULABLE, event=member.message, selected=None, tied=None, scores=None)
+    return decision.updated(
+        outcome=Outcome.UNSCHEDULABLE, event=member.message, event_reasons=(), selected=None, tied=None, scores=None
+    )
 
 
 def summarize_group(decision: GroupDecision) -> GroupSummary:

@@ -58,6 +58,7 @@ class TrackedPod(Struct, eq=False):
         invalid_field: The path of the first field that the API server rejects.
         no_scale_up_reasons: Why each NodePool or node group adds no node for it.
         violations: What admission has found.
+        event_reasons: The reasons that the FailedScheduling event lists, without their counts.
     """
 
     pod: Pod
@@ -80,6 +81,7 @@ class TrackedPod(Struct, eq=False):
     invalid_field: str = ""
     no_scale_up_reasons: tuple[NoScaleUpReason, ...] = ()
     violations: tuple[RuleViolation, ...] = ()
+    event_reasons: tuple[str, ...] = ()
 
     @property
     def name(self) -> str:
@@ -111,7 +113,7 @@ class TrackedPod(Struct, eq=False):
         if self.kubelet_rejection is not None:
             node = WorkloadKey("Node", "", self.pod.spec.node_name)
             return BlockReason(Stage.START, BlockCode.KUBELET, node, self.message)
-        return _outcome_reason(self.outcome, self.pod if self.record is None else self.record.pod, self.message)
+        return outcome_reason(self.outcome, self.pod if self.record is None else self.record.pod, self.message)
 
     @property
     def waits_for(self) -> str:
@@ -171,6 +173,7 @@ class TrackedPod(Struct, eq=False):
         """Record a failed scheduling attempt."""
         self.outcome, self.message = decision.outcome, decision.event or decision.message
         self.post_filter_message = decision.message if decision.event else ""
+        self.event_reasons = decision.event_reasons
 
 
 class BlockedDecision(Decision, frozen=True, kw_only=True):
@@ -184,10 +187,10 @@ def decision_reason(decision: Decision) -> BlockReason | None:
     if isinstance(decision, BlockedDecision):
         return decision.reason
     is_gated = decision.outcome is Outcome.GATED
-    return _outcome_reason(decision.outcome, decision.pod.pod, decision.message) if is_gated else None
+    return outcome_reason(decision.outcome, decision.pod.pod, decision.message) if is_gated else None
 
 
-def _outcome_reason(outcome: Outcome | None, pod: Pod | AdmittedPod, message: str) -> BlockReason:
+def outcome_reason(outcome: Outcome | None, pod: Pod | AdmittedPod, message: str) -> BlockReason:
     """Return the reason for a pod that the scheduler did not bind."""
     own_pod_key = WorkloadKey("Pod", pod.namespace, pod.name)
     match outcome:

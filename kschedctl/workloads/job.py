@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Container, Iterable, Iterator
+from enum import StrEnum
 from itertools import islice
 
 from msgspec.structs import replace
@@ -26,14 +27,22 @@ _FAILURE_CONDITIONS = frozenset({"Failed", "FailureTarget"})
 _SUCCESS_CONDITIONS = frozenset({"Complete", "SuccessCriteriaMet"})
 
 
-def idle_reason(job: Job) -> str:
-    """Return why a Job runs no pods, or an empty string if it is active."""
+class IdleReason(StrEnum):
+    """Why a Job runs no pods. Each value continues a sentence about the Job."""
+
+    SUSPENDED = "is suspended"
+    FAILED = "has failed"
+    COMPLETE = "is complete"
+
+
+def idle_reason(job: Job) -> IdleReason | None:
+    """Return why a Job runs no pods, or None if it is active."""
     if job.spec.suspend and not is_queued(job):  # Kueue resumes it, and holds its pods until then
-        return "it is suspended"
+        return IdleReason.SUSPENDED
     true_conditions = {condition.type for condition in job.status.conditions if condition.status == "True"}
     if true_conditions & _FAILURE_CONDITIONS:
-        return "it has failed"
-    return "it is complete" if true_conditions & _SUCCESS_CONDITIONS else ""
+        return IdleReason.FAILED
+    return IdleReason.COMPLETE if true_conditions & _SUCCESS_CONDITIONS else None
 
 
 def replaces_only_failed_pods(job: Job) -> bool:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 
+from msgspec.structs import replace
+
 from kschedctl.admission.feature_gates import AdmissionGates
 from kschedctl.admission.rejection import FieldProblem
 from kschedctl.admission.validation.field import Field, Problems
@@ -141,10 +143,10 @@ def _validate_request(resources: Field, name: str, request: Quantity, limit: Fie
             yield resources["limits"].required("Limit must be set for non overcommitable resources")
     elif request != limit.quantity and not can_overcommit:
         error_detail = f"must be equal to {name} limit of {limit.quantity}"
-        yield resources["requests"].invalid_value(str(request), error_detail)
+        yield replace(resources["requests"].invalid_value(str(request), error_detail), resource=name)
     elif request > limit.quantity:
         error_detail = f"must be less than or equal to {name} limit of {limit.quantity}"
-        yield resources["requests"].invalid_value(str(request), error_detail)
+        yield replace(resources["requests"].invalid_value(str(request), error_detail), resource=name)
 
 
 def _validate_container_resource_name(field: Field, gates: AdmissionGates) -> Problems:

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from msgspec.structs import replace
-
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
 from kschedctl.causes.base import FixCandidate, named
 from kschedctl.causes.stages.base import StageCause
@@ -46,7 +44,8 @@ class AdmissionDenied(StageCause, frozen=True, kw_only=True):
         """Set the values that the rule demands."""
         if values := self.reason.required_values:
             fields = format_names([f"{split_pointer(path)[-1]}: {value_text(value)}" for path, value in values])
-            yield FixCandidate(f"Set {fields}", named(self.workload), kind="required-value", pod_values=values)
+            note = "check that the value is right for these pods"
+            yield FixCandidate(f"Set {fields}", named(self.workload), note=note, pod_values=values)
 
 
 class InvalidPod(AdmissionDenied, frozen=True, kw_only=True):
@@ -151,8 +150,9 @@ class PodSecurityViolated(AdmissionDenied, frozen=True, kw_only=True):
 
     def candidates(self) -> Iterator[FixCandidate]:
         """Add the fields that the restricted level demands."""
-        for candidate in super().candidates():
-            yield replace(candidate, text="Set the restricted level's securityContext", kind="security-context")
+        if values := self.reason.required_values:
+            text = "Set the restricted level's securityContext"
+            yield FixCandidate(text, named(self.workload), kind="security-context", pod_values=values)
 
 
 class PolicyDenied(AdmissionDenied, frozen=True, kw_only=True):

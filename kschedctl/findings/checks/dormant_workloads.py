@@ -21,6 +21,7 @@ from kschedctl.simulation.stages import Stage
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, replica_count, workload_key
 from kschedctl.workloads.replica_sets import is_same_template
+from kschedctl.workloads.stateful_set_update import update_partition, uses_on_delete_strategy
 from kschedctl.workloads.workload import pod_template
 
 if TYPE_CHECKING:
@@ -113,8 +114,11 @@ def _deferred_updates(result: SimulationResult) -> Iterator[tuple[Workload, Roll
         if workload is None or live is None or key in failed_keys or embedded_template_path(manifest) is not None:
             continue
         template = pod_template(manifest)
-        if kept_reason := kept_reasons.get(key):
-            yield workload, RolloutMode.RECREATE, kept_reason.partition(":")[0].removeprefix("below ")
+        if kept_reasons.get(key):
+            setting = "OnDelete"
+            if isinstance(workload, StatefulSet) and not uses_on_delete_strategy(workload):
+                setting = f"partition {update_partition(workload)}"
+            yield workload, RolloutMode.RECREATE, setting
         elif isinstance(workload, Deployment) and workload.spec.paused:
             if not is_same_template(template, workload.spec.template):
                 resumed = replace(workload, spec=replace(workload.spec, paused=False, template=template))

@@ -174,6 +174,7 @@ def _finding_report(
         cause=(root_cause.summary() if finding.failed or finding.drained else root_cause.key())
         if root_cause
         else finding.cause,
+        code=str(finding.task.blocked.code) if finding.task and finding.task.blocked else finding.code,
         change=finding.change,
         workload=None if finding.workload is None else str(finding.workload),
         source=source if location is None else SourcePlace.of(location),

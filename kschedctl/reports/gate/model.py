@@ -43,6 +43,7 @@ class GateFinding(ReportObject, frozen=True):
     facts: Annotated[list[str], doc("The parts of `summary`, the main one first.")] = []
     pods: Annotated[int, doc("The number of pods without a node that it is about. 0 for other findings.")] = 0
     parts: Annotated[list[GateFinding], doc("If a failure affects several workloads, a finding for each.")] = []
+    code: Annotated[str, doc("The code of what keeps its pods from the scheduler, if anything does.")] = ""
 
 
 class Expectation(ReportObject, frozen=True):
@@ -181,8 +182,7 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
 
     def repeats_blocker(self, finding: GateFinding) -> bool:
         """Return whether a finding is about pods that admission refuses, for which a blocker has the cause."""
-        code = finding.cause.partition(" ")[0]
-        return any(blocker.code == code and finding.workload in blocker.workloads for blocker in self.blockers)
+        return any(blocker.code == finding.code and finding.workload in blocker.workloads for blocker in self.blockers)
 
     @property
     def blockers(self) -> list[Caveat]:

@@ -73,6 +73,7 @@ class Decision(Struct, frozen=True):
         selected: The selected row.
         evaluated: The number of nodes evaluated.
         event: The message of the FailedScheduling event.
+        event_reasons: The reasons that it lists, without their counts.
         preemption: The DefaultPreemption result, if it ran.
         group: The result for the pod's group, if it has one.
         extender_result: Extender filter results, which override those of plugins. None if no extender was
@@ -101,6 +102,7 @@ class Decision(Struct, frozen=True):
     extender_result: ExtenderFilterResult | None = None
     fault: UpstreamBug | None = None
     revision: int = -1
+    event_reasons: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         if self.revision < 0:

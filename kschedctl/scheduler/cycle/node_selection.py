@@ -298,6 +298,7 @@ class _Cycle(Struct, frozen=True):
             event=fit_error_message(
                 total_node_count, reason_counts, pre_filter=pre_filter_message, post_filter=post_filter_result.message
             ),
+            event_reasons=(pre_filter_message,) if pre_filter_message else tuple(reason_counts),
             preemption=post_filter_result.preemption,
             keeps_nomination=post_filter_result.keeps_nomination,
             extender_result=extender_result if self.policy.extenders.is_enabled else None,

@@ -182,7 +182,18 @@ class AttemptRunner:
         rejecting_plugins = NO_PLUGINS if member.attempt is None else member.attempt.decision.unschedulable_plugins
         plugins = () if member.error else sorted(rejecting_plugins or {GANG_PLUGIN})
         queue = subqueue.value if subqueue else ""
-        self._log_event(EventType.FAILED, pod.key, message=member.message, plugins=plugins, queue=queue)
+        reasons = member.attempt.decision.event_reasons if member.attempt and member.is_own_failure else ()
+        self._event_log.record(
+            RunEvent(
+                self._clock.seconds,
+                EventType.FAILED,
+                pod.key,
+                message=member.message,
+                plugins=tuple(plugins),
+                queue=queue,
+                member_reasons=reasons,
+            )
+        )
         if member.nomination is not None:
             self._write_nomination(pod_record, member.nomination)
 

@@ -41,6 +41,7 @@ class RunEvent(Struct, frozen=True):
         plugins: The plugins that rejected or gated the pod, sorted.
         queue: The part of the queue that the pod entered, or "".
         trigger: The event that moved the pod, or the preemptor.
+        member_reasons: For a member of a pod group, the reasons that the message lists, without their counts.
     """
 
     at: float
@@ -51,6 +52,7 @@ class RunEvent(Struct, frozen=True):
     plugins: tuple[str, ...] = ()
     queue: str = ""
     trigger: str = ""
+    member_reasons: tuple[str, ...] | None = None
 
 
 _RANK_DECISION, _RANK_VICTIM, _RANK_NOMINATION, _RANK_NEW, _RANK_GATE, _RANK_MOVE = range(6)

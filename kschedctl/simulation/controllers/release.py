@@ -26,7 +26,7 @@ from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
 from kschedctl.sources.embedded_template import staged_strategy
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, expand, workload_key
-from kschedctl.workloads.job import idle_reason
+from kschedctl.workloads.job import IdleReason, idle_reason
 from kschedctl.workloads.release import Release, ReleaseStep, is_hook, runs_to_completion
 from kschedctl.workloads.workload import user_facing_key
 
@@ -238,11 +238,11 @@ class ReleaseController(Controller):
         """Yield the step's suspended and failed Jobs, and its paused Deployments if the tool waits for those."""
         for key, obj in self._awaited.items():
             workload = api_state.ownership.workload(key) if isinstance(obj, Job | Deployment) else None
-            reason = idle_reason(workload) if isinstance(workload, Job) else ""
+            reason: str | None = idle_reason(workload) if isinstance(workload, Job) else None
             if isinstance(workload, Deployment) and workload.spec.paused and step.tool.has_waves:
-                reason = "it is paused"
-            if reason not in ("", "it is complete") and (is_hook(obj) or _holds_back(api_state, step, key)):
-                yield key, reason.removeprefix("it ")
+                reason = "is paused"
+            if reason not in (None, IdleReason.COMPLETE) and (is_hook(obj) or _holds_back(api_state, step, key)):
+                yield key, str(reason)
 
     def _unbound_claims(self, api_state: ApiState, step: ReleaseStep) -> Iterator[tuple[WorkloadKey, str]]:
         """Yield the step's PVCs that wait for a first pod."""

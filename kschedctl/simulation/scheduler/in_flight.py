@@ -188,6 +188,8 @@ class InFlightLoop(SchedulerLoop):
     def _on_decision(self, decision: Decision) -> None:
         tracked_pod = self._api_state.tracked_by_key.get((decision.pod.pod.namespace, decision.pod.pod.metadata.name))
         self._on_cycle(tracked_pod, decision, self._queue_length)
+        if tracked_pod is not None:
+            tracked_pod.event_reasons = decision.event_reasons
         if tracked_pod is not None and decision.event:
             tracked_pod.post_filter_message = decision.message
         if decision.preemption is not None and (candidate := nominated_candidate(decision)) is not None:
@@ -218,6 +220,8 @@ class InFlightLoop(SchedulerLoop):
         elif event_type is EventType.FAILED:
             tracked_pod.outcome = Outcome.UNSCHEDULABLE if event.plugins else Outcome.ERROR
             tracked_pod.message = event.message
+            if event.member_reasons is not None:
+                tracked_pod.event_reasons = event.member_reasons
             if event.message == ERR_NO_NODES_AVAILABLE:
                 tracked_pod.outcome, self._pods_that_saw_no_nodes[event.pod] = Outcome.UNSCHEDULABLE, None
             if event.plugins and GANG_PLUGIN not in event.plugins:

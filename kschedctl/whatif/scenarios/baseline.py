@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Container, Iterable, Mapping
 from typing import Literal
 
@@ -83,8 +82,10 @@ def displaced_amounts(tracked_pods: Iterable[TrackedPod], workloads: Container[W
     amounts: dict[str, float] = {}
     for workload, pods in by_workload(pod for pod in tracked_pods if pod.workload in workloads).items():
         amounts[str(workload)] = pod_count(pods)
+        is_too_large = any(reason.is_too_small for reason in pods[0].no_scale_up_reasons)
         for resource, amount in _requests(pods[0]).items():
-            amounts[f"{workload}: {resource}"] = amount if f"Insufficient {resource}" in pods[0].cause else 0
+            is_short = is_too_large or f"Insufficient {resource}" in pods[0].event_reasons
+            amounts[f"{workload}: {resource}"] = amount if is_short else 0
     return amounts
 
 
@@ -110,8 +111,7 @@ def blocking_reasons(tracked_pod: TrackedPod) -> list[str]:
     if reason.code != BlockCode.UNSCHEDULABLE:
         is_own_pod = reason.blocker is None or reason.blocker.kind == "Pod"
         return [str(reason.code) if is_own_pod else f"{reason.code} {reason.blocker}"]
-    event_reasons = tracked_pod.filter_message.split("nodes are available: ", 1)[-1]
-    return sorted(re.split(r"(?:^|, )\d+ ", event_reasons)[1:] or [event_reasons])
+    return sorted(tracked_pod.event_reasons) or [tracked_pod.filter_message]
 
 
 def _requests(tracked_pod: TrackedPod) -> dict[str, int]:

@@ -48,6 +48,7 @@ class Violation(Struct, frozen=True):
         remark: What the message adds after that reason.
         pods: The number of those pods.
         parts: If it is about several workloads, one violation for each.
+        code: The code of what keeps its pods from being created, if it has no `task`.
     """
 
     message: str
@@ -68,6 +69,7 @@ class Violation(Struct, frozen=True):
     remark: str = ""
     pods: int = 0
     parts: tuple[Violation, ...] = ()
+    code: str = ""
 
     @classmethod
     def of_pods(cls, effect: str, tracked_pods: Sequence[TrackedPod], **fields: Any) -> Violation:

@@ -56,6 +56,8 @@ def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext
         pods_in_scope = [pod for pod in tracked_pods if selected is None or context.belongs_to_any(pod, selected)]
         for group in _by_workload_and_reason(pods_in_scope):
             violation = replace(build_violation(group), cause=cause_key(group[0]), amounts=amounts[group[0].workload])
+            if reason := group[0].blocked:
+                violation = replace(violation, code=str(reason.code))
             # Sweeps and CI annotations show a finding alone, so a stuck rollout shares one with its cause.
             if group[0].origin is PodOrigin.NEW and stuck_rollouts.pop(group[0].workload, ""):
                 violations.insert(0, violation.prefixed("the rollout is stuck: "))
