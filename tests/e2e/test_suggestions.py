@@ -219,6 +219,27 @@ def test_quota_fix_admits_all_replicas(cluster):
     cluster.expect(web=Pods(running=3))
 
 
+@pytest.mark.parametrize("fix", ["new-service-account", "security-context"])
+def test_fix_for_refused_pods_admits_them_and_keeps_other_settings(cluster, fix):
+    cluster.add_nodes("a1")
+    spec = m.pod_spec(500, securityContext={"fsGroup": 7})
+    spec["containers"][0]["securityContext"] = {"readOnlyRootFilesystem": True}
+    if fix == "security-context":
+        cluster.kubectl("label", "namespace", cluster.namespace, "pod-security.kubernetes.io/enforce=restricted")
+    else:
+        spec["serviceAccountName"] = "checkout"
+    cluster.apply(m.deployment("web", 1, spec))
+    cluster.kubectl("wait", "deployment/web", "--for=condition=ReplicaFailure")
+    report = cluster.snapshot().predict("check", "-n", cluster.namespace).report
+    (change,) = report["groups"][0]["remedies"][0]["changes"]
+    assert change["kind"] == fix
+    cluster.shell("\n".join(change["commands"]))
+    cluster.expect(web=Pods(running=1))
+    admitted = cluster.pods("web")[0]["spec"]
+    assert admitted["securityContext"]["fsGroup"] == 7
+    assert admitted["containers"][0]["securityContext"]["readOnlyRootFilesystem"]
+
+
 def run_drain_fix(cluster, kind):
     """Run the commands of the only fix for a blocked drain of a1, then drain it."""
     cluster.add_nodes("b1")

@@ -1,0 +1,168 @@
+"""Whichever stage blocks a workload, every command names the same cause and the same settings."""
+
+import json
+from typing import NamedTuple
+
+import pytest
+from msgspec.structs import replace
+
+from kschedctl.causes import registry
+from tests.support import manifests as m
+from tests.support.blocked_questions import DRAIN_QUESTIONS, QUESTIONS, ask, named_settings
+from tests.support.causes import SPEC
+from tests.support.check_cases.common import enforcing
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+CPU = ("Deployment", f"{SPEC}/containers/0/resources/requests/cpu")
+POLICIES = "admissionregistration.k8s.io/v1"
+POD_CREATION = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
+POLICY = {"matchConstraints": {"resourceRules": [POD_CREATION]}, "validations": [{"expression": "false"}]}
+BINDING = {"policyName": "rules", "validationActions": ["Deny"]}
+LIMITS = {"limits": [{"type": "Container", "min": {"cpu": "1"}}]}
+# `check` leaves it open what another scheduler does with a pod.
+WITHOUT_CHECK = tuple(question for question in QUESTIONS if question != "check")
+
+
+class Fault(NamedTuple):
+    stage: str
+    settings: set
+    objects: tuple = ()
+    pod: dict | None = None
+    questions: tuple = tuple(QUESTIONS)
+
+
+FAULTS = {
+    "QuotaExceeded": Fault(
+        "create", {("ResourceQuota", "/spec/hard/requests.cpu"), CPU}, (m.quota({"requests.cpu": "400m"}),)
+    ),
+    "PdbBlocks": Fault(
+        "evict",
+        {("PodDisruptionBudget", "/spec/minAvailable"), ("Deployment", "/spec/replicas")},
+        (m.pdb("web", minAvailable=2),),
+        questions=tuple(DRAIN_QUESTIONS),
+    ),
+    "NodeSelector": Fault(
+        "schedule", {("Deployment", f"{SPEC}/nodeSelector/disk")}, pod={"nodeSelector": {"disk": "ssd"}}
+    ),
+    "OutsideLimitRange": Fault(
+        "create",
+        {("LimitRange", "/spec/limits/0/min/cpu"), CPU},
+        (m.manifest("v1", "LimitRange", "bounds", m.NAMESPACE, spec=LIMITS),),
+    ),
+    "MissingReference": Fault(
+        "create",
+        {("Deployment", f"{SPEC}/runtimeClassName"), ("RuntimeClass", "")},
+        (m.manifest("node.k8s.io/v1", "RuntimeClass", "other", handler="runc"),),
+        {"runtimeClassName": "sandbox"},
+    ),
+    "PodSecurityViolated": Fault(
+        "create",
+        {("Namespace", "/metadata/labels/pod-security.kubernetes.io~1enforce"), ("Deployment", f"{SPEC}/hostPID")},
+        (enforcing("baseline"),),
+        {"hostPID": True},
+    ),
+    "PolicyDenied": Fault(
+        "create",
+        {("ValidatingAdmissionPolicy", "/spec/validations/0")},
+        (
+            m.manifest(POLICIES, "ValidatingAdmissionPolicy", "rules", spec=POLICY),
+            m.manifest(POLICIES, "ValidatingAdmissionPolicyBinding", "rules", spec=BINDING),
+        ),
+    ),
+    "SchedulingGated": Fault(
+        "hold",
+        {("Deployment", f"{SPEC}/schedulingGates")},
+        pod={"schedulingGates": [{"name": "example.com/wait"}]},
+        # For a simulation, the running pods show that the gate gets removed.
+        questions=("explain", "explain-name", "preempt"),
+    ),
+    "OtherScheduler": Fault(
+        "schedule", {("Deployment", f"{SPEC}/schedulerName")}, pod={"schedulerName": "other"}, questions=WITHOUT_CHECK
+    ),
+    "KubeletRejects": Fault(
+        "start",
+        {("Deployment", f"{SPEC}/nodeName")},
+        pod={"nodeName": "a3", "nodeSelector": {"disk": "ssd"}},
+        # The commands about single pods run the filters on that node instead.
+        questions=("simulate", "gate", "plan", "survives", *DRAIN_QUESTIONS),
+    ),
+    "InvalidPod": Fault(
+        "apply",
+        {("Deployment", f"{SPEC}/tolerations/0/operator")},
+        pod={"tolerations": [{"key": "a", "operator": "Has"}]},
+        questions=("explain", "preempt", "simulate", "gate", "plan"),
+    ),
+}
+
+
+def entry_for(question, fault):
+    report = ask(question, fault.objects, fault.pod, "-o", "json", "--no-fixes").report
+    return next(iter(report["blocked"]), None)
+
+
+@pytest.mark.slow(keep=3)
+@pytest.mark.parametrize("cause", FAULTS)
+def test_every_command_names_the_same_settings(cause):
+    fault = FAULTS[cause]
+
+    entries = {question: entry_for(question, fault) for question in fault.questions}
+
+    causes = {question: entry and (entry["stage"], entry["cause"]["type"]) for question, entry in entries.items()}
+    assert causes == dict.fromkeys(entries, (fault.stage, cause))
+    settings = {question: named_settings(entry) for question, entry in entries.items()}
+    assert settings == dict.fromkeys(entries, settings[fault.questions[0]] | fault.settings)
+
+
+@pytest.mark.parametrize(
+    ("question", "code", "during"),
+    [
+        ("simulate", "NodeSelector", None),
+        ("capacity", "unschedulable", None),
+        ("survives", "survives", "node-loss"),
+        ("drainable", "drainable", "drain"),
+        ("upgradable", "upgradable", "upgrade"),
+        ("check", "NodeSelector", "pod-deletion"),
+    ],
+)
+def test_command_keeps_its_general_code_and_names_the_event(question, code, during):
+    entry = entry_for(question, FAULTS["NodeSelector"])
+
+    assert (entry["cause"]["code"], entry["during"]) == (code, during)
+
+
+@pytest.mark.parametrize("question", QUESTIONS)
+def test_every_command_passes_its_list_to_the_refiners(question, monkeypatch):
+    def refine(entries, _cluster):
+        return [replace(entry, pod_count=99) for entry in entries]
+
+    monkeypatch.setattr(registry, "LIST_REFINERS", [refine])
+
+    assert entry_for(question, FAULTS["QuotaExceeded"])["pods"] == 99
+
+
+@pytest.mark.parametrize("question", ["explain", "gate"])
+def test_one_fix_meets_several_rules_and_is_only_assumed(question):
+    objects = [enforcing("restricted"), m.quota({"requests.cpu": "400m"})]
+
+    fix = ask(question, objects, None, "-o", "json").report["fixes"][0]
+
+    assert (fix["proof"], [change["object"]["kind"] for change in fix["changes"]]) == (
+        "assumed",
+        ["Deployment", "ResourceQuota"],
+    )
+
+
+def test_pod_that_asks_for_root_gets_no_security_context():
+    pod = {"securityContext": {"runAsUser": 0}}
+
+    assert ask("drain", [enforcing("restricted")], pod, "-o", "json").report["fixes"] == []
+
+
+def test_capacity_counts_the_template_that_a_change_gives():
+    patch = [{"op": "add", "path": CPU[1], "value": "64"}]
+
+    report = ask(
+        "capacity", (), None, "--patch", f"{m.NAMESPACE}/deployment/web={json.dumps(patch)}", "-o", "json"
+    ).report
+
+    assert (report["verdict"], report["sets"]) == ("no", 0)
