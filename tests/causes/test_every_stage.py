@@ -1,15 +1,18 @@
 """Whichever stage blocks a workload, every command names the same cause and the same settings."""
 
 import json
+from pathlib import Path
 from typing import NamedTuple
 
 import pytest
 from msgspec.structs import replace
 
 from kschedctl.causes import registry
+from tests.support import kueue
 from tests.support import manifests as m
 from tests.support.blocked_questions import DRAIN_QUESTIONS, QUESTIONS, ask, named_settings
-from tests.support.causes import SPEC
+from tests.support.causes import SPEC, run
+from tests.support.check_cases import CASES
 from tests.support.check_cases.common import enforcing
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -160,9 +163,32 @@ def test_pod_that_asks_for_root_gets_no_security_context():
 
 def test_capacity_counts_the_template_that_a_change_gives():
     patch = [{"op": "add", "path": CPU[1], "value": "64"}]
+    change = {"json-patch": {"object": f"{m.NAMESPACE}/deployment/web", "patch": patch}}
+    Path("changes.json").write_text(json.dumps([change]))
 
-    report = ask(
-        "capacity", (), None, "--patch", f"{m.NAMESPACE}/deployment/web={json.dumps(patch)}", "-o", "json"
-    ).report
+    report = ask("capacity", (), None, "--changes", "changes.json", "-o", "json").report
 
     assert (report["verdict"], report["sets"]) == ("no", 0)
+
+
+@pytest.mark.parametrize("command", ["explain", "preempt", "simulate", "gate", "capacity", "plan"])
+def test_queue_that_holds_a_job_is_its_cause(command):
+    cluster = [m.node("a1"), kueue.flavor(), kueue.cluster_queue(cpu=1), kueue.local_queue()]
+
+    (entry,) = run(command, cluster, kueue.job(cpu=2000), flags=("-o", "json")).report["blocked"]
+
+    assert (entry["stage"], entry["cause"]["type"], entry["cause"]["code"]) == (
+        "hold",
+        "QueueHolds",
+        "kueue-exceeds-maximum",
+    )
+
+
+@pytest.mark.parametrize("name", ["other node", "single pod"])
+def test_attached_volume_names_its_access_modes(name):
+    _, case = CASES["multi-attach"][name]
+
+    (entry,) = case.run().report["blocked"]
+
+    assert (entry["stage"], entry["cause"]["type"]) == ("start", "MultiAttach")
+    assert ("PersistentVolumeClaim", "/spec/accessModes") in named_settings(entry)
