@@ -10,6 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection, RequiredValues
+from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.question import Failures, WholeQuestion
@@ -28,6 +29,7 @@ from kschedctl.whatif.changes.known_fields import known_document
 from kschedctl.whatif.changes.object_changes import AddObject
 from kschedctl.whatif.evaluation.candidates import template_pod
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
+from kschedctl.workloads.manifest_set import names_of
 from kschedctl.workloads.pod_template import template_path
 
 _MAX_SUSPECTS: Final = 6
@@ -82,7 +84,7 @@ def _candidate_steps(question: WholeQuestion, cause: StageCause) -> Iterator[Cha
         target = WorkloadKey(candidate.target.kind, candidate.target.namespace or "", candidate.target.name)
         changes: list[Change] = []
         if candidate.manifest is not None:
-            changes = [AddObject(candidate.manifest)]
+            changes = [] if _is_managed(question.definitions, target) else [AddObject(candidate.manifest)]
         elif operations := candidate.patch or _template_patch(question, target, candidate.pod_values):
             changes = patch_changes(Reference(*target), operations, question.definitions)
         yield ChangeStep(
@@ -93,6 +95,13 @@ def _candidate_steps(question: WholeQuestion, cause: StageCause) -> Iterator[Cha
             workloads=frozenset([cause.workload]),
             places=(str(target),) if target == cause.workload else (),
         )
+
+
+def _is_managed(definitions: Definitions, key: WorkloadKey) -> bool:
+    """Return whether a release creates an object too late, or prunes it. One made by hand would conflict with it."""
+    revisions = filter(None, (definitions.release, definitions.base))
+    records = (record for revision in revisions for record in names_of(revision.skipped_objects))
+    return any(f"{key.kind}/{key.name}" in record.names for record in records)
 
 
 def _template_patch(question: WholeQuestion, key: WorkloadKey, values: RequiredValues) -> list[Operation]:

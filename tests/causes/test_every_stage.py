@@ -192,3 +192,10 @@ def test_attached_volume_names_its_access_modes(name):
 
     assert (entry["stage"], entry["cause"]["type"]) == ("start", "MultiAttach")
     assert ("PersistentVolumeClaim", "/spec/accessModes") in named_settings(entry)
+
+
+@pytest.mark.parametrize(("name", "proofs"), [("not in a full list", ["assumed"]), ("after its hook", [])])
+def test_service_account_is_created_unless_the_release_has_it(name, proofs):
+    _, case = CASES["service-account-missing"][name]
+
+    assert [fix["proof"] for fix in case.run().report["fixes"]] == proofs

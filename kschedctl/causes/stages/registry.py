@@ -46,4 +46,5 @@ def cause_of_reason(reason: BlockReason, workload: WorkloadKey) -> StageCause:
         reason = with_recorded_rule(reason, reason.server_message, workload.namespace)
     rule = str(reason.rule or reason.code)
     cause_type = CAUSE_BY_RULE.get(rule, holds.QueueHolds if rule.startswith("kueue-") else StageCause)
-    return cause_type(code=rule, workload=workload, reason=reason)
+    code = str(reason.code) if cause_type is admission.AdmissionDenied else rule  # that rule is the less precise
+    return cause_type(code=code, workload=workload, reason=reason)
