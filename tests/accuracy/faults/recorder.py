@@ -16,7 +16,9 @@ class UnusableSeedError(Exception):
     """The cluster is not healthy at the start, or the fault does no harm with this placement."""
 
 
-def make_record(cluster: LiveCluster, module_name: str, seed: int, before_change=lambda case: None) -> dict:
+def make_record(
+    cluster: LiveCluster, module_name: str, seed: int, before_change=lambda case: None, on_healthy=lambda case: None
+) -> dict:
     objects = healthy.objects(seed // _SEEDS_PER_CLUSTER)
     _build(cluster, objects)
     case = Case(random.Random(f"fault-{seed}"), objects, cluster.pods())
@@ -25,8 +27,9 @@ def make_record(cluster: LiveCluster, module_name: str, seed: int, before_change
         for item in case.setup:
             cluster.put(item)
         cluster.settle()
-        _require_health(cluster)
+        require_health(cluster)
     snapshots = {"healthy": cluster.snapshot()}
+    on_healthy(case)
     if case.edits:
         cluster.send(case.edits)
         snapshots["before"] = cluster.snapshot()
@@ -56,10 +59,10 @@ def _build(cluster, objects):
             cluster.put(item)
     cluster.settle()
     cluster.run_node_plugins()
-    _require_health(cluster)
+    require_health(cluster)
 
 
-def _require_health(cluster):
+def require_health(cluster):
     states = cluster.final_states() if any(map(is_stuck, cluster.states().values())) else {}
     if short := [name for name, state in states.items() if state["running"] != state["wanted"]]:
         raise UnusableSeedError(f"the healthy cluster lacks pods of {', '.join(short)}")

@@ -1,0 +1,1 @@
+"""Measure how often `--since` names the faulty setting first."""
