@@ -19,7 +19,14 @@ from .change_options import ChangeOptions, PreparedChanges
 from .durations import parse_seconds
 from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
-from .options import AllNamespaces, ClusterOptions, ReportOptions, SchedulerOptions, output_formats, parse_namespace
+from .options import (
+    AllNamespaces,
+    ReportOptions,
+    SchedulerOptions,
+    SinceClusterOptions,
+    output_formats,
+    parse_namespace,
+)
 from .save_fix import SaveFix, prepare_fix_file, save_first_fix
 
 if TYPE_CHECKING:
@@ -44,7 +51,7 @@ kschedctl check --listen 9464 --interval 15m
 def check(
     context: typer.Context,
     changes: ChangeOptions,
-    cluster: ClusterOptions,
+    cluster: SinceClusterOptions,
     scheduler: SchedulerOptions,
     report: Annotated[ReportOptions, output_formats(WRITERS)],
     namespace: Annotated[
@@ -122,6 +129,8 @@ def check(
     if listen is not None:
         from .exporter import parse_address, serve
 
+        if cluster.since:
+            raise UsageError("--listen does not accept --since, because metrics have no place for its result")
         if save_fix or not 0 < interval < 1e9 or "-" in map(str, cluster.cluster or ()):
             raise UsageError("--listen requires a positive --interval, and cannot read stdin or save a fix")
         serve(parse_address(listen), interval, lambda: run(replace(scheduler, no_fixes=True), observer_for(report)))

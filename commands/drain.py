@@ -17,7 +17,6 @@ from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
 from .options import (
     AllowPreemption,
-    ClusterOptions,
     DryRun,
     Effects,
     Filename,
@@ -26,6 +25,7 @@ from .options import (
     Recursive,
     ReportOptions,
     SchedulerOptions,
+    SinceClusterOptions,
     Timeline,
     TimingOptions,
     mark_recursive,
@@ -51,7 +51,7 @@ kschedctl drain -l pool=user -c prod.json.gz --replace --max-surge 33%
 def drain(
     context: typer.Context,
     changes: ChangeOptions,
-    cluster: ClusterOptions,
+    cluster: SinceClusterOptions,
     scheduler: SchedulerOptions,
     report: Annotated[ReportOptions, output_formats(WRITERS)],
     timing: TimingOptions,

@@ -18,11 +18,11 @@ from .change_options import ChangeOptions, PreparedChanges
 from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
 from .options import (
-    ClusterOptions,
     ManifestOptions,
     PodSelector,
     ReportOptions,
     SchedulerOptions,
+    SinceClusterOptions,
     TimingOptions,
     output_formats,
 )
@@ -109,7 +109,7 @@ def explain(
     suggestions: SuggestionOptions,
     candidates: ManifestOptions,
     changes: ChangeOptions,
-    cluster: ClusterOptions,
+    cluster: SinceClusterOptions,
     scheduler: SchedulerOptions,
     report: Annotated[ReportOptions, output_formats(WRITERS)],
     timing: TimingOptions,

@@ -24,7 +24,6 @@ from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
 from .options import (
     JOBLIB_FOLDER_VARIABLE,
-    ClusterOptions,
     Filename,
     IgnorePending,
     Jobs,
@@ -34,6 +33,7 @@ from .options import (
     Recursive,
     ReportOptions,
     SchedulerOptions,
+    SinceClusterOptions,
     output_formats,
 )
 from .save_fix import SaveFix, prepare_fix_file, save_first_fix
@@ -62,7 +62,7 @@ helm template shop | kschedctl gate scenario.yaml -f -
 def gate(
     context: typer.Context,
     changes: ChangeOptions,
-    cluster: ClusterOptions,
+    cluster: SinceClusterOptions,
     scheduler: SchedulerOptions,
     report: Annotated[ReportOptions, output_formats(WRITERS)],
     scenario_files: Annotated[

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     """The objects, the names of their sources, and the connection for dry runs if they are requested."""
 
 _REFERENCE = re.compile(r"([A-Za-z0-9][A-Za-z0-9.-]*/){0,2}[a-z0-9]([-.a-z0-9]*[a-z0-9])?")
+_DURATION_OR_DATE = re.compile(r"(\d+[smhdw])+|yesterday|\d{4}-\d\d-\d\d(T[\d:]+Z?)?")
 _FILE_SUFFIXES = (".yaml", ".yml", ".json", ".gz")
 
 
@@ -115,6 +116,9 @@ def load_clusters(
         item.check()  # reject a bad configuration before the slow cluster read
     options = replace(scheduling_options(scheduler, every_failure=every_failure, jobs=jobs), timings=timings)
     with_autoscaling = _autoscaling_setup(scheduler)
+    if cluster.earlier_snapshot and versions[1:]:
+        raise UsageError("--since accepts only one --kubernetes-version")
+    earlier = _load_earlier(cluster.earlier_snapshot, config_per_version[0], observer)
     loaded_objects, cluster_sources, connection = _load_objects(cluster, namespace, observer, base_config, other_paths)
     clusters = [
         with_autoscaling(Cluster.of(loaded_objects, cluster_sources, item, options)).with_allowed_caveats(*allowed)
@@ -124,6 +128,8 @@ def load_clusters(
         clusters = [replace(item, live_context=origin.context or "") for item in clusters]
     if connection is not None:
         clusters = [item.with_server_dry_run(connection, cluster.timeout) for item in clusters]
+    if earlier is not None:
+        clusters = [item.since(earlier) for item in clusters]
     templates = _read_pod_templates(cluster)
     return [
         replace(item, pod_templates=templates, transport=extender_transport(scheduler, item.scheduler))
@@ -156,6 +162,15 @@ def cluster_loader(
         return replace(loaded_cluster, pod_templates=templates, transport=transport_cache[has_extenders])
 
     return load_for_paths
+
+
+def _load_earlier(path: Path | None, scheduler: WrittenScheduler, observer: Observer) -> Cluster | None:
+    if path is None:
+        return None
+    if _DURATION_OR_DATE.fullmatch(str(path)) and not path.exists():  # as for kubectl logs and git log
+        hint = "A cluster keeps no history. Save its state regularly with kschedctl snapshot take."
+        raise UsageError(f"--since expects a snapshot file, got {str(path)!r}", hint=hint)
+    return Cluster.load(str(path), scheduler=scheduler, stdin=sys.stdin.buffer, observer=observer)
 
 
 def _read_pod_templates(cluster: ClusterOptions) -> PodTemplates | None:
@@ -236,6 +251,7 @@ def check_stdin(
     paths = [
         *other_paths,
         *(cluster.cluster or ()),
+        cluster.earlier_snapshot,
         scheduler.scheduler_config,
         scheduler.instance_types,
         scheduler.node_groups,

@@ -14,7 +14,7 @@ from kschedctl.observer import SILENT
 from .base_command import HELP_SETTINGS, KubectlStyleCommand, context_namespace, selects_live_cluster
 from .errors import ExitCode
 from .option_groups import expand_option_groups
-from .options import ClusterOptions, SchedulerOptions
+from .options import SchedulerOptions, SinceClusterOptions
 
 app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_completion=False)
 
@@ -26,7 +26,7 @@ kschedctl mcp -c prod.json.gz
 
 @app.command(cls=KubectlStyleCommand, context_settings=HELP_SETTINGS, epilog=EXAMPLES)
 @expand_option_groups
-def mcp(context: typer.Context, cluster: ClusterOptions, scheduler: SchedulerOptions) -> int:
+def mcp(context: typer.Context, cluster: SinceClusterOptions, scheduler: SchedulerOptions) -> int:
     """Serve explain, check, simulate, drain and capacity to an AI assistant.
 
     This speaks the Model Context Protocol on stdin and stdout, and needs the mcp extra. Each call reads the cluster

@@ -7,11 +7,11 @@ import os
 import re
 from collections.abc import Iterable, Mapping
 from pathlib import Path
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, Self
 
 import typer
 from msgspec import Struct
-from msgspec.structs import fields, force_setattr
+from msgspec.structs import fields, force_setattr, replace
 
 from kschedctl.errors import UsageError
 from kschedctl.scheduler.cycle.options import Sampling, TieBreak
@@ -177,11 +177,35 @@ class ClusterOptions(Struct, frozen=True):
         ),
     ] = False
 
-    def with_files(self, paths: Iterable[str | Path]) -> "ClusterOptions":
+    def with_files(self, paths: Iterable[str | Path]) -> Self:
         """Return the options for a cluster that a scenario names."""
-        return ClusterOptions(
-            [Path(path) for path in paths], pod_templates=self.pod_templates, server_dry_run=self.server_dry_run
-        )
+        files = [Path(path) for path in paths]
+        return replace(self, cluster=files, kubeconfig=None, kube_context=None, as_user=None, as_groups=None)
+
+    @property
+    def earlier_snapshot(self) -> Path | None:
+        """The value of `--since`, which only some commands have."""
+        return None
+
+
+class SinceClusterOptions(ClusterOptions, frozen=True):
+    """Cluster options."""
+
+    since: Annotated[
+        Path | None,
+        typer.Option(
+            "--since",
+            allow_dash=True,
+            readable=False,
+            metavar="SNAPSHOT",
+            help="Earlier snapshot of this cluster. If the answer is no, find the changes since then that cause it.",
+        ),
+    ] = None
+
+    @property
+    def earlier_snapshot(self) -> Path | None:
+        """See `ClusterOptions.earlier_snapshot`."""
+        return self.since
 
 
 class LiveOptions(Struct, frozen=True):

@@ -20,13 +20,13 @@ from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
 from .options import (
     AllowPreemption,
-    ClusterOptions,
     Effects,
     IgnorePending,
     Jobs,
     ManifestOptions,
     ReportOptions,
     SchedulerOptions,
+    SinceClusterOptions,
     Timeline,
     TimingOptions,
     output_formats,
@@ -103,7 +103,7 @@ def simulate(
     replay: ReplayOptions,
     candidates: ManifestOptions,
     changes: ChangeOptions,
-    cluster: ClusterOptions,
+    cluster: SinceClusterOptions,
     scheduler: SchedulerOptions,
     report: Annotated[ReportOptions, output_formats(WRITERS)],
     timing: TimingOptions,

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence, Set
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from contextlib import suppress
+from functools import partial
 from itertools import chain, islice
 from typing import Final
-
-from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection, RequiredValues
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.question import Failures, WholeQuestion
-from kschedctl.advice.suspect_steps import suspect_step
+from kschedctl.advice.suspect_steps import passing_suspects, suspect_step
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
 from kschedctl.causes.stages.base import StageCause
@@ -32,7 +31,6 @@ from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.manifest_set import names_of
 from kschedctl.workloads.pod_template import template_path
 
-_MAX_SUSPECTS: Final = 6
 _MAX_WORKLOADS: Final = 6
 
 
@@ -48,12 +46,16 @@ def cause_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     refused = refused_workloads(trials, failures)
     for key, reason in islice(refused.items(), _MAX_WORKLOADS):
         cause = cause_of_reason(reason, key)
-        for step in chain(_corrections(trials.question, cause), _candidate_steps(trials.question, cause)):
-            if not (trials.runs_left and failures.definitions.can_make(step.changes)):
-                continue
-            with suppress(UsageError):  # two values may be valid only together
-                if _gets_further(trials, failures, step, cause, refused.keys()):
-                    yield (step,)
+        helps = partial(_helps, trials, failures, cause, refused.keys())
+        steps = chain(_corrections(trials, cause, helps), filter(helps, _candidate_steps(trials.question, cause)))
+        yield from ((step,) for step in steps)
+
+
+def _helps(trials: Trials, failures: Failures, cause: StageCause, refused: Set[WorkloadKey], step: ChangeStep) -> bool:
+    if trials.runs_left and failures.definitions.can_make(step.changes):
+        with suppress(UsageError):  # two values may be valid only together
+            return _gets_further(trials, failures, step, cause, refused)
+    return False
 
 
 def _gets_further(
@@ -70,13 +72,16 @@ def _gets_further(
     return _gets_pods(trials, steps, cause.workload)
 
 
-def _corrections(question: WholeQuestion, cause: StageCause) -> Iterator[ChangeStep]:
+def _corrections(trials: Trials, cause: StageCause, helps: Callable[[ChangeStep], bool]) -> Iterator[ChangeStep]:
+    question = trials.question
     key = cause.workload
     settings = cause.reason.settings
     suspects = [*question.what_changed.suspects(key, with_images=True), *question.what_changed.removals(key, settings)]
     paths = [setting.path for setting in settings]
-    for suspect in sorted(suspects, key=lambda suspect: not _is_near(suspect, paths))[:_MAX_SUSPECTS]:
-        yield replace(suspect_step(suspect, key, question.definitions), workloads=frozenset([key]))
+    proven = question.what_changed.proven(key)
+    suspects.sort(key=lambda suspect: not (suspect in proven or _is_near(suspect, paths)))
+    as_step = partial(suspect_step, key=key, question=question)
+    return map(as_step, passing_suspects(trials, key, suspects, lambda suspect: helps(as_step(suspect))))
 
 
 def _candidate_steps(question: WholeQuestion, cause: StageCause) -> Iterator[ChangeStep]:

@@ -86,7 +86,9 @@ class Definitions(Struct, frozen=True, dict=True):
     def can_make(self, changes: Sequence[Change]) -> bool:
         """Return whether `--changes` can make some changes."""
         targets = (
-            Reference("Node", "", change.like) if isinstance(change, AddNode) else change_target(change)
+            Reference("Node", "", change.like)
+            if isinstance(change, AddNode) and change.like
+            else change_target(change)
             for change in changes
             if not isinstance(change, AddObject)
         )

@@ -12,6 +12,7 @@ from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.screen import Screen, Suggestion
 from kschedctl.causes.lost_groups import failed_zones
+from kschedctl.causes.suspect import Suspect
 from kschedctl.causes.what_changed import WhatChanged
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
@@ -129,6 +130,7 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
         misconfigured: The workloads for which more nodes would only work around a wrong setting.
         closed_nodes: The nodes that the user made unschedulable before the question.
         applies: Selects the objects of the release that are simulated.
+        restorations: What undoes the changes that have blocked each workload since an earlier snapshot.
     """
 
     session: Session
@@ -143,12 +145,13 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
     misconfigured: frozenset[WorkloadKey] = frozenset()
     closed_nodes: frozenset[str] = frozenset()
     applies: Callable[[TopLevel], bool] = lambda _: True
+    restorations: Mapping[WorkloadKey, Sequence[Suspect]] = {}
 
     @cached_property
     def what_changed(self) -> WhatChanged:
         """The suspects in the cluster and the release."""
         definitions = self.definitions
-        return WhatChanged(self.session, definitions.cluster, definitions.release, definitions.base)
+        return WhatChanged(self.session, definitions.cluster, definitions.release, definitions.base, self.restorations)
 
 
 class Failures(Struct, frozen=True, dict=True):

@@ -1,15 +1,15 @@
-"""Try each suspect alone. One that unblocks a workload is its cause, and gives a step."""
+"""Try the suspects of a workload. The fewest that unblock it are its cause, and give a step."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from itertools import islice
+from itertools import groupby, islice
+from operator import attrgetter
 from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.costs import fix_cost
 from kschedctl.advice.fix_kinds import FIX_KINDS
@@ -21,13 +21,18 @@ from kschedctl.advice.trials import MIN_RUNS, Trials
 from kschedctl.advice.verifier import Verification
 from kschedctl.advice.workload_changes import deletion_clause, patch_changes, pod_deletions
 from kschedctl.advice.workload_steps import for_cause
-from kschedctl.causes.suspect import WITNESSES, Suspect
+from kschedctl.causes.bisection import smallest_set
+from kschedctl.causes.differences import in_one_patch
+from kschedctl.causes.suspect import WITNESSES, Suspect, naming_owner, together
 from kschedctl.errors import UsageError
-from kschedctl.objects.json_patch import add_with_parents, apply_patch
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.changes.changes import Change, Cordon
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.workloads import WorkloadKey
 
-_MAX_SUSPECTS: Final = 6
+_MAX_GUESSES: Final = 6
 _MAX_WORKLOADS: Final = 6
 _RESTART_ANNOTATION: Final = ("spec", "template", "metadata", "annotations", "kubectl.kubernetes.io/restartedAt")
 
@@ -37,29 +42,92 @@ def culprits(
 ) -> Iterator[tuple[ChangeStep, list[str]]]:
     """Yield the corrections of a workload's slips, or else of the changes that look `meant`, with its pods' nodes."""
     question = trials.question
-    suspects = (each for each in question.what_changed.suspects(key) if each.looks_meant == meant)
-    for suspect in islice(suspects, _MAX_SUSPECTS):
-        step = suspect_step(suspect, key, question.definitions)
-        steps = (*earlier, step, *_restart(suspect, question))
-        if not question.definitions.can_make(step.changes) or not (trials.runs_left or trials.has_run(part, steps)):
-            continue
-        if trials.refuses(steps[: len(earlier) + 1]):
-            continue
+
+    def placed_pods(suspect: Suspect) -> list[TrackedPod] | None:
+        steps = (*earlier, suspect_step(suspect, key, question), *_restarts(suspect, question))
+        if not (trials.runs_left or trials.has_run(part, steps)) or trials.refuses(steps[: len(earlier) + 1]):
+            return None
         with suppress(UsageError):  # two values may be valid only together
             trial = trials.failures([part], steps)
             result = trial.results[0]
             own_pods = [pod for pod in result.tasks if pod.workload == key]
-            if key not in trial.blocked and not any(pod.victims for pod in own_pods):
-                yield step, list(dict.fromkeys(pod.node for pod in own_pods if pod.node))
+            has_pods = own_pods or key.kind == "Pod" or result.api_state.descendant_pods(key)
+            if has_pods and key not in trial.blocked and not any(pod.victims for pod in own_pods):
+                return own_pods
+        return None
+
+    suspects = question.what_changed.suspects(key)
+    slips = [suspect for suspect in suspects if meant and suspect.is_difference and not suspect.looks_meant]
+    suspects = [suspect for suspect in suspects if suspect.looks_meant == meant]
+    for culprit in passing_suspects(trials, key, suspects, lambda suspect: placed_pods(suspect) is not None, slips):
+        nodes = dict.fromkeys(pod.node for pod in placed_pods(culprit) or () if pod.node)
+        yield suspect_step(culprit, key, question), list(nodes)
 
 
-def suspect_step(suspect: Suspect, key: WorkloadKey, definitions: Definitions) -> ChangeStep:
+def passing_suspects(
+    trials: Trials,
+    key: WorkloadKey,
+    suspects: Iterable[Suspect],
+    passes: Callable[[Suspect], bool],
+    failed: Sequence[Suspect] = (),
+) -> Iterator[Suspect]:
+    """Yield what passes, in the order of the `suspects`. Guesses exclude each other, but differences are bisected.
+
+    `failed` are differences that were tried before, and so count only together with one of the suspects.
+    """
+    question = trials.question
+    guesses = iter(range(_MAX_GUESSES))
+    is_allowed: dict[int, bool] = {}
+
+    def is_possible(suspect: Suspect) -> bool:
+        if id(suspect) not in is_allowed:
+            step = suspect_step(suspect, key, question)
+            reopens = any(isinstance(c, Cordon) and c.nodes in question.closed_nodes for c in step.changes)
+            is_allowed[id(suspect)] = (
+                question.definitions.can_make(step.changes) and not reopens and not trials.refuses((step,))
+            )
+        return is_allowed[id(suspect)]
+
+    def joined(differences: Sequence[Suspect]) -> Suspect:
+        is_mixed = any(suspect.evidence[0].owner != key for suspect in differences)
+        return together([naming_owner(s) if is_mixed and s.evidence[0].owner == key else s for s in differences])
+
+    def pass_together(differences: Sequence[Suspect]) -> bool:
+        possible = list(filter(is_possible, differences))
+        return bool(possible) and passes(joined(possible))
+
+    for are_differences, group in groupby(suspects, key=attrgetter("is_difference")):
+        if not are_differences:
+            yield from (s for s, _ in zip(group, guesses, strict=False) if is_possible(s) and passes(s))
+            continue
+        differences = list(group)
+        needed = smallest_set([*differences, *failed], pass_together)
+        # Once the trials run out, every smaller set seems to fail.
+        if any(suspect in differences for suspect in needed) and (trials.runs_left or not needed[1:]):
+            yield joined(needed)
+        failed = [*failed, *differences]
+
+
+def _patches(suspect: Suspect, question: WholeQuestion) -> Iterator[tuple[WorkloadKey, Sequence[Operation]]]:
+    by_owner = group_pairs((edit.evidence[0].owner, edit) for edit in suspect.edits if not edit.changes)
+    for owner, edits in by_owner.items():
+        operations = [operation for edit in edits for operation in edit.operations]
+        yield owner, in_one_patch(question.what_changed.document(owner), operations) if edits[1:] else operations
+
+
+def suspect_step(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) -> ChangeStep:
     """Return the step that corrects a suspect of a workload."""
+    definitions = question.definitions
     evidence = suspect.evidence[0]
     owner = Reference(*evidence.owner)
-    changes = suspect.changes or tuple(patch_changes(owner, suspect.operations, definitions))
-    if owner.kind in ("RuntimeClass", "LimitRange"):  # admission applies them only to new pods
-        changes += tuple(pod_deletions(definitions.pending_pods(Reference(*key))))
+    changes: tuple[Change, ...] = ()
+    for target, operations in _patches(suspect, question):
+        changes += tuple(patch_changes(Reference(*target), operations, definitions))
+    changes += tuple(change for edit in suspect.edits for change in edit.changes)
+    owners = {field.owner for field in suspect.evidence}
+    if any(other.kind in ("RuntimeClass", "LimitRange") for other in owners):  # these apply only to new pods
+        deletions = pod_deletions(definitions.pending_pods(Reference(*key)))
+        changes += tuple(deletion for deletion in deletions if deletion not in changes)
     meant_kind = "setting" if (owner.kind, evidence.source) == ("Node", WITNESSES) else "undo"
     kind = meant_kind if suspect.looks_meant else "revert" if evidence.source else "typo"
     live_object = definitions.live_object(owner) if definitions.file_of(owner) is None else None
@@ -68,28 +136,26 @@ def suspect_step(suspect: Suspect, key: WorkloadKey, definitions: Definitions) -
         kind, suspect.text, changes, f"{key} {kind}", workloads=frozenset([key]), evidence=suspect.evidence
     )
     effects = [_note(step), deletion_clause(changes), source and f"change it in {source}"]
-    return replace(
-        step, consequence="; ".join(filter(None, effects)), places=(str(key),) if evidence.owner == key else ()
-    )
+    return replace(step, consequence="; ".join(filter(None, effects)), places=(str(key),) if owners == {key} else ())
 
 
 def _note(step: ChangeStep) -> str:
     field = step.evidence[0]
-    if field.owner.kind == "Node" and step.kind != "setting":
+    if field.owner.kind == "Node" and field.path and step.kind != "setting":
         return "also set it where the nodes are configured"
     is_guessed_amount = step.kind == "typo" and "/resources/" in field.path and field.now[:1].isdecimal()
     return "the unit is a guess, so check actual usage" if is_guessed_amount else FIX_KINDS[step.kind].consequence
 
 
-def _restart(suspect: Suspect, question: WholeQuestion) -> Steps:
-    """Return a step that keeps a rollout going. Otherwise any edit would seem to help that only calls it off."""
-    evidence = suspect.evidence[0]
-    is_in_template = evidence.path.startswith("/spec/template/") and evidence.source
-    if not is_in_template or evidence.owner.kind not in ("Deployment", "StatefulSet", "DaemonSet"):
-        return ()
-    document = apply_patch(question.what_changed.document(evidence.owner), suspect.operations)
-    operation = add_with_parents(document, "now", *_RESTART_ANNOTATION)
-    return (ChangeStep("rollout", changes=(JsonPatch(Reference(*evidence.owner).path, (operation,)),)),)
+def _restarts(suspect: Suspect, question: WholeQuestion) -> Iterator[ChangeStep]:
+    """Yield the steps that keep rollouts going. Otherwise any edit would seem to help that only calls one off."""
+    rolling = {field.owner for field in suspect.evidence if field.path.startswith("/spec/template/") and field.source}
+    for owner, operations in _patches(suspect, question):
+        if owner in rolling and owner.kind in ("Deployment", "StatefulSet", "DaemonSet"):
+            document = question.what_changed.document(owner)
+            in_metadata = [op for op in operations if op["path"].startswith("/spec/template/metadata")]
+            operation = add_with_parents(apply_patch(document, in_metadata), "now", *_RESTART_ANNOTATION)
+            yield ChangeStep("rollout", changes=(JsonPatch(Reference(*owner).path, (operation,)),))
 
 
 def slip_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Any
 
 from msgspec import Struct
@@ -29,6 +30,7 @@ class PartialDocument(Struct, frozen=True):
         return any(path[: len(whole_path)] == whole_path for whole_path in self.whole_paths)
 
 
+@lru_cache(maxsize=4096)
 def is_omitted(kind: type[Struct], path: FieldPath) -> bool:
     """Return whether a path leads into a field that live objects in the input do not keep, such as `env`."""
     for name in (name for name in path if isinstance(name, str)):

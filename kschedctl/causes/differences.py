@@ -4,10 +4,23 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from copy import deepcopy
+from itertools import chain
 from typing import Any, Final, NamedTuple
 
 from kschedctl.causes.suspect import Suspect, SuspectField, Tokens, field_label, value_text
-from kschedctl.objects.json_patch import Operation, add_with_parents, pointer, remove_op, replace_op, value_at
+from kschedctl.objects.json_patch import (
+    Operation,
+    add_with_parents,
+    apply_operation,
+    merge_add,
+    pointer,
+    remove_op,
+    replace_op,
+    split_pointer,
+    value_at,
+)
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.quantity import parse_quantity
 from kschedctl.workloads import WorkloadKey
@@ -17,7 +30,9 @@ _SERVER_DEFAULTS: Final = frozenset(
     {"default-scheduler", "Always", "TCP", "RollingUpdate", "25%", "OrderedReady", "Filesystem", "Equal", 0, 30}
 )
 """The API server fills in these values, so a manifest without them has not changed."""
-_WITHOUT_EFFECT: Final = frozenset({"status", "apiVersion", "kind", HASH_LABEL})
+_WITHOUT_EFFECT: Final = frozenset({"apiVersion", "kind", HASH_LABEL})
+_NOT_SET: Final = _WITHOUT_EFFECT | {"status"}
+_PARTLY_STORED: Final = ("containers", "initContainers", "volumes", "volumeMounts", "webhooks")
 _ENUM_VALUE: Final = re.compile(r"(?:[A-Z][a-z]+)+")
 _AMOUNT: Final = re.compile(r"(\d+(?:\.\d+)?)(m|[kMGTPE]|[KMGTPE]i|%)?")
 _SLIP_RATIO: Final = 100
@@ -32,7 +47,14 @@ class _Difference(NamedTuple):
 
 
 def undone_differences(
-    owner: WorkloadKey, old: Any, new: Any, source: str, is_known: Callable[[str], bool], written: Any
+    owner: WorkloadKey,
+    old: Any,
+    new: Any,
+    source: str,
+    is_known: Callable[[str], bool],
+    written: Any,
+    *,
+    is_exact: bool = False,
 ) -> list[Suspect]:
     """Return an edit for each difference between two documents of an object.
 
@@ -43,9 +65,10 @@ def undone_differences(
         source: Where `old` is from.
         is_known: Tells whether a string names something in the cluster.
         written: The whole document that the edits apply to.
+        is_exact: Whether a number that only one side has, and a removed entry with a name, are differences too.
     """
     groups: dict[object, list[_Difference]] = {}
-    for each in _differences(old, new, ()):
+    for each in _differences(old, new, (), is_exact):
         # A request and its limit often change together, and so do the old and the new name of a key.
         is_entry = isinstance(each.path[-1], str) and (each.old is None) != (each.new is None)
         value = value_text(each.new if each.old is None else each.old)
@@ -67,26 +90,54 @@ def undone_differences(
             ),
             tuple(_undo(each, written) for each in group),
             looks_meant=all(_looks_meant(each, is_known) for each in group),
+            is_difference=True,
         )
         for group in groups.values()
         if all(each.new is None or value_at(written, pointer(*each.path)) is not None for each in group)
     ]
 
 
-def _differences(old: Any, new: Any, path: Tokens) -> Iterator[_Difference]:
-    if old == new or (None in (old, new) and _is_default(old) and _is_default(new)):
+def in_one_patch(document: Any, operations: Sequence[Operation]) -> list[Operation]:
+    """Order edits that were each written for `document`, so that none moves or overwrites another's field.
+
+    Of two edits of one field, the later one stays.
+    """
+    removals = {op["path"]: op for op in operations if op["op"] == "remove"}
+    patch: list[Operation] = []
+    patched = deepcopy(document)
+    writes = (op for op in operations if op["op"] != "remove" and op not in patch)
+    for operation in chain(writes, sorted(removals.values(), key=_position, reverse=True)):
+        is_new = value_at(document, operation["path"]) is None
+        for part in list(merge_add(patched, operation)) if is_new else [operation]:
+            with suppress(LookupError):  # another edit has replaced its parent
+                apply_operation(patched, part)
+                patch.append(part)
+    return patch
+
+
+def _position(operation: Operation) -> list[tuple[int, str]]:
+    return [(len(token), token) for token in split_pointer(operation["path"])]
+
+
+def _differences(old: Any, new: Any, path: Tokens, is_exact: bool) -> Iterator[_Difference]:
+    if old == new or (None in (old, new) and _is_default(old, is_exact) and _is_default(new, is_exact)):
         return
     if isinstance(old, dict) and isinstance(new, dict):
         for key in dict.fromkeys([*new, *old]):
-            if key not in _WITHOUT_EFFECT and not key.startswith("kschedctl"):
-                yield from _differences(old.get(key), new.get(key), (*path, key))
+            if key not in (_WITHOUT_EFFECT if is_exact and not path else _NOT_SET) and not key.startswith("kschedctl"):
+                yield from _differences(old.get(key), new.get(key), (*path, key), is_exact)
     elif isinstance(old, list) and isinstance(new, list):
-        yield from _list_differences(old, new, path)
+        yield from _list_differences(old, new, path, is_exact)
     elif isinstance(new, dict) and old is None and len(new) > 1 and isinstance(path[-1], str):
-        yield from _differences({}, new, path)  # only one of the new rules may be at fault
-    elif not (_is_named(old) and new is None) and not _is_same_amount(old, new):
+        yield from _differences({}, new, path, is_exact)  # only one of the new rules may be at fault
+    elif not (new is None and _is_partial(old, path, is_exact)) and not _is_same_amount(old, new):
         yield from _added_entries(new, path) if old is None else ()
         yield _Difference(path, old, new)
+
+
+def _is_partial(entries: Any, path: Tokens, is_exact: bool) -> bool:
+    """Return whether only a part of each entry may be known, so that a removed one cannot be restored."""
+    return _is_named(entries) and (not is_exact or path[-1] in _PARTLY_STORED)
 
 
 def _added_entries(added: Any, path: Tokens) -> Iterator[_Difference]:
@@ -98,20 +149,20 @@ def _added_entries(added: Any, path: Tokens) -> Iterator[_Difference]:
         yield from (_Difference((*path, index), None, each) for index, each in reversed(children))
 
 
-def _list_differences(old: list[Any], new: list[Any], path: Tokens) -> Iterator[_Difference]:
-    """Pair the entries by name or position. A container or volume is not restored, as we know only a part of it."""
-    if _is_named(old) and _is_named(new):
+def _list_differences(old: list[Any], new: list[Any], path: Tokens, is_exact: bool) -> Iterator[_Difference]:
+    """Pair the entries by name or position."""
+    if _is_partial(old, path, is_exact) and _is_named(new):
         old_by_name = {each["name"]: each for each in old}
         for index, each in enumerate(new):
             if (earlier := old_by_name.get(each["name"])) is None:
                 yield _Difference((*path, index), None, each)
             else:
-                yield from _differences(earlier, each, (*path, index))
+                yield from _differences(earlier, each, (*path, index), is_exact)
         return
     removed, added = [each for each in old if each not in new], [i for i, each in enumerate(new) if each not in old]
     if len(removed) == len(added):
         for earlier, index in zip(removed, added, strict=True):
-            yield from _differences(earlier, new[index], (*path, index))
+            yield from _differences(earlier, new[index], (*path, index), is_exact)
         return
     yield from (_Difference((*path, "-"), each, None) for each in removed)
     yield from (_Difference((*path, index), None, new[index]) for index in added)
@@ -121,10 +172,10 @@ def _is_named(value: Any) -> bool:
     return isinstance(value, list) and all(isinstance(each, dict) and "name" in each for each in value)
 
 
-def _is_default(value: Any) -> bool:
+def _is_default(value: Any, is_exact: bool) -> bool:
     if isinstance(value, dict | list):
-        return all(map(_is_default, value.values() if isinstance(value, dict) else value))
-    return value is None or (not isinstance(value, bool) and value in _SERVER_DEFAULTS)
+        return all(_is_default(entry, is_exact) for entry in (value.values() if isinstance(value, dict) else value))
+    return value is None or (not isinstance(value, int if is_exact else bool) and value in _SERVER_DEFAULTS)
 
 
 def _amount(value: Any) -> re.Match[str] | None:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from itertools import takewhile
 from textwrap import shorten
 from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from kschedctl.objects.json_patch import Operation
 from kschedctl.workloads import WorkloadKey
@@ -54,6 +56,8 @@ class Suspect(Struct, frozen=True):
         operations: The edit as a JSON Patch for the owner of the first.
         changes: The edit, if it is not a patch.
         looks_meant: Whether the current value is probably intended, so that other fixes come first.
+        parts: The edits, if it takes several.
+        is_difference: Whether it undoes a difference from an earlier version. Those can be undone together.
     """
 
     text: str
@@ -61,6 +65,32 @@ class Suspect(Struct, frozen=True):
     operations: tuple[Operation, ...] = ()
     changes: tuple[Change, ...] = ()
     looks_meant: bool = False
+    parts: tuple[Suspect, ...] = ()
+    is_difference: bool = False
+
+    @property
+    def edits(self) -> list[Suspect]:
+        """Its parts that edit one object each."""
+        return [edit for part in self.parts for edit in part.edits] or [self]
+
+
+def together(suspects: Sequence[Suspect]) -> Suspect:
+    """Return the suspect that makes several edits at once."""
+    if not suspects[1:]:
+        return suspects[0]
+    first, *others = dict.fromkeys(suspect.text for suspect in suspects)
+    return Suspect(
+        ", and ".join([first, *(text[0].lower() + text[1:] for text in others)]),
+        tuple(field for suspect in suspects for field in suspect.evidence),
+        looks_meant=any(suspect.looks_meant for suspect in suspects),
+        parts=tuple(suspects),
+    )
+
+
+def naming_owner(suspect: Suspect) -> Suspect:
+    """Return a suspect whose text says which object to edit."""
+    owner = suspect.evidence[0].owner
+    return replace(suspect, text=f"{suspect.text} {'on' if owner.kind == 'Node' else 'in'} {owner}")
 
 
 def field_label(path: Tokens) -> str:

@@ -6,7 +6,7 @@ on nodes that no longer suit them.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from itertools import islice
 from typing import Any, Final, TypeVar
@@ -44,14 +44,24 @@ T = TypeVar("T", bound=TopLevel)
 
 _SET_BY_OTHERS: Final = ("nodeName", "hostname", "subdomain", "priority", "preemptionPolicy", "overhead", "volumes")
 """What controllers and admission put in the spec of a pod, whatever its template says."""
-_MAX_OTHER_OBJECTS: Final = 20
 _MAX_REFERENCES: Final = 20
 
 
 class WhatChanged:
-    """Finds suspects in a cluster, a `release` for it, and the `base` revision of that release."""
+    """Finds suspects in a cluster, a `release` for it, and the `base` revision of that release.
 
-    def __init__(self, session: Session, cluster: Store, release: ManifestSet, base: ManifestSet | None) -> None:
+    `restorations` undo what has blocked each workload since an earlier snapshot.
+    """
+
+    def __init__(
+        self,
+        session: Session,
+        cluster: Store,
+        release: ManifestSet,
+        base: ManifestSet | None,
+        restorations: Mapping[WorkloadKey, Sequence[Suspect]],
+    ) -> None:
+        self._since = restorations
         self._cluster, self._release = cluster, release
         self._vocabulary = Vocabulary(session, (*release.objects, *names_of(release.skipped_objects)))
         self._witnesses = Witnesses(session, cluster, self._restored)
@@ -69,11 +79,30 @@ class WhatChanged:
             for suspect in (*own, *others):
                 unique.setdefault(_effect(suspect), suspect)
             self._suspects[key] = sorted(unique.values(), key=_rank)
-        return [each for each in self._suspects[key] if with_images or not each.evidence[0].path.endswith("/image")]
+        unproven = (
+            each for each in self._suspects[key] if with_images or not each.evidence[0].path.endswith("/image")
+        )
+        return [*self.proven(key), *unproven]
+
+    def proven(self, key: WorkloadKey) -> list[Suspect]:
+        """Return the suspects that the comparison with an earlier snapshot has singled out.
+
+        Running pods can show that one of them is a slip, although its form looks meant.
+        """
+        slips = {_field(suspect) for suspect in self._suspects.get(key, ()) if not suspect.looks_meant}
+        return [
+            replace(suspect, is_difference=False, looks_meant=suspect.looks_meant and _field(suspect) not in slips)
+            for suspect in self._since.get(key, ())
+        ]
 
     def has_new_taint(self, key: WorkloadKey) -> bool:
         """Return whether the nodes of a workload were tainted after its pods were scheduled, and for no other pod."""
-        return any(isinstance(change, TaintNodes) for each in self.suspects(key) for change in each.changes)
+        return any(
+            isinstance(change, TaintNodes)
+            for suspect in self.suspects(key)
+            for edit in suspect.edits
+            for change in edit.changes
+        )
 
     def removals(self, key: WorkloadKey, settings: Iterable[Setting]) -> Iterator[Suspect]:
         """Yield the removal of each refused field of a security context, of which a snapshot has no earlier value."""
@@ -151,7 +180,7 @@ class WhatChanged:
             for old, source in islice(self._stored_versions(key, obj), 1)
             if old != _fields(obj)
         )
-        suspects = (each for arguments in islice(changed, _MAX_OTHER_OBJECTS) for each in self._undone(*arguments))
+        suspects = (each for arguments in changed for each in self._undone(*arguments))
         return [replace(each, text=f"{each.text} in {each.evidence[0].owner}", looks_meant=True) for each in suspects]
 
     def _undone(self, key: WorkloadKey, old: Any, obj: TopLevel, source: str) -> list[Suspect]:
@@ -216,6 +245,10 @@ def _rank(suspect: Suspect) -> tuple[bool, bool, bool]:
     field = suspect.evidence[0]
     corrects_resource = "/resources/" in field.path and not field.source
     return suspect.looks_meant, not corrects_resource, field.path == "/spec/replicas"
+
+
+def _field(suspect: Suspect) -> tuple[WorkloadKey, str]:
+    return suspect.evidence[0].owner, suspect.evidence[0].path
 
 
 def _effect(suspect: Suspect) -> object:

@@ -104,7 +104,7 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
     prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
     settled = simulate(cluster.session, prepared.scheduling, prepared.plan())
     risks = ClusterRisks(cluster, settled, selects, question.fail_mode)
-    stuck = StuckWorkloads(cluster, question.namespace)
+    stuck = StuckWorkloads(cluster.with_restorations({}), question.namespace)
     shortfalls = [
         report
         for report in stuck.reports
@@ -141,6 +141,13 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
     failing = set(map(id, report.failing))
     entries = (row[1].blocked for risk, row in zip(report.risks, rows, strict=True) if id(risk) in failing)
     report = replace(report, blocked_workloads=merged_entries([map(blocked_report, entries)]))
+    if failing and cluster.earlier is not None:
+        from kschedctl.operations.risks_since import since_for_risks
+
+        pairs = zip(report.risks, rows, strict=True)
+        since = since_for_risks(cluster, [row[1] for risk, row in pairs if id(risk) in failing])
+        report = replace(report, cluster=since.added_to(report.cluster))
+        risks.cluster = since.cluster
     open_groups = [own for group in groups if (own := [each for risk, each in group if risk.is_open])]
     if not (open_groups and cluster.options.fixes):
         return report

@@ -46,7 +46,7 @@ from kschedctl.sources.completeness import OBJECT_MALFORMED
 from kschedctl.sources.input_time import input_time
 from kschedctl.sources.load import LoadedObjects, load
 from kschedctl.sources.snapshot import Header, Note
-from kschedctl.workloads import WORKLOAD_TYPES
+from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import pod_template
 
@@ -55,6 +55,9 @@ if TYPE_CHECKING:
 
     from kschedctl.autoscaling.cluster_autoscaler.node_groups_file import NodeGroupFile
     from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
+    from kschedctl.causes.since.compare import StateComparison
+    from kschedctl.causes.since.state import RecordedState
+    from kschedctl.causes.suspect import Suspect
     from kschedctl.live.connection import Connection
     from kschedctl.live.dry_run import DryRunClient
     from kschedctl.operations.live_pod_dry_runs import LivePodDryRuns
@@ -66,6 +69,7 @@ if TYPE_CHECKING:
 else:
     # help() evaluates field annotations, and importing the real classes would slow down every command.
     Change = Delete = DryRunClient = FullObjects = LivePodDryRuns = PodTemplates = Prioritize = object
+    RecordedState = Suspect = object
 
 EVERY_FAILURE = SchedulingOptions(every_failure=True)
 """Run every filter on every node instead of stopping at the first failure, as explanations require."""
@@ -105,6 +109,8 @@ class Cluster(Struct, frozen=True, dict=True):
         before_release: The cluster without those, and without what controllers create for such pods.
         full_objects: The fields and parameters that its admission policies read, unless it is a snapshot.
         live_pod_dry_runs: Sends the new pods of live workloads through `dry_run_client`.
+        earlier: The state to compare with if a question fails; see `since`.
+        restorations: The candidate fixes that this comparison has found for one question.
     """
 
     objects: Sequence[TopLevel]
@@ -137,6 +143,8 @@ class Cluster(Struct, frozen=True, dict=True):
     before_release: KnownCluster | None = None
     full_objects: FullObjects | None = None
     live_pod_dry_runs: LivePodDryRuns | None = None
+    earlier: RecordedState | None = None
+    restorations: Mapping[WorkloadKey, Sequence[Suspect]] = {}
 
     @classmethod
     def load(
@@ -299,6 +307,52 @@ class Cluster(Struct, frozen=True, dict=True):
             vars(cluster_copy)["session"] = self.session.with_admission_inputs(cluster_copy.admission_inputs)
         else:
             vars(cluster_copy)["_similar_session"] = vars(self).get("session")
+        return cluster_copy
+
+    def since(self, earlier: str | Path | Cluster) -> Cluster:
+        """Return a copy whose reports name the changes that block workloads, as with `--since`.
+
+        Args:
+            earlier: An earlier state of this cluster, or its path. If it is newer, or of another cluster, reports
+                only say so.
+
+        Raises:
+            InputError: That input is invalid, or has no Nodes.
+            InputErrors: It has several problems.
+        """
+        from kschedctl.findings.checks.earlier_state import why_not_compared
+
+        earlier = earlier if isinstance(earlier, Cluster) else Cluster.load(str(earlier))
+        if Node in earlier.absent:
+            hint = "Pass an earlier snapshot of the cluster. For earlier manifests, use gate --base."
+            raise InputError("the input for --since has no Nodes", place=earlier.place, hint=hint)
+        if finding := why_not_compared(earlier._state, self._state):
+            return replace(self, earlier=None, change_caveats=(*self.change_caveats, caveat_of(finding)))
+        return replace(self, earlier=earlier._state)
+
+    @cached_property
+    def _state(self) -> RecordedState:
+        from kschedctl.causes.since import state
+
+        name = ", ".join(self.source) or "the earlier state"
+        return state.RecordedState(name, self.objects, self.headers, self.absent.union(self.unstored, self.gaps))
+
+    @cached_property
+    def comparison(self) -> StateComparison:
+        """The differences from the `earlier` state."""
+        from kschedctl.causes.near_misses import Vocabulary  # only a failure needs these
+        from kschedctl.causes.since.compare import StateComparison
+        from kschedctl.causes.since.matching import Matching
+
+        assert self.earlier is not None
+        return StateComparison(Matching(self.earlier, self._state), Vocabulary(self.session, ()).has)
+
+    def with_restorations(self, restorations: Mapping[WorkloadKey, Sequence[Suspect]]) -> Cluster:
+        """Return a copy that has the result of the comparison in place of the `earlier` state."""
+        if self.earlier is None:
+            return self
+        cluster_copy = replace(self, earlier=None, restorations=restorations)
+        vars(cluster_copy).update(vars(self), session=self.session)
         return cluster_copy
 
     def require_nodes(self) -> None:

@@ -171,6 +171,12 @@ def drain(
 
         settled = blocked.blocked_cluster(cluster, result, prepared.release)
         report = blocked.with_blocked(report, settled, blocked.blocked_in(result))
+    if report.verdict == "no" and cluster.earlier is not None:
+        from kschedctl.operations.since.search import since_for_simulations
+
+        since = since_for_simulations(cluster, [main], options, spec, report.blocked_workloads)
+        report = replace(report, cluster=since.added_to(report.cluster))
+        prepared = replace(prepared, cluster=since.cluster)
     # A surge that works fixes the whole upgrade, and other fixes only one step.
     if result.succeeds or smallest_surge is not None or not options.fixes:
         return report

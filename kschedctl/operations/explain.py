@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import nullcontext
+from functools import partial
 from typing import TYPE_CHECKING, BinaryIO
 
 from msgspec.structs import replace
@@ -177,6 +178,13 @@ def explain_request(
 
         settled = blocked.blocked_cluster(evaluation_request.cluster, release=evaluation_request.release)
         report = blocked.with_blocked_pod(report, settled, pod, found)
+    if report.verdict == "no" and evaluation_request.loaded_cluster.earlier is not None:
+        from kschedctl.operations.since.single_pods import since_for_pod
+
+        explain_again = partial(explain_request, search_limits=None, with_node_capacities=False)
+        since = since_for_pod(evaluation_request, report, explain_again)
+        report = replace(report, cluster=since.added_to(report.cluster))
+        evaluation_request = replace(evaluation_request, origin=since.cluster)
     # No change to the nodes helps a workload that Kueue holds, and removing its gate would bypass the quota.
     is_held = kueue is not None and not kueue.admitted
     if search_limits is None or is_held or not evaluation_request.cluster.options.fixes:

@@ -84,6 +84,7 @@ def whole_question(
             if (cause := cause_of_pod(pod)) and cause.is_decisive and not cause.hint_first
         ),
         closed_nodes=cluster.closed,
+        restorations=cluster.restorations,
     )
 
 

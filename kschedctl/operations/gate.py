@@ -134,7 +134,7 @@ def gate(
                 entries = (entry for change in fix for entry in change.entry.items())
                 changes = [change for entry in entries for change in parse_entry(*entry, ChangeContext())]
                 question = replace(question, changes=[*question.changes, *changes], change_texts=None)
-                cluster = cluster.with_options(replace(cluster.options, fixes=False))
+                cluster = cluster.with_options(replace(cluster.options, fixes=False)).with_restorations({})
             progress = observer if fix is None else SILENT
             return _run_scenario(effective, question, cluster, stdin_stream, progress, workers, unused_paths)
         except KschedError as error:
@@ -284,6 +284,16 @@ def _run_scenario(
         from kschedctl.operations.gate_blocked import blocked_in_scenario  # only a failure needs it
 
         blocked = blocked_in_scenario(gate_result, baseline, result, check_results, by_drains)
+    if not gate_result.passed and cluster.earlier is not None:
+        from kschedctl.operations.scenario_fixes import failed_simulations
+        from kschedctl.operations.since.search import since_for_simulations
+
+        questions = failed_simulations(check_results, expectations, result)
+        since = since_for_simulations(cluster, questions, baseline.inputs(release).options, result.spec, blocked)
+        assert gate_result.simulation is not None
+        simulation = replace(gate_result.simulation, cluster=since.added_to(gate_result.simulation.cluster))
+        gate_result = replace(gate_result, simulation=simulation)
+        baseline = replace(baseline, cluster=since.cluster)
     fixes: list[FixReport] = []
     if cluster.options.fixes and (blocked or not all(check_result.passed for check_result in check_results)):
         from kschedctl.operations.scenario_fixes import scenario_advice, with_preemption_note

@@ -202,6 +202,7 @@ def _confirmed(
         pod_templates=cluster.pod_templates,
         review=asked.review,
         applies=asked.applies,
+        restorations=cluster.restorations,
     )
     trials = Trials(question, _pod_count(request, blocked))
     trials.allow(candidates.limits.max_scheduled_pods if cluster.session.scheduler.transport is None else 0)
@@ -246,6 +247,10 @@ def fixes_for_all(
         spec, make_inspector = asked.spec(cluster.records.store), inspector(cluster, head_of(cluster))
         first = simulate(cluster.session, options, spec, inspector=make_inspector)
         add_causes(first, cluster)
+        if cluster.earlier is not None:
+            from kschedctl.operations.since.single_pods import with_shared_restorations
+
+            cluster = with_shared_restorations(cluster, first)
         question = whole_question(cluster, asked.release, options, first, asked.part.question, asked.review)
         trials = Trials(replace(question, applies=asked.applies), len(first.tasks), first)
         fixes = FixSearch(trials).for_question(review := trials.review(()))

@@ -193,8 +193,15 @@ def requests_from_manifests(
     """
     if not paths:
         return []
-    objects = cluster.objects
     manifest_set = read_manifests(cluster, paths, namespace=namespace, stdin=stdin, observer=observer)
+    return requests_from_release(cluster, manifest_set, paths)
+
+
+def requests_from_release(
+    cluster: Cluster, manifest_set: ManifestSet, paths: Sequence[str]
+) -> list[PodEvaluationRequest]:
+    """Like `requests_from_manifests`, for manifests that were read from `paths`."""
+    objects = cluster.objects
     pod_candidates = candidates_from_manifests(manifest_set, objects, paths)
     session = cluster.session  # first, so that the updated cluster reuses its pods
     updated_cluster = cluster.with_release(pod_candidates.apply_to_cluster(objects, lambda: session), manifest_set)

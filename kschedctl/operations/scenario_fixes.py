@@ -89,6 +89,16 @@ def scenario_advice(
     )
 
 
+def failed_simulations(
+    outcomes: Sequence[ExpectationResult], expectations: Expectations, result: SimulationResult
+) -> list[Question]:
+    """Return the simulation of the release, and then those of its failed drains and node losses."""
+    failed = (outcome for outcome in outcomes if not outcome.passed)
+    parts = (part for outcome in failed for part in _trial_parts(outcome, expectations, result))
+    main = Question(_without_preemption) if expectations.no_preemption else Question()
+    return [main, *(part.question for part in parts)]
+
+
 def with_preemption_note(remedy: RemedyReport) -> RemedyReport:
     """Say why a higher priority schedules the pods and still does not pass."""
     note = "this gate rejects preemption, unless a scenario omits noPreemption"

@@ -220,12 +220,17 @@ class StuckWorkloads:
         from kschedctl.operations import blocked  # only a failure needs it
 
         settled = blocked.blocked_cluster(self.cluster)
-        return [
+        reports = [
             blocked.with_blocked(report, settled, [self.entry(report.shortfall)] if report.shortfall else ())
             if report.verdict == "no"
             else report
             for report in reports
         ]
+        if self.cluster.earlier is None:
+            return reports
+        from kschedctl.operations.since.single_pods import with_since
+
+        return [with_since(report, self.cluster) for report in reports]
 
     def entry(self, shortfall: ShortfallReport) -> BlockedWorkload:
         """Return the workload of one of the reports, with its cause."""

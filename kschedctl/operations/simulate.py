@@ -84,6 +84,13 @@ def simulate(
     cluster = cluster.with_autoscaler_changes(question.changes)
     prepared_simulation = PreparedSimulation.read(cluster, question, stdin, observer)
     run = simulate_with_report(cluster, question, prepared_simulation.release, observer, stdin)
+    if run.report.verdict == "no" and cluster.earlier is not None:
+        from kschedctl.operations.since.search import since_for_simulations
+
+        options = scheduling_options(cluster, question)
+        since = since_for_simulations(cluster, [Question()], options, run.result.spec, run.report.blocked_workloads)
+        run = replace(run, report=replace(run.report, cluster=since.added_to(run.report.cluster)))
+        prepared_simulation = replace(prepared_simulation, cluster=since.cluster)
     if not cluster.options.fixes or (
         run.result.succeeds and not run.report.pending and not run.report.blocked_workloads
     ):

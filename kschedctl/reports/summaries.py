@@ -94,7 +94,8 @@ def with_caveats(cluster: ClusterSummary, *caveats: Caveat | None) -> ClusterSum
 
 def _rank(caveat: Caveat) -> tuple[int, bool, int]:
     """Order by weight, and blockers by stage, since the earliest one is the cause."""
-    stage_index = get_args(StageName).index(caveat.stage) if caveat.blocks else -caveat.voids_pass
+    leads = caveat.voids_pass or caveat.code.startswith("since-")  # the user has asked for that note
+    stage_index = get_args(StageName).index(caveat.stage) if caveat.blocks else -leads
     return get_args(WeightName).index(caveat.weight), caveat.accepted, stage_index
 
 

@@ -219,3 +219,20 @@ def test_field_of_a_list_entry_is_named_with_its_list(report_for):
     new = m.pod_spec(1, **ON_BATCH | {"tolerations": [m.POOL_TAINT | {"key": "dedicted"}]})
     report = report_for("gate -f r.json", running(m.pod_spec(1, **ON_BATCH), "c1"), [m.deployment("web", 1, new)])
     assert first_setting(report)["label"] == "tolerations[0].key"
+
+
+def test_two_slips_in_one_release_are_reverted_together(report_for):
+    new = with_cpu("600") | {"nodeSelector": {"pool": "retired"}}
+    old = with_cpu("600m") | {"nodeSelector": {"pool": "general"}}
+    report = report_for("gate -f r.json", running(old), [m.deployment("web", 1, new)])
+    assert sorted(first_paths(report)) == [f"{SPEC}/containers/0/resources/requests/cpu", f"{SPEC}/nodeSelector/pool"]
+
+
+def test_change_is_found_among_many_other_objects(report_for):
+    def classes(pool):
+        fields = {"handler": "runc", "scheduling": {"nodeSelector": {"pool": pool}}}
+        return [m.manifest("node.k8s.io/v1", "RuntimeClass", f"c{index}", **fields) for index in range(30)]
+
+    release = [*classes("batch"), m.deployment("web", 1, m.pod_spec(1, runtimeClassName="c27"))]
+    setting = first_setting(report_for("gate -f r.json", classes("general"), release))
+    assert (setting["object"]["name"], setting["before"]) == ("c27", "general")

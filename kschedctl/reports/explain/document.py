@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.cause.settings import change_rows
+from kschedctl.reports.cause.since import since_rows
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.document import (
     Block,
@@ -111,7 +112,12 @@ def document(
     if report.not_started is not None:
         return not_started_document([report], context)
     if report.shortfall is not None:
-        return with_kueue(shortfall_document(report, report.shortfall, context), report.kueue, report.cluster.caveats)
+        return with_kueue(
+            shortfall_document(report, report.shortfall, context),
+            report.kueue,
+            report.cluster.caveats,
+            since_rows([report]),
+        )
     group = report.group
     if printed_groups is not None and group is not None:
         if group in printed_groups:
@@ -135,7 +141,7 @@ def document(
         ],
         fits_screen=not report.stories and report.searched != "fully",
     )
-    report_document = with_kueue(report_document, report.kueue, report.cluster.caveats)
+    report_document = with_kueue(report_document, report.kueue, report.cluster.caveats, since_rows([report]))
     report_document = with_autoscaler(report_document, report.cluster, name_pods=False)
     return with_findings(report_document, report.cluster.caveats, report.simulated_answer())
 

@@ -7,6 +7,7 @@ from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.phrases import plural
+from kschedctl.reports.cause.since import since_rows
 from kschedctl.reports.document import RECORDED_LABEL, DocumentContext, FactList, Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation, NotStarted, WaitingContainer
 from kschedctl.reports.explain.shortfalls import record_rows, recorded_start_failure, start_step
@@ -80,6 +81,7 @@ def not_started_document(reports: Sequence[Explanation], context: DocumentContex
         verdict = f"{len(pods):,} Pending pods are bound to a node but have not started"
         tables.append(_not_started_table(pods))
     fact_rows.append(("next step", start_step(reports[0], not_started_state)))
+    fact_rows += since_rows(reports)
     fact_rows += caveat_facts(caveat for caveat in reports[0].cluster.caveats if caveat.may_change_answer)
     report_document = ReportDocument(
         Headline(Tone.NO if any(report.shortfall for report in reports) else Tone.MIXED, verdict),

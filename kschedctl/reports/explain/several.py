@@ -8,6 +8,7 @@ from typing import Final
 
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.cause.since import since_rows
 from kschedctl.reports.document import Block, FactList, Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.problems import SCHEDULABLE, report_problems, workload_of
@@ -74,6 +75,7 @@ def summary_document(reports: Sequence[Explanation], remedies: Sequence[RemedyRe
     total = total_document(evaluated or reports, has_groups=any(report.group for report in reports))
     caveats = list(dict.fromkeys(each for report in reports for each in report.cluster.caveats if not each.blocks))
     caveat_rows = caveat_facts(caveat for caveat in caveats if caveat.may_change_answer)
+    caveat_rows += since_rows(reports)
     if all(map(_starts, reports)):
         steps = [("next step", step) for step in caveat_steps(caveats)]
         tone, blocks = Tone.YES, list[Block]([_nodes_table(reports), FactList.from_pairs([*steps, *caveat_rows])])
@@ -131,6 +133,7 @@ def stuck_document(
         command = f"explain {quote(f'{first.kind.lower()}/{first.name}')} -n {quote(first.namespace or '')}"
         rows = [
             *step_rows(problems, remedies),
+            *since_rows(reports),
             ("details", follow_up_command(command if first.kind in _EXPLAINED_KINDS else "explain -o wide", cluster)),
             *caveat_facts(caveat for caveat in cluster.caveats if caveat.may_change_answer),
         ]

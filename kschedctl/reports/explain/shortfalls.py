@@ -16,6 +16,7 @@ from kschedctl.findings.start_failures import StartFailure, start_failure_of
 from kschedctl.objects.leases import CONTROLLER_MANAGER_LEASE
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.blocked_by import blocked_by
+from kschedctl.reports.cause.since import since_rows
 from kschedctl.reports.document import (
     RECORDED_LABEL,
     DocumentContext,
@@ -137,7 +138,7 @@ def shortfall_document(report: Explanation, shortfall: ShortfallReport, context:
         changes=report.cluster.changes,
         blocks=[
             FactList(cause_facts([Problem(facts)])),
-            FactList.from_pairs([*steps, *caveat_facts(caveats)]),
+            FactList.from_pairs([*steps, *since_rows([report]), *caveat_facts(caveats)]),
             wide_only(FactList.from_pairs([] if reason.message in facts else [(RECORDED_LABEL, reason.message)])),
         ],
         fits_screen=True,

@@ -20,8 +20,13 @@ from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts
 
 
-def with_kueue(document: ReportDocument, decision: KueueDecision | None, caveats: Sequence[Caveat]) -> ReportDocument:
-    """Put Kueue's decision before the scheduler's. If the workload is held, the scheduler has nothing to add."""
+def with_kueue(
+    document: ReportDocument,
+    decision: KueueDecision | None,
+    caveats: Sequence[Caveat],
+    rows: Sequence[tuple[str, str]] = (),
+) -> ReportDocument:
+    """Put Kueue's decision before the scheduler's. If the workload is held, only `rows` follow it."""
     if decision is None:
         return document
     title, verdict = f"{decision.workload.kind} {_name(decision.workload)}", document.verdict
@@ -37,7 +42,7 @@ def with_kueue(document: ReportDocument, decision: KueueDecision | None, caveats
             document,
             verdict=Headline(Tone.NO, f"Kueue {verb} {title}"),
             lead_lines=[f"Cause: {cause}"],
-            blocks=[*_waiting_blocks(decision, queue), FactList.from_pairs(caveat_facts(shown_caveats))],
+            blocks=[*_waiting_blocks(decision, queue), FactList.from_pairs([*rows, *caveat_facts(shown_caveats)])],
             build_charts=tuple,
         )
     blocks: list[Block] = [_victims_table(decision.victims)] if decision.victims else []

@@ -120,7 +120,7 @@ def with_summaries(old: TopLevel, new: TopLevel, patched: PartialDocument) -> To
     paths = [path[len(prefix) :] for path in patched.whole_paths if path[: len(prefix)] == prefix[: len(path)]]
     edit = PartialDocument(mapping_at(patched.old, *prefix), mapping_at(patched.new, *prefix), tuple(paths))
     with suppress(AttributeError, TypeError):  # validation reports the values of the wrong type
-        return _with_template(new, _patched_template(pod_template(old), pod_template(new), edit))
+        return with_template(new, _patched_template(pod_template(old), pod_template(new), edit))
     return new
 
 
@@ -235,7 +235,8 @@ def _containers(template: Mapping[str, Any]) -> list[Any]:
     return [container for name in CONTAINER_LISTS for container in template.get("spec", {}).get(name, ())]
 
 
-def _with_template(workload: Workload, template: PodTemplateSpec) -> Workload:
+def with_template(workload: Workload, template: PodTemplateSpec) -> Workload:
+    """Return a workload with another pod template."""
     if not isinstance(workload, CronJob):
         return replace(workload, spec=replace(workload.spec, template=template))
     job = workload.spec.job_template

@@ -1,0 +1,1 @@
+"""What differs from an earlier state of the cluster, and the cluster with some of that undone."""

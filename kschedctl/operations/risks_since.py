@@ -1,0 +1,36 @@
+"""`--since` for `check`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.risks import FoundRisk
+from kschedctl.operations.since.probes import SimulationProbe, missing_pods_probe
+from kschedctl.operations.since.search import SinceResult, search_since
+from kschedctl.whatif.orders import Question
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.simulate import SimulationSpec
+from kschedctl.workloads.manifest_set import ManifestSet
+
+
+def since_for_risks(cluster: Cluster, failing: Sequence[FoundRisk]) -> SinceResult:
+    """Search for the changes behind the first risk of each workload, by repeating only its worst disruption."""
+    risks = [own[0] for own in group_pairs((risk.workload, risk) for risk in failing).values()]
+    probes = (
+        missing_pods_probe(cluster, keys)
+        if disruption.event is RiskEvent.NOW
+        else SimulationProbe(Question(disruption.after_changes), cluster.options, SimulationSpec(), keys)
+        for disruption, keys in group_pairs((_worst(risk), risk.workload) for risk in risks).items()
+    )
+    return search_since(cluster, ManifestSet(), {risk.workload: risk.blocked.settings for risk in risks}, probes)
+
+
+def _worst(risk: FoundRisk) -> Disruption:
+    """Keep stuck workloads apart, so that they do not compete for the capacity that a trial brings back."""
+    disruption = risk.impacts[0].disruption
+    return replace(disruption, workload=risk.workload) if risk.event is RiskEvent.NOW else disruption

@@ -1,0 +1,129 @@
+"""The ways to ask whether workloads get their pods in another state of the cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence, Set
+from dataclasses import dataclass
+from typing import Protocol
+
+from msgspec.structs import replace
+
+from kschedctl.advice.trials import trial_options
+from kschedctl.causes.since.rewind import Rewound
+from kschedctl.findings.subjects import SettledCluster
+from kschedctl.objects.template_digest import ROLLOUT_KINDS
+from kschedctl.operations.cluster import Cluster
+from kschedctl.reports.blocked import key_of_title
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.apply import apply_object
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.orders import Question
+from kschedctl.whatif.risks.search import affected_workloads
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.whatif.stalled_rollouts import ResumeRollouts
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.controllers import is_recreated
+from kschedctl.workloads.replica_sets import with_changed_template
+from kschedctl.workloads.workload import key_of
+
+
+class Probe(Protocol):
+    """One failing part of a question."""
+
+    def reproduce(self, cluster: Cluster, inputs: Rewound) -> Set[WorkloadKey]:
+        """Return the workloads that it blocks with nothing undone. This is called first, and once."""
+
+    def unblocked(self, cluster: Cluster, inputs: Rewound) -> Set[WorkloadKey]:
+        """Return those of them that are shown to get a new pod. `cluster` has the objects of `inputs`."""
+
+
+@dataclass(frozen=True)
+class _NewPods(Change):
+    """Make workloads create pods from their templates, under the admission rules of the trial.
+
+    Attributes:
+        retried: Those whose pending pods are recreated.
+        restarted: Those that roll out.
+        sampled: Those of which one pod is recreated.
+    """
+
+    retried: Sequence[WorkloadKey]
+    restarted: Sequence[WorkloadKey] = ()
+    sampled: Sequence[WorkloadKey] = ()
+
+    def apply(self, world: ApiState) -> None:
+        """See `Change.apply`."""
+        pods = [pod for key in self.retried for pod in world.descendant_pods(key) if not pod.spec.node_name]
+        pods += (pod for key in self.sampled for pod in world.descendant_pods(key)[-1:] if pod.spec.node_name)
+        for pod in pods:
+            if is_recreated(pod) and not pod.is_terminating:
+                world.evict_pod(pod)
+        for workload in map(world.ownership.workload, self.restarted):
+            if isinstance(workload, ROLLOUT_KINDS):
+                apply_object(world, with_changed_template(workload))
+
+
+class SimulationProbe:
+    """Runs one simulation of a question, for some of the workloads that the question blocks."""
+
+    def __init__(
+        self, question: Question, options: SchedulingOptions, spec: SimulationSpec, workloads: Iterable[WorkloadKey]
+    ) -> None:
+        self._question = question
+        self._options = trial_options(options)
+        self._spec = replace(spec, record_events=False, measures_slack=False)
+        self._workloads = set(workloads)
+        self._retried = [] if spec.ignore_pending else sorted(self._workloads)
+        self._rolling: set[WorkloadKey] = set()
+        self._needs_checks = False
+
+    def reproduce(self, cluster: Cluster, inputs: Rewound) -> Set[WorkloadKey]:
+        """See `Probe.reproduce`. The checks are slow, so they run only if the simulation misses a workload."""
+        result = self._run(cluster, inputs, _NewPods(self._retried))
+        simulated = self._blocked(cluster, inputs, result)
+        self._needs_checks = simulated != self._workloads
+        self._workloads = self._blocked(cluster, inputs, result)
+        self._needs_checks = simulated != self._workloads
+        self._rolling = {rollout.workload for rollout in result.rollouts}
+        return self._workloads
+
+    def unblocked(self, cluster: Cluster, inputs: Rewound) -> Set[WorkloadKey]:
+        """See `Probe.unblocked`. Undoing an innocent change may only call a rollout off, which proves nothing."""
+        result = self._run(cluster, inputs, _NewPods(self._retried))
+        passing = self._workloads - self._blocked(cluster, inputs, result)
+        if not (idle := passing - _with_new_pods(result)):
+            return passing
+        new_pods = _NewPods(self._retried, sorted(idle & self._rolling), sorted(idle - self._rolling))
+        result = self._run(cluster, inputs, new_pods)
+        return (passing - idle) | (idle & _with_new_pods(result) - self._blocked(cluster, inputs, result))
+
+    def _run(self, cluster: Cluster, inputs: Rewound, new_pods: _NewPods) -> SimulationResult:
+        spec = self._spec
+        originals = spec.release.objects if spec.release else ()
+        patched = dict(zip(map(id, originals), inputs.release.objects, strict=False))
+        spec = replace(
+            spec,
+            manifests=[patched.get(id(obj), obj) for obj in spec.manifests if key_of(obj) not in inputs.omitted],
+            release=inputs.release,
+            changes=[new_pods, ResumeRollouts(inputs.unsettled), *spec.changes],
+        )
+        return self._question.run(cluster.session, self._options, spec)
+
+    def _blocked(self, cluster: Cluster, inputs: Rewound, result: SimulationResult) -> set[WorkloadKey]:
+        blocked = affected_workloads(result)
+        if self._needs_checks:
+            caveats = cluster.caveats(SettledCluster(cluster.input, result, inputs.release))
+            blocked += (key_of_title(title) for caveat in caveats if caveat.blocks for title in caveat.workloads)
+        return self._workloads.intersection(blocked)
+
+
+def _with_new_pods(result: SimulationResult) -> set[WorkloadKey]:
+    return {pod.workload for pod in result.tasks if pod.placed}
+
+
+def missing_pods_probe(cluster: Cluster, workloads: Sequence[WorkloadKey]) -> Probe:
+    """Return the probe for workloads that lack pods now."""
+    resumed = ResumeRollouts(tuple(key for key in workloads if key.kind != "CronJob"))
+    spec = SimulationSpec(changes=[resumed], count_excess_pods=True, pending_of=frozenset(workloads))
+    return SimulationProbe(Question(), replace(cluster.options, preemption=False), spec, workloads)

@@ -1,0 +1,214 @@
+"""`--since` names the fewest differences from an earlier state that block a workload."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from kschedctl import Cluster, explain_existing
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support.causes import SPEC, first_paths
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+CPU = f"{SPEC}/containers/0/resources/requests/cpu"
+DISK = "/metadata/labels/disk"
+ON_SSD = {"nodeSelector": {"disk": "ssd"}}
+EXPLAIN = f"explain {m.NAMESPACE}/deployment/web"
+COMMANDS = [EXPLAIN, "explain r.json", "simulate -f r.json", "gate -f r.json", "drain a1", "check --fail-on degraded"]
+
+
+def node(name, zone="b", cpu=4000, taint="", **labels):
+    result = m.node(name, zone, cpu)
+    result["metadata"]["labels"] |= labels
+    result["spec"]["taints"] = [{"key": taint, "effect": "NoSchedule"}] if taint else []
+    return result
+
+
+def app(name, cpu, *nodes, suffix="", **fields):
+    deployment, replica_set = s.deployment(name, len(nodes), m.pod_spec(cpu, **fields))
+    pods = (s.pod(f"{name}-{suffix}{index}", replica_set, on=on) for index, on in enumerate(nodes))
+    return [deployment, replica_set, *pods]
+
+
+A1 = node("a1", "a", disk="ssd")
+B1 = node("b1", disk="ssd")
+WEB = app("web", 3000, "a1", **ON_SSD)
+HEALTHY = [A1, B1, *WEB]
+UNLABELED = [A1, node("b1"), *WEB]
+RELEASE = [m.deployment("web", 1, m.pod_spec(3000, image="app:2", **ON_SSD))]
+
+
+def write(earlier, current, release=RELEASE):
+    for name, content in {"old": earlier, "c": current, "r": release}.items():
+        Path(f"{name}.json").write_text(json.dumps(content if isinstance(content, dict) else m.as_list(content)))
+
+
+def ask(command, *states):
+    write(*states)
+    return cli.run(*command.split(), "-c", "c.json", "--since", "old.json", "-o", "json").report
+
+
+def changed(report):
+    """Return the leading settings that come from the earlier state."""
+    settings = report["blocked"][0]["cause"]["settings"]
+    leading = settings[: sum(setting["source"] == "old.json" for setting in settings)]
+    return [(setting["object"]["name"], setting["path"], setting["before"]) for setting in leading]
+
+
+def notes(report):
+    findings = (finding for item in report.get("items", [report]) for finding in item["findings"])
+    return {finding["code"] for finding in findings if finding["code"].startswith("since-")}
+
+
+def snapshot(objects, **header):
+    return {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "ClusterSnapshot", "items": objects, **header}
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_lost_label_is_named_and_restored(command):
+    report = ask(f"{command} --save-fix fix.yaml", HEALTHY, UNLABELED)
+    assert changed(report) == [("b1", DISK, "ssd")]
+    assert (report["fixes"][0]["proof"], first_paths(report)) == ("passes", [DISK])
+    cli.run(*command.split(), "-c", "c.json", "--changes", "fix.yaml", exit_codes=[0])
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_terminal_shows_the_old_value_without_fixes(command):
+    write(HEALTHY, UNLABELED)
+    text = cli.run(*command.split(), "-c", "c.json", "--since", "old.json", "--no-fixes").stdout
+    assert "was ssd in old.json" in " ".join(text.split())
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_terminal_says_that_the_earlier_state_fails_too(command):
+    write(UNLABELED, UNLABELED)
+    text = cli.run(*command.split(), "-c", "c.json", "--since", "old.json", "--no-fixes").stdout
+    assert "in old.json too" in " ".join(text.split())
+
+
+@pytest.mark.parametrize(("old_node", "words"), [(B1, "was ssd in old.json"), (node("b1"), "in old.json too")])
+def test_overview_of_stuck_workloads_shows_the_result(old_node, words):
+    stuck = [obj for index in range(5) for obj in app(f"app{index}", 100 + index, "", **ON_SSD)]
+    write([old_node, *stuck], [node("b1"), *stuck])
+    assert words in " ".join(cli.run("explain", "-c", "c.json", "--since", "old.json").stdout.split())
+
+
+def test_pass_stays_as_it_is():
+    report = ask("gate -f r.json", UNLABELED, HEALTHY)
+    assert report == cli.run("gate", "-f", "r.json", "-c", "c.json", "-o", "json").report
+
+
+def test_two_independent_faults_are_restored_together():
+    report = ask(EXPLAIN, HEALTHY, [A1, node("b1", taint="repair", rack="7"), *WEB])
+    assert sorted(changed(report)) == [("b1", DISK, "ssd"), ("b1", "/spec/taints/0", "")]
+    paths = [{op["path"] for change in fix["changes"] for op in change["patch"]} for fix in report["fixes"]]
+    assert {DISK, "/spec/taints/0"} in paths
+
+
+def test_two_changes_that_only_fail_together_are_both_named():
+    earlier = [A1, B1, *app("web", 2100, "a1"), *app("cache", 500, "b1")]
+    report = ask("drain a1", earlier, [A1, B1, *app("web", 3000, "a1"), *app("cache", 1500, "b1")])
+    assert sorted(changed(report)) == [("cache", CPU, "500m"), ("web", CPU, "2100m")]
+
+
+@pytest.mark.parametrize(
+    ("before", "expected"),
+    [([], ("cache", "", "")), (app("cache", 800, "b1", suffix="old"), ("cache", "/spec/replicas", "1"))],
+    ids=["new", "scaled"],
+)
+def test_neighbor_is_named_and_never_deleted(before, expected):
+    report = ask("gate -f r.json", [*HEALTHY, *before], [*HEALTHY, *app("cache", 800, "b1", "b1")])
+    assert changed(report) == [expected]
+    assert not any("delete" in change["entry"] for fix in report["fixes"] for change in fix["changes"])
+
+
+def test_replaced_nodes_are_matched_by_pool_and_zone():
+    earlier = [node("z", "a", disk="ssd"), node("y", disk="ssd"), *app("web", 3000, "z", suffix="old", **ON_SSD)]
+    assert changed(ask("drain a1", earlier, UNLABELED)) == [("b1", DISK, "ssd")]
+
+
+def test_shrunken_pool_is_a_difference():
+    report = ask("drain a1", HEALTHY, [A1, *WEB])
+    assert changed(report) == [("b1", "", "1")]
+    assert report["fixes"][0]["changes"][0]["object"]["kind"] == "NewNode"
+
+
+@pytest.mark.parametrize(
+    ("now", "path"),
+    [
+        (node("b2", cpu=2000, disk="ssd"), "/status/allocatable/cpu"),
+        (node("b2", taint="node.kubernetes.io/disk-pressure", disk="ssd"), "/status/conditions"),
+    ],
+)
+def test_what_a_node_reports_is_named_but_not_restored(now, path):
+    report = ask("gate -f r.json", HEALTHY, [A1, now, *WEB])
+    assert [setting[:2] for setting in changed(report)] == [("b2", path)]
+    assert path not in str([fix["changes"] for fix in report["fixes"]])
+
+
+def test_calling_a_rollout_off_is_no_pass():
+    report = ask("gate -f r.json", UNLABELED, UNLABELED)
+    assert (changed(report), notes(report)) == ([], {"since-failed-too"})
+
+
+def test_scaling_back_to_zero_is_no_pass():
+    assert changed(ask("explain", [A1, *app("web", 9000)], [A1, *app("web", 9000, "")])) == []
+
+
+def test_pending_pod_is_admitted_again_with_the_old_default():
+    def limit_range(cpu):
+        limits = [{"type": "Container", "defaultRequest": {"cpu": cpu}}]
+        return m.manifest("v1", "LimitRange", "defaults", m.NAMESPACE, spec={"limits": limits})
+
+    container = {"name": "main", "image": "app"}
+    owners = s.deployment("web", 1, {"containers": [container]})
+    pod = s.pod(
+        "web-1", owners[1], on="", spec={"containers": [container | {"resources": {"requests": {"cpu": "100"}}}]}
+    )
+    report = ask("explain", [A1, limit_range("100m"), *owners], [A1, limit_range("100"), *owners, pod])
+    assert changed(report) == [("defaults", "/spec/limits/0/defaultRequest/cpu", "100m")]
+
+
+@pytest.mark.parametrize(("header", "is_new"), [({}, True), ({"storedKinds": ["nodes", "pods"]}, False)])
+def test_kind_that_was_not_recorded_is_no_difference(header, is_new):
+    earlier = snapshot(HEALTHY, takenAt=s.ago(900), **header)
+    report = ask("gate -f r.json", earlier, [*HEALTHY, m.quota({"pods": "1"})])
+    assert bool(changed(report)) == is_new
+
+
+@pytest.mark.parametrize(("release", "count"), [("0.1.0", 0), ("0.7.0", 1)])
+def test_field_that_an_older_release_did_not_store_is_no_difference(release, count):
+    current = [A1, B1, *app("web", 3000, "a1", activeDeadlineSeconds=60, **ON_SSD)]
+    write(snapshot(HEALTHY, takenBy=f"kschedctl {release}"), current)
+    cluster = Cluster.load("c.json").since("old.json")
+    assert len(cluster.comparison.differences(cluster.release)) == count
+
+
+@pytest.mark.parametrize(
+    ("uid", "age", "code"),
+    [("other", 900, "since-other-cluster"), ("1", 0, "since-newer"), ("1", 900, "since-changed")],
+)
+def test_only_the_past_of_the_same_cluster_is_compared(uid, age, code):
+    def state(objects, uid, age):
+        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": m.NAMESPACE, "uid": uid}}
+        return snapshot([*objects, namespace], takenAt=s.ago(age))
+
+    report = ask("drain a1 --no-fixes", state(HEALTHY, uid, age), state(UNLABELED, "1", 5))
+    assert (report["verdict"], notes(report)) == ("no", {code})
+
+
+@pytest.mark.parametrize(
+    ("path", "words"), [("none.json", "none.json"), ("r.json", "has no Nodes"), ("24h", "expects a snapshot file")]
+)
+def test_bad_input_is_an_error(path, words):
+    write(HEALTHY, HEALTHY)
+    assert words in cli.run("check", "-c", "c.json", "--since", path, exit_codes=[2]).stderr
+
+
+def test_python_api():
+    write(HEALTHY, UNLABELED)
+    report = explain_existing(Cluster.load("c.json").since("old.json"), "web", m.NAMESPACE, "deployment")
+    assert report.blocked_workloads[0].cause.settings[0].before == "ssd"
