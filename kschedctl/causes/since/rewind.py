@@ -6,9 +6,10 @@ nodes and take the restored template, because a rollout would move them, which c
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import groupby
 from typing import Any, TypeVar
 
 from msgspec import Struct
@@ -134,7 +135,7 @@ class Rewinder:
             outdated = set(map(id, outdated_pods(current, replica_sets, store.pods_of)))
             updated = [pod for pod in pods if id(pod) not in outdated]
             now, before = (replace(t, spec=default_pod_spec(t.spec)) for t in (template, old_template))
-            replacements |= {id(pod): _with_template(pod, now, before) for pod in updated}
+            replacements |= dict(zip(map(id, updated), _pods_with_template(updated, now, before), strict=True))
         surplus = (replica_count(current) or 0) - (replica_count(restored) or 0)
         if surplus > 0:
             replacements |= dict.fromkeys(map(id, sorted(pods, key=_seniority)[replica_count(restored) :]))
@@ -192,6 +193,18 @@ def _with_condition_taints(node: Node, operations: Sequence[Operation]) -> Node:
     return replace(node, spec=replace(node.spec, taints=taints))
 
 
+def _pods_with_template(
+    pods: Sequence[Pod], template: PodTemplateSpec, old_template: PodTemplateSpec
+) -> Iterator[Pod]:
+    """Let replicas share the parts of their specs, as loaded ones do. Admission and the cache rely on that for speed."""
+    for _, group in groupby(pods, key=lambda pod: (replace(pod.spec, node_name=""), pod.metadata.labels)):
+        replicas = list(group)
+        model = _with_template(replicas[0], template, old_template)
+        for pod in replicas:
+            metadata = replace(pod.metadata, labels=model.metadata.labels)
+            yield replace(pod, metadata=metadata, spec=replace(model.spec, node_name=pod.spec.node_name))
+
+
 def _with_template(obj: _WithSpec, template: PodTemplateSpec, old_template: PodTemplateSpec) -> _WithSpec:
     labels = _rebased(obj.metadata.labels, template.metadata.labels, old_template.metadata.labels)
     spec = _rebased(obj.spec, template.spec, old_template.spec)
@@ -199,8 +212,6 @@ def _with_template(obj: _WithSpec, template: PodTemplateSpec, old_template: PodT
         spec = replace(spec, priority=None)
     if isinstance(obj, PodTemplateSpec):
         obj = replace(obj, kschedctl_security=old_template.kschedctl_security)
-    else:
-        spec = replace(spec, node_name=obj.spec.node_name)
     return replace(obj, metadata=replace(obj.metadata, labels=labels), spec=spec)
 
 

@@ -54,7 +54,7 @@ class _NewPods(Change):
 
     def apply(self, world: ApiState) -> None:
         """See `Change.apply`."""
-        pods = [pod for key in self.retried for pod in world.descendant_pods(key) if not pod.spec.node_name]
+        pods = [pod for pod in world.pods_on([""]) if world.workload_of(pod) in self.retried]
         pods += (pod for key in self.sampled for pod in world.descendant_pods(key)[-1:] if pod.spec.node_name)
         for pod in pods:
             if is_recreated(pod) and not pod.is_terminating:

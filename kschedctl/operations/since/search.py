@@ -25,6 +25,7 @@ from kschedctl.operations.since.probes import Probe, SimulationProbe
 from kschedctl.reports.model import Blocked, Caveat, ClusterSummary
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.sources.input_time import input_time
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.simulate import SimulationSpec
 from kschedctl.workloads import WorkloadKey
@@ -187,6 +188,7 @@ class _Search:
         gc.collect(0)  # the last trial is full of reference cycles, and the CLI defers automatic collection
         cluster = self._cluster
         loaded = LoadedCluster(inputs.objects, cluster.headers)
+        loaded.cached(input_time, lambda: cluster.records.time)  # the objects that date the input may be gone
         trial = replace(
             cluster,
             objects=inputs.objects,
