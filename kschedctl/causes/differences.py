@@ -164,8 +164,23 @@ def _list_differences(old: list[Any], new: list[Any], path: Tokens, is_exact: bo
         for earlier, index in zip(removed, added, strict=True):
             yield from _differences(earlier, new[index], (*path, index), is_exact)
         return
+    for index in added[:] if is_exact else ():
+        if (earlier := next((entry for entry in removed if _is_edited(entry, new[index])), None)) is not None:
+            removed.remove(earlier)
+            added.remove(index)
+            yield from _differences(earlier, new[index], (*path, index), is_exact)
     yield from (_Difference((*path, "-"), each, None) for each in removed)
     yield from (_Difference((*path, index), None, new[index]) for index in added)
+
+
+def _is_edited(old: Any, new: Any) -> bool:
+    """Return whether two entries of a list seem to be one: they have the same name, or mostly the same fields."""
+    if not (isinstance(old, dict) and isinstance(new, dict)):
+        return False
+    if "name" in old and "name" in new:
+        return bool(old["name"] == new["name"])
+    keys = old.keys() | new.keys()
+    return 2 * sum(old.get(key) == new.get(key) for key in keys) > len(keys)
 
 
 def _is_named(value: Any) -> bool:

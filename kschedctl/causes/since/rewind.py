@@ -196,7 +196,7 @@ def _with_condition_taints(node: Node, operations: Sequence[Operation]) -> Node:
 def _pods_with_template(
     pods: Sequence[Pod], template: PodTemplateSpec, old_template: PodTemplateSpec
 ) -> Iterator[Pod]:
-    """Let replicas share the parts of their specs, as loaded ones do. Admission and the cache rely on that for speed."""
+    """Let replicas share the parts of their specs, as loaded ones do. That makes admission faster."""
     for _, group in groupby(pods, key=lambda pod: (replace(pod.spec, node_name=""), pod.metadata.labels)):
         replicas = list(group)
         model = _with_template(replicas[0], template, old_template)
