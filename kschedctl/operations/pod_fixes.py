@@ -202,6 +202,7 @@ def _confirmed(
         pod_templates=cluster.pod_templates,
         review=asked.review,
         applies=asked.applies,
+        closed_nodes=cluster.closed,
         restorations=cluster.restorations,
     )
     trials = Trials(question, _pod_count(request, blocked))

@@ -9,7 +9,7 @@ from kschedctl import Cluster, explain_existing
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
-from tests.support.causes import SPEC, first_paths
+from tests.support.causes import SPEC, first_paths, owned
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -212,3 +212,58 @@ def test_python_api():
     write(HEALTHY, UNLABELED)
     report = explain_existing(Cluster.load("c.json").since("old.json"), "web", m.NAMESPACE, "deployment")
     assert report.blocked_workloads[0].cause.settings[0].before == "ssd"
+
+
+def test_pod_without_a_controller_is_compared_with_itself():
+    def state(disk, on):
+        return [A1, s.pod("solo", on=on, spec=m.pod_spec(100, nodeSelector={"disk": disk}))]
+
+    assert changed(ask("explain", state("ssd", "a1"), state("hdd", ""))) == [
+        ("solo", "/spec/nodeSelector/disk", "ssd")
+    ]
+
+
+def test_operator_with_more_pods_is_named():
+    def runners(*names):
+        return [owned(name, m.pod_spec(800, nodeName="b1"), "RunnerSet", "ci") for name in names]
+
+    report = ask("drain a1", [*HEALTHY, *runners("x")], [*HEALTHY, *runners("y", "z")])
+    (setting,) = (setting for note in report["findings"] for setting in note["settings"])
+    assert (setting["object"]["name"], setting["before"], setting["value"]) == ("ci", "1", "2")
+
+
+def test_scale_down_that_leaves_a_pdb_no_slack_is_named():
+    budget = m.pdb("web", minAvailable=1)
+    report = ask("drain a1", [A1, B1, budget, *app("web", 100, "a1", "b1")], [A1, B1, budget, *app("web", 100, "a1")])
+    assert changed(report) == [("web", "/spec/replicas", "2")]
+
+
+def test_replaced_node_that_a_workload_names_is_lost():
+    pinned = {"nodeSelector": {m.HOSTNAME: "b1"}}
+    report = ask("explain", [B1, *app("web", 100, "b1", **pinned)], [node("b2"), *app("web", 100, "", **pinned)])
+    assert changed(report) == [("b1", "", "present")]
+
+
+def test_label_that_describes_the_machine_is_not_restored():
+    amd64 = {"kubernetes.io/arch": "amd64"}
+    current = [node("b2", **{"kubernetes.io/arch": "arm64"}), *app("web", 100, "", nodeSelector=amd64)]
+    report = ask("explain", [node("b1", **amd64), *app("web", 100, "b1", nodeSelector=amd64)], current)
+    assert changed(report) == [("b2", "/metadata/labels/kubernetes.io~1arch", "amd64")]
+    assert not any(change["object"]["kind"] == "Node" for fix in report["fixes"] for change in fix["changes"])
+
+
+@pytest.mark.parametrize("expectation", [{"survives": {"nodes": 1}}, {"drainable": "all"}])
+def test_failed_expectation_of_a_scenario_is_explained(expectation):
+    scenario = {
+        "apiVersion": "kschedctl.dev/v1alpha1",
+        "kind": "Scenario",
+        "metadata": {"name": "loss"},
+        "expectations": expectation,
+    }
+    Path("scenario.json").write_text(json.dumps(scenario))
+    assert changed(ask("gate scenario.json --no-fixes", HEALTHY, UNLABELED)) == [("b1", DISK, "ssd")]
+
+
+def test_cordon_of_the_request_is_not_undone_by_a_fix():
+    report = ask(f"{EXPLAIN} --cordon b1", HEALTHY, HEALTHY)
+    assert not any("uncordon" in change["entry"] for fix in report["fixes"] for change in fix["changes"])
