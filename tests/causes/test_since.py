@@ -252,7 +252,7 @@ def test_label_that_describes_the_machine_is_not_restored():
     assert not any(change["object"]["kind"] == "Node" for fix in report["fixes"] for change in fix["changes"])
 
 
-@pytest.mark.parametrize("expectation", [{"survives": {"nodes": 1}}, {"drainable": "all"}])
+@pytest.mark.parametrize("expectation", [{"survives": {"nodes": 1}}, {"drainable": "a1"}])
 def test_failed_expectation_of_a_scenario_is_explained(expectation):
     scenario = {
         "apiVersion": "kschedctl.dev/v1alpha1",
