@@ -383,6 +383,8 @@ def print_pod_results(
             names = format_names([f"{each.namespace}/{each.kind}/{each.name}" for each in held])
             text = f"Kueue holds {len(held)} workloads for the same cause: {names}"
             reports, leading_documents = reports[:1], [ReportDocument(Headline(Tone.NO, text))]
-    chunks = one_screen(write_report, reports, display, shorten, leading_documents, is_long=not shows_reports)
+    # Each report of a chain would repeat its root.
+    has_chain = len(reports) > 1 and any(entry.root for pod_report in reports for entry in pod_report.blocked_workloads)
+    chunks = one_screen(write_report, reports, display, shorten, leading_documents, is_long=has_chain or not shows_reports)
     emit_chunks(chunks, report)
     return finish()

@@ -156,6 +156,23 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         return replace(self, remarks=(*self.remarks, *remarks))
 
 
+class WaitLink(Struct, frozen=True):
+    """A `workload` waits for another. `code` is the kind of link, and `text` words it briefly."""
+
+    workload: WorkloadKey
+    waits_for: WorkloadKey
+    code: str
+    text: str
+
+
+class WaitChain(Struct, frozen=True):
+    """The links from a workload to the one with the root cause. In a cycle, one of its members is the `root`."""
+
+    links: tuple[WaitLink, ...]
+    root: BlockedWorkload
+    is_cycle: bool = False
+
+
 class BlockedWorkload(Struct, frozen=True):
     """A workload that does not get its pods, or whose pods cannot be evicted.
 
@@ -169,6 +186,7 @@ class BlockedWorkload(Struct, frozen=True):
         reasons: Why the nodes reject that pod, if they do.
         general_code: The code that the command reports in place of the cause's, such as `survives`.
         settings: The cause's settings at their owners. `blocked_workloads` sets them.
+        chain: What it waits for, if another workload is blocked too.
     """
 
     workload: WorkloadKey
@@ -180,6 +198,7 @@ class BlockedWorkload(Struct, frozen=True):
     reasons: Sequence[ReasonGroup] = ()
     general_code: str = ""
     settings: Sequence[Setting] = ()
+    chain: WaitChain | None = None
 
 
 def named(obj: TopLevel | WorkloadKey) -> NamedObject:

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
+from kschedctl.causes.awaited_pods import lasting_workloads
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, PodFacts
 from kschedctl.causes.pools import NODE_CHANGES
@@ -14,7 +15,7 @@ from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.reasons import only_rejected_by
 from kschedctl.causes.rejection import filter_rejection
 from kschedctl.causes.volumes import bound_volume_affinity
-from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, lower_first, nodes_phrase
 from kschedctl.objects.pod import Pod, PodSpec
@@ -36,13 +37,17 @@ class _Need(NamedTuple):
 
 
 class _Fault(NamedTuple):
-    """Why a DaemonSet does not serve some nodes. `agent` is the last one of the chain."""
+    """Why a DaemonSet does not serve some nodes. `agent` is the last one of the chain.
+
+    `node` is one that it should serve, if the fault is that its pod there is blocked.
+    """
 
     facts: tuple[str, ...]
     hint: str
     agent: DaemonSet
     field: str = ""
     is_certain: bool = False
+    node: str = ""
 
 
 class AgentFault(BlockCause, frozen=True, kw_only=True):
@@ -137,7 +142,7 @@ def _needs(cluster: ClusterState, spec: PodSpec, reason: ReasonGroup, nodes: Seq
         yield _Need(f"startup taint {key} has not been removed", _agents(cluster, _maker(key)))
     elif reason.reason.endswith(_NO_DRIVER):
         driver = reason.reason.removesuffix(_NO_DRIVER)
-        yield _Need(f"CSI driver {driver} is not registered", _agents(cluster, "csi", _maker(driver)))
+        yield _Need(f"CSI driver {driver} is not registered", csi_agents(cluster, driver))
     elif code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY):
         for label in _missing_labels(spec, nodes):
             yield _Need(f"no eligible node has label {label}", _labelers(cluster, label))
@@ -146,7 +151,7 @@ def _needs(cluster: ClusterState, spec: PodSpec, reason: ReasonGroup, nodes: Seq
         for term in required.node_selector_terms if required else ():
             for label in (each.key for each in term.match_expressions if _is_missing(each.key, nodes)):
                 text = f"no eligible node has label {label}, which the pod's volume needs"
-                yield _Need(text, _agents(cluster, "csi", _maker(label)))
+                yield _Need(text, csi_agents(cluster, label))
 
 
 def _fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Node], *, follow: bool = True) -> _Fault | None:
@@ -207,14 +212,15 @@ def _pod_fault(cluster: ClusterState, agent: DaemonSet, node_names: set[str]) ->
         if (owner.kind, owner.name) == ("DaemonSet", agent.name) and node in node_names:
             are_new.append(not (pod.metadata.creation_timestamp or pod.status.phase))
             if problem := _pod_problem(pod, is_bound=cluster.pods.node[record.id] >= 0):
-                return _Fault((f"its pod {pod.name} for {node} is {problem[0]}",), problem[1], agent)
+                return _Fault((f"its pod {pod.name} for {node} is {problem[0]}",), problem[1], agent, node=node)
     # Only the status shows that pods are missing from the cluster, and not just from the input.
     was_short = agent.status.current_number_scheduled < agent.status.desired_number_scheduled
     if are_new and all(are_new):
         hint = "Apply the change, and check again once that DaemonSet's pods are ready"
         return _Fault(("its pods are new, and their effect is not simulated",), hint, agent, is_certain=was_short)
     hint = f"Get the DaemonSet's pods created (kschedctl explain daemonset/{agent.name} -n {agent.namespace})"
-    return _Fault(("it has no pod there",), hint, agent, is_certain=True) if was_short and not are_new else None
+    fault = _Fault(("it has no pod there",), hint, agent, is_certain=True, node=min(node_names))
+    return fault if was_short and not are_new else None
 
 
 def _pod_problem(pod: Pod, *, is_bound: bool) -> tuple[str, str] | None:
@@ -226,9 +232,46 @@ def _pod_problem(pod: Pod, *, is_bound: bool) -> tuple[str, str] | None:
     state = next((each.waiting_reason for each in statuses if each.waiting_reason), "")
     if not (state or any((each.type, each.status) == ("Ready", "False") for each in pod.status.conditions)):
         return None
-    is_crashing = state == "CrashLoopBackOff"
-    command = f"logs {target} --previous --all-containers" if is_crashing else f"describe pod {target}"
-    return "not ready" + f" ({state})" * bool(state), f"Repair that pod (kubectl {command})"
+    return "not ready" + f" ({state})" * bool(state), f"Repair that pod ({inspection_command(pod, state)})"
+
+
+def inspection_command(pod: Pod, state: str) -> str:
+    """Return the command that shows why a bound pod is in some waiting state."""
+    target = f"{pod.name} -n {pod.namespace}"
+    return (
+        f"kubectl logs {target} --previous --all-containers"
+        if state == "CrashLoopBackOff"
+        else f"kubectl describe pod {target}"
+    )
+
+
+def csi_agents(cluster: ClusterState, driver: str) -> list[DaemonSet]:
+    """Return the node plugins that are named for a CSI driver, or for one of its topology labels."""
+    return _agents(cluster, "csi", _maker(driver))
+
+
+def csi_provisioners(cluster: ClusterState, driver: str) -> list[Deployment | StatefulSet | DaemonSet]:
+    """Return the workloads that run a provisioner, and are named for a CSI driver."""
+    return [
+        workload
+        for workload in lasting_workloads(cluster.objects)
+        if _mentions(workload, "provisioner", _maker(driver))
+    ]
+
+
+def network_agents(cluster: ClusterState) -> list[DaemonSet]:
+    """Return the CNI plugins. Each runs on the host's network, and mounts a directory to install itself."""
+    return [
+        agent
+        for agent in cluster.objects.all(DaemonSet).values()
+        if (spec := agent.spec.template.spec).host_network
+        and (_mentions(agent, "cni") or any("cni" in volume.name for volume in spec.volumes))
+    ]
+
+
+def _mentions(workload: Deployment | StatefulSet | DaemonSet, *words: str) -> bool:
+    text = " ".join([workload.name, *(container.image for container in workload.spec.template.spec.containers)])
+    return all(word and re.search(rf"\b{re.escape(word)}", text) for word in words)
 
 
 def _device_plugins(cluster: ClusterState, resource: str) -> list[DaemonSet]:
@@ -243,12 +286,7 @@ def _device_plugins(cluster: ClusterState, resource: str) -> list[DaemonSet]:
 
 def _agents(cluster: ClusterState, *words: str) -> list[DaemonSet]:
     """Return the DaemonSets with all of these words in their name and images, those named for them first."""
-    agents = [
-        agent
-        for agent in cluster.objects.all(DaemonSet).values()
-        for text in [" ".join([agent.name, *(each.image for each in agent.spec.template.spec.containers)])]
-        if all(word and re.search(rf"\b{re.escape(word)}", text) for word in words)
-    ]
+    agents = [agent for agent in cluster.objects.all(DaemonSet).values() if _mentions(agent, *words)]
     by_name = [agent for agent in agents if words[0] in agent.name]
     return [agent for agent in by_name if agent.name == words[0]] or by_name or agents
 

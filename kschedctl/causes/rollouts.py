@@ -168,12 +168,12 @@ def _in_the_way(facts: PodFacts) -> tuple[WorkloadKey, list[PodRecord], str] | N
     if pod is None or (owner := pod.metadata.controller) is None or owner.kind not in ("ReplicaSet", "DaemonSet"):
         return None
     key = next((each for each in facts.ownership.owner_chain(pod) if each.kind in ("Deployment", "DaemonSet")), None)
-    if key is None or not (pods := _old_pods(facts, pod, key)) or (node := _node_without(facts, pods)) is None:
+    if key is None or not (pods := _old_pods(facts, pod, key)) or (node := node_without(facts, pods)) is None:
         return None
     on_node = [each for each in pods if each.pod.node_name == node]
     singles = ([each] for each in (on_node or pods)[:_MAX_SINGLE_TRIALS])
     for subset in ([each for each in pods if each.pod.is_terminating], *singles, on_node):
-        if 0 < len(subset) < len(pods) and (other_node := _node_without(facts, subset)) is not None:
+        if 0 < len(subset) < len(pods) and (other_node := node_without(facts, subset)) is not None:
             return key, subset, other_node
     return key, pods, node
 
@@ -203,7 +203,8 @@ def _old_pods(facts: PodFacts, pod: Pod, key: WorkloadKey) -> list[PodRecord]:
     return [each for each in others if not created or (each.pod.metadata.creation_timestamp or "") <= created]
 
 
-def _node_without(facts: PodFacts, records: Sequence[PodRecord]) -> str | None:
+def node_without(facts: PodFacts, records: Sequence[PodRecord]) -> str | None:
+    """Return the node that the pod would get without some other pods."""
     with facts.session.cluster.fork():
         for record in records:
             remove_existing_pod(facts.session, record)

@@ -11,7 +11,8 @@ from msgspec.structs import replace
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.fix_context import as_unbound_pod
 from kschedctl.causes.base import BlockCause, BlockedWorkload
-from kschedctl.causes.blocked import BlockedCluster, blocked_workloads
+from kschedctl.causes.blocked import blocked_workloads
+from kschedctl.causes.blocked_cluster import BlockedCluster
 from kschedctl.causes.diagnose import diagnose
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.stages.base import StageCause
@@ -57,7 +58,22 @@ def blocked_cluster(
     """Describe a cluster as loaded, or as it has `settled`."""
     result = settled if isinstance(settled, SimulationResult) else None
     session = settled.session if isinstance(settled, SimulationResult) else settled or cluster.session
-    return BlockedCluster(session, release, cluster.records, partial(_diagnose_pod, cluster, session), result)
+    return BlockedCluster(
+        session,
+        release,
+        cluster.records,
+        partial(_diagnose_pod, cluster, session),
+        partial(_describe_pods, cluster, session),
+        result,
+    )
+
+
+def _describe_pods(cluster: Cluster, session: Session, pods: Sequence[TrackedPod]) -> Iterator[BlockedWorkload]:
+    """Describe the pods of one workload, which the simulation may not have inspected."""
+    for entry in blocked_pods(pods):
+        records = (pod.record for pod in pods if pod.record and pod.outcome is Outcome.UNSCHEDULABLE)
+        record = None if entry.reasons else next(records, None)
+        yield (record and _diagnose_pod(cluster, session, record)) or entry
 
 
 def _diagnose_pod(cluster: Cluster, session: Session, pod: PodRecord) -> BlockedWorkload | None:

@@ -11,7 +11,7 @@ The result is a `kschedctl.reports.check.model.Check`, the model that `-o json` 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
@@ -33,7 +33,8 @@ from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.operations.risks import ClusterRisks, FoundRisk
 from kschedctl.operations.shortfalls import StuckWorkloads
 from kschedctl.reports.blocked import merged_entries
-from kschedctl.reports.cause.build import blocked_report, cause_report
+from kschedctl.reports.cause.build import blocked_report, cause_report, chain_report
+from kschedctl.reports.cause.chains import link_lines, root_cause
 from kschedctl.reports.check.model import Check, CheckedWorkload, PoolReserve, RiskGroup, WorkloadRisk
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, shortfall_advice, shortfall_facts
@@ -135,7 +136,7 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
             for key in sorted({*risks.pods, *map(_workload, shortfalls)})
         ],
         risks=[replace(risk, group=group_indexes[each.group]) for risk, each in rows],
-        groups=[_group_report(group[0][1].blocked) for group in groups],
+        groups=[_group_report([risk.blocked for _, risk in group]) for group in groups],
         pools=list(_pool_reports(risks)),
     )
     failing = set(map(id, report.failing))
@@ -182,7 +183,13 @@ def _shortfall_risks(
 
 def _traced(found: Sequence[FoundRisk], risks: ClusterRisks) -> list[FoundRisk]:
     """Pass the risks through `blocked_workloads`. Those that are true by design need no root cause."""
-    if not (unexpected := [risk for risk in found if not risk.is_expected or risk.blocked.stage]):
+    found = [
+        replace(risk, blocked=replace(risk.blocked, settings=risk.blocked.cause.settings()))
+        if risk.is_expected
+        else risk
+        for risk in found
+    ]
+    if not (unexpected := [risk for risk in found if not risk.is_expected]):
         return list(found)
     from kschedctl.causes.blocked import blocked_workloads  # a healthy cluster needs neither
     from kschedctl.operations.blocked import blocked_cluster
@@ -190,7 +197,24 @@ def _traced(found: Sequence[FoundRisk], risks: ClusterRisks) -> list[FoundRisk]:
     entries = (replace(risk.blocked, during=risk.event.value) for risk in unexpected)
     traced = blocked_workloads(entries, blocked_cluster(risks.cluster, risks.settled))
     entry_by_risk = dict(zip(map(id, unexpected), traced, strict=True))
-    return [replace(risk, blocked=entry_by_risk.get(id(risk), risk.blocked)) for risk in found]
+    return _grouped_by_root([replace(risk, blocked=entry_by_risk.get(id(risk), risk.blocked)) for risk in found])
+
+
+def _grouped_by_root(found: Sequence[FoundRisk]) -> list[FoundRisk]:
+    """Move each workload that waits for another into the group of its root."""
+    groups = {
+        (risk.workload, risk.blocked.cause.code): risk.group
+        for risk in reversed(found)
+        if not (risk.is_expected or risk.blocked.chain)
+    }
+
+    def group_of(risk: FoundRisk) -> Hashable:
+        if risk.is_expected or (chain := risk.blocked.chain) is None:
+            return risk.group
+        root = chain.root.workload, chain.root.cause.code
+        return groups.get(root, root)
+
+    return [replace(risk, group=group_of(risk)) for risk in found]
 
 
 def _risk_report(risk: FoundRisk, risks: ClusterRisks, question: CheckQuestion, observer: Observer) -> WorkloadRisk:
@@ -239,11 +263,19 @@ def _concerns(caveat: Caveat, namespace: str | None) -> bool:
     return not (namespace and caveat.objects) or any(each.namespace in (None, namespace) for each in caveat.objects)
 
 
-def _group_report(entry: BlockedWorkload) -> RiskGroup:
+def _group_report(entries: Sequence[BlockedWorkload]) -> RiskGroup:
+    entry = entries[0]
+    roots = [chain_report(other.chain) for other in entries if other.chain]
+    waiting = link_lines(link for root in roots for link in reversed(root.links))
+    if entry.chain is not None:
+        main, *others = roots[0].facts
+        is_listed = any(other.workload == entry.chain.root.workload and not other.chain for other in entries)
+        diagnosis = replace(root_cause(roots[0]), next_step_first=not is_listed)
+        return RiskGroup(facts=[f"{entry.chain.root.workload}: {main}", *waiting, *others], diagnosis=diagnosis)
     cause = cause_report(entry.cause)
     if isinstance(entry.cause, StageCause):
-        return RiskGroup(facts=cause.lines(), next_step=cause.next_step)
-    return RiskGroup(facts=cause.lines(), diagnosis=cause)
+        return RiskGroup(facts=[*cause.lines(), *waiting], next_step=cause.next_step)
+    return RiskGroup(facts=[*cause.lines(), *waiting], diagnosis=cause)
 
 
 def _pool_reports(risks: ClusterRisks) -> Iterator[PoolReserve]:

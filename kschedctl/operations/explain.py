@@ -39,6 +39,8 @@ from kschedctl.operations.pod_selection import (
 )
 from kschedctl.operations.spread_policies import spread_policy_notes
 from kschedctl.reports.cause.build import cause_report
+from kschedctl.reports.cause.chains import only_root
+from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.explain.build import (
     ReportHeader,
     bound_explanation,
@@ -123,8 +125,24 @@ def explain_bound(cluster: Cluster, pod_records: Sequence[PodRecord]) -> list[Ex
         request = PodEvaluationRequest(cluster, record, cluster.place)
         pod = request.pod_summary(priority=record.priority, running_on=record.pod.node_name)
         report = bound_explanation(not_started, report_header, pod)
-        reports.append(replace(report, records=_records_of(cluster, record)))
+        reports.append(
+            replace(
+                report,
+                records=_records_of(cluster, record),
+                cause=_old_revision(cluster, record) if not_started.node_ready else None,
+            )
+        )
     return reports
+
+
+def _old_revision(cluster: Cluster, pod_record: PodRecord) -> RootCause | None:
+    from kschedctl.causes.stages.registry import cause_of_reason  # only a pod that has not started needs these
+    from kschedctl.whatif.stuck_revisions import stuck_revision
+
+    records = cluster.records
+    if (pod := pod_record.pod.source) and (reason := stuck_revision(records, pod, records.start_failure(pod))):
+        return cause_report(cause_of_reason(reason, records.store.workload_of(pod)))
+    return None
 
 
 def _records_of(cluster: Cluster, pod_record: PodRecord) -> list[RecordReport]:
@@ -204,6 +222,13 @@ def explain_request(
         advice_for_pod(evaluation_request, report, cause, preview, search_limits, fix_costs) if is_rejected else ()
     ):
         report = replace(report, suggestions=advice.suggestions, fixes=advice.fixes)
+    if is_rejected and (root := only_root(report.blocked_workloads)):
+        from kschedctl.operations.root_fixes import fixes_at_root
+
+        at_root = fixes_at_root(evaluation_request, root)
+        report = replace(
+            report, remedies=[fix.remedy for fix in at_root], fixes=[*(fix.fix for fix in at_root), *report.fixes]
+        )
     if is_refused and not report.suggestions:
         reported = fixes_for_refused_pod(evaluation_request, report)
         report = replace(report, remedies=[fix.remedy for fix in reported], fixes=[fix.fix for fix in reported])
@@ -283,6 +308,11 @@ def _explain(
         cause = symptom
         if symptom is not None and not explanation.needs_preemption:
             explanation, cause = _with_cause(explanation, symptom, request, decision.pod, scale_up)
+        elif explanation.outcome == "NoProfile" and (source := decision.pod.pod.source):
+            from kschedctl.causes.other_schedulers import scheduler_refusal  # most pods use a simulated profile
+
+            cause = scheduler_refusal(cluster.records, source)
+            explanation = replace(explanation, cause=cause_report(cause) if cause else None)
         if with_node_capacities and explanation.nodes:
             from kschedctl.reports.free_capacity.build import current_node_capacities
 

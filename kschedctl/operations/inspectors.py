@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.diagnose import diagnose
 from kschedctl.causes.facts import PodFacts, index_workloads
+from kschedctl.causes.other_schedulers import scheduler_refusal
 from kschedctl.causes.pools import with_pool_reasons
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.storage import StorageClass
@@ -84,6 +85,7 @@ def add_causes(result: SimulationResult, cluster: Cluster, preview: Sequence[Tra
     `preview` are those that stay so with autoscaling, if the simulation had none.
     """
     refusals, api_state = {pod.workload: pod.no_scale_up_reasons for pod in preview}, result.api_state
+    _add_scheduler_refusals(result, cluster)
     for index, (pod, *others) in enumerate(unschedulable_groups(result)):
         inspection, pool_reasons = pod.inspected, refusals.get(pod.workload, pod.no_scale_up_reasons)
         if index >= _MAX_TRACED or pod.record is None:
@@ -104,6 +106,13 @@ def add_causes(result: SimulationResult, cluster: Cluster, preview: Sequence[Tra
         diagnosed = replace(inspection, cause=cause)
         for each in (each for each in (pod, *others) if each.inspected is inspection):
             each.inspected = diagnosed
+
+
+def _add_scheduler_refusals(result: SimulationResult, cluster: Cluster) -> None:
+    for pod in result.tasks:
+        if pod.outcome is Outcome.NO_PROFILE and (cause := scheduler_refusal(cluster.records, pod.pod)):
+            inspection = pod.inspected or Inspection(pod.outcome.value, None, [])
+            pod.inspected = replace(inspection, cause=cause)
 
 
 def _current_records(result: SimulationResult, pod: TrackedPod, cluster: Cluster) -> Iterator[Record]:

@@ -39,6 +39,7 @@ from kschedctl.reports.verdicts import caveat_facts
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.shortfalls import Shortfall, desired_count, find_shortfalls, next_pod
+from kschedctl.whatif.stuck_revisions import OLD_REVISION
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.workload import pod_template
@@ -214,7 +215,25 @@ class StuckWorkloads:
             not_started = replace(report.not_started, starting=is_starting)
             bound_reports.append(replace(report, not_started=not_started, shortfall=stuck_report))
         reports = [*map(self._explanation, groups.values()), *map(self._queued_explanation, queued), *bound_reports]
+        reports = self._with_deletions(reports)
         return self._with_blocked(reports) if any(report.verdict == "no" for report in reports) else reports
+
+    def _with_deletions(self, reports: Sequence[Explanation]) -> list[Explanation]:
+        """Add the fix for the first few pods that are stuck at an old revision."""
+        searches = iter(range(_MAX_REFUSAL_SEARCHES if self.cluster.options.fixes else 0))
+
+        def with_deletion(report: Explanation) -> Explanation:
+            reason = report.shortfall.blocked_by.reason if report.shortfall else None
+            if not (reason and reason.rule == OLD_REVISION and reason.blocker) or next(searches, None) is None:
+                return report
+            from kschedctl.operations.root_fixes import fixes_by_deletion  # most reports need no simulation
+
+            assert report.shortfall is not None
+            owner = report.shortfall.workload
+            workload = WorkloadKey(owner.kind, owner.namespace or "", owner.name)
+            return replace(report, fixes=fixes_by_deletion(self.cluster, workload, reason.blocker, reason.next_step))
+
+        return list(map(with_deletion, reports))
 
     def _with_blocked(self, reports: Sequence[Explanation]) -> list[Explanation]:
         from kschedctl.operations import blocked  # only a failure needs it

@@ -124,6 +124,25 @@ class BlockedCause(ReportObject, frozen=True, kw_only=True):
     settings: Annotated[list[Setting], doc("The fields that are responsible, the most likely first.")] = []
 
 
+class ChainLink(ReportObject, frozen=True, kw_only=True):
+    """One workload waits for another."""
+
+    workload: Annotated[NamedObject, doc("The one that waits.")]
+    waits_for: Annotated[NamedObject, doc("The other one. It is the same if it waits for its own pods.")]
+    code: Annotated[str, doc("The kind of link, such as PodAffinity, ReleaseOrder or Webhook.")]
+    text: Annotated[str, doc("The link in words.")]
+
+
+class ChainRoot(ReportObject, frozen=True, kw_only=True):
+    """The cause at the end of a chain of workloads that wait for each other."""
+
+    workload: Annotated[NamedObject, doc("The workload with that cause. The question need not be about it.")]
+    code: Annotated[str, doc("The `type` of its cause, or Cycle if the chain leads back to it.")]
+    facts: Annotated[list[str], doc("Its cause in words, the main fact first.")]
+    next_step: Annotated[str, doc("What to do about it. Not verified by simulation, and may be empty.")]
+    links: Annotated[list[ChainLink], doc("The way there.")]
+
+
 class Blocked(ReportObject, frozen=True, kw_only=True):
     """A workload that does not get its pods, or whose pods cannot be evicted."""
 
@@ -132,6 +151,8 @@ class Blocked(ReportObject, frozen=True, kw_only=True):
     pods: Annotated[int | None, doc("How many of its pods that affects, if known.")] = None
     during: Annotated[str | None, doc("The event that blocks it, such as node-loss, if several were tried.")] = None
     cause: BlockedCause
+    waits_for: Annotated[NamedObject | None, doc("The blocked workload that it waits for, if any.")] = None
+    root: Annotated[ChainRoot | None, doc("Where that leads. The root's settings come first in `cause`.")] = None
 
 
 BlockedList = Annotated[list[Blocked], doc("The workloads that make the verdict no, each with its cause.")]
@@ -220,6 +241,7 @@ class PoolReason(ReportObject, frozen=True, kw_only=True):
     remedy: Annotated[str, doc("The change to the pool that would help, if the pod suits it otherwise.")] = ""
     requirement: Annotated[str, doc("The key of the NodePool's requirement that `remedy` changes, if known.")] = ""
     too_small: Annotated[bool, doc("Whether the pod suits the pool, but fits on none of its node types.")] = False
+    unusable_node: Annotated[str | None, doc("The node that the pool has already added for the pod, in vain.")] = None
 
 
 class NoNodeGroup(ReportObject, frozen=True, kw_only=True):

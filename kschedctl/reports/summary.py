@@ -52,6 +52,7 @@ class Problem(Struct, frozen=True):
         fixes: Verified fixes for its subject alone.
         steps: Advice that is already laid out, in place of the three above.
         outlasts_fix: Whether its advice holds beside a fix for the whole question.
+        waiting: The workloads that wait for its subject, as lines.
     """
 
     facts: Sequence[str]
@@ -71,6 +72,7 @@ class Problem(Struct, frozen=True):
     fixes: Sequence[SuggestionReport] = ()
     steps: Sequence[tuple[str, str]] = ()
     outlasts_fix: bool = False
+    waiting: Sequence[str] = ()
 
     @property
     def title(self) -> str:
@@ -104,6 +106,7 @@ def _cause_fact(group: Sequence[Problem]) -> Fact:
         table = _same_cause_table(others)
     elif group[1:] and not first.pods:
         essential.append(f"{len(group) - 1} more like it")
+    essential += first.waiting
     return Fact(
         CAUSE_LABEL,
         [f"{first.subject}: {main}" if first.subject else main],
@@ -148,7 +151,8 @@ def _same_cause_table(problems: Sequence[Problem]) -> Table:
 
 def step_rows(problems: Sequence[Problem], remedies: Sequence[RemedyReport] = ()) -> Iterator[tuple[str, str]]:
     """Yield the fix for the whole question, then verified fixes and hints for the problems that it leaves."""
-    yield from remedy_rows(remedies, (each.cause for each in problems))
+    first_rows = list(remedy_rows(remedies, (each.cause for each in problems)))
+    yield from first_rows
     left = [each for each in chain(*by_cause(problems)) if each.outlasts_fix or not _is_fixed(each, remedies)]
     lack_nodes = [each for each in left if each.fixes and each.fixes[0].changes[0].kind == "new-node"]
     if len(names := list(dict.fromkeys(each.title for each in lack_nodes))) > 1:  # their counts overlap
@@ -156,6 +160,8 @@ def step_rows(problems: Sequence[Problem], remedies: Sequence[RemedyReport] = ()
         covered = {each.cause.summary for each in lack_nodes if each.cause}
         left = [each for each in left if each not in lack_nodes and (each.fixes or _topic(each) not in covered)]
     for ((label, text), *alternatives), subjects in islice(_subjects_by_advice(left).items(), _MAX_STEPS):
+        if (label, text) in first_rows and not alternatives:
+            continue
         yield label, f"{join_names(subjects, 2)}: {text}" if subjects else text
         yield from alternatives
 

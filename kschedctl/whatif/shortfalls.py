@@ -35,6 +35,7 @@ from kschedctl.simulation.records import (
 )
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
+from kschedctl.whatif.stuck_revisions import stuck_revision
 from kschedctl.workloads import Workload, WorkloadKey, expand, replica_count
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.daemon_set import pinned_node
@@ -47,7 +48,7 @@ from kschedctl.workloads.workload import is_status_outdated, key_of, pod_templat
 CONTROLLER_STALLED: Final = "control-plane-stalled"
 _NAMED_CONTAINERS: Final = re.compile(r'(?:cpu|memory) for: ([-a-z0-9,]+)(?=;|$)|\bcontainers? "([-a-z0-9]+)"')
 """How ResourceQuota and Pod Security name containers."""
-_TERMINATION_GRACE: Final = 300
+TERMINATION_GRACE: Final = 300
 """How long after its grace period a pod may still exist."""
 
 
@@ -211,7 +212,7 @@ def _bound_pod_shortfall(records: Records, pod: Pod) -> Shortfall | None:
     is_node_down = node is not None and node.is_down
     if pod.is_terminating:
         # Only its kubelet can confirm that a pod has ended.
-        is_overdue = records.is_older(_TERMINATION_GRACE, pod.metadata.deletion_timestamp)
+        is_overdue = records.is_older(TERMINATION_GRACE, pod.metadata.deletion_timestamp)
         if not ((is_overdue or (node and is_unreachable(node))) and _blocks_replacement(records, pod)):
             return None
         cause = f"node {node_key.name} is not ready" if is_node_down else "check its finalizers"
@@ -227,6 +228,8 @@ def _bound_pod_shortfall(records: Records, pod: Pod) -> Shortfall | None:
             text = f"{reason.text}, and {pod.name} is never evicted or replaced, because it tolerates {taint} forever"
             reason = replace(reason, code=BlockCode.NEVER_EVICTED, text=text)
         return None if is_daemon_set_pod(pod) else Shortfall(workload, reason, 1, (pod,))
+    if not is_node_down and (outdated := stuck_revision(records, pod, record)):
+        return Shortfall(workload, outdated, 1, (pod,), record)
     if record is None:
         return None
     return Shortfall(workload, BlockReason(Stage.START, "not-started", node_key, record.text), 1, (pod,), record)

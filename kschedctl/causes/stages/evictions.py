@@ -26,10 +26,14 @@ from kschedctl.workloads.readiness import is_ready
 
 
 class PdbBlocks(StageCause, frozen=True, kw_only=True):
-    """A PodDisruptionBudget allows no eviction, or several select one pod."""
+    """A PodDisruptionBudget allows no eviction, or several select one pod.
+
+    It would allow one if the `short_workloads` had all their pods ready.
+    """
 
     code: str = BlockCode.DISRUPTION_BUDGET.value
     pdb: BlockingPdb
+    short_workloads: tuple[WorkloadKey, ...] = ()
 
     @property
     def status(self) -> str:
@@ -122,7 +126,23 @@ def _pdb_cause(
         settings=_pdb_settings(pod),
         next_step=_overlap_step(drain_result, pod) if overlaps else _pdb_next_step(blocking_pdb, pdb_state),
     )
-    return PdbBlocks(workload=pod.workload, reason=reason, pdb=blocking_pdb, further_facts=tuple(facts))
+    return PdbBlocks(
+        workload=pod.workload,
+        reason=reason,
+        pdb=blocking_pdb,
+        further_facts=tuple(facts),
+        short_workloads=() if overlaps else _short_workloads(store, pdb_state),
+    )
+
+
+def _short_workloads(store: Store, pdb_state: PdbState) -> tuple[WorkloadKey, ...]:
+    if pdb_state.expected_pods <= max(pdb_state.desired_healthy, pdb_state.healthy):
+        return ()
+    pods = list(
+        filter(pdb_state.selects, store.candidate_pods(pdb_state.source.namespace, pdb_state.selector).values())
+    )
+    unhealthy = [pod for pod in pods if not (pod.is_terminal or is_healthy(pod))]
+    return tuple(dict.fromkeys(map(store.workload_of, unhealthy or pods)))
 
 
 def _pdb_settings(pod: PodOnDrainedNode) -> tuple[Setting, ...]:

@@ -3,11 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
-from kschedctl.causes.base import BlockCause, BlockedWorkload, named
+from msgspec.structs import replace
+
+from kschedctl.causes.base import BlockCause, BlockedWorkload, WaitChain, named
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.reports.cause.model import CauseFact, RootCause
-from kschedctl.reports.model import Blocked, BlockedCause
+from kschedctl.reports.model import Blocked, BlockedCause, ChainLink, ChainRoot
+
+_CYCLE_STEPS: Final = {
+    "PodAffinity": "Make its pod affinity preferred, or start the other workload first",
+    "Webhook": "Exclude its pods from that webhook with a namespaceSelector or an objectSelector",
+    "Autoscaler": "Add a node for it by hand",
+    "Scheduler": "Let default-scheduler schedule its pods",
+}
 
 
 def cause_report(cause: BlockCause) -> RootCause:
@@ -41,7 +51,13 @@ def blocked_report(entry: BlockedWorkload) -> Blocked:
     """Word an entry that `blocked_workloads` has returned."""
     cause = entry.cause
     text = "; ".join(fact.text for fact in cause.facts())
+    text += f" ({detail})" if (detail := cause.node_detail()) else ""
+    root = chain_report(entry.chain) if entry.chain else None
+    if root and entry.chain:
+        text += f"; the root cause is in {entry.chain.root.workload}: {'; '.join(root.facts)}"
     return Blocked(
+        waits_for=root.links[0].waits_for if root else None,
+        root=root,
         workload=named(entry.workload),
         stage=None if entry.stage is None else entry.stage.value,
         pods=entry.pod_count or None,
@@ -49,7 +65,29 @@ def blocked_report(entry: BlockedWorkload) -> Blocked:
         cause=BlockedCause(
             code=str(entry.general_code or cause.code),
             type=str(cause.precise_code),
-            text=f"{text} ({detail})" if (detail := cause.node_detail()) else text,
+            text=text,
             settings=list(entry.settings),
         ),
+    )
+
+
+def chain_report(chain: WaitChain) -> ChainRoot:
+    """Word the root of a chain."""
+    cause = chain.root.cause
+    root = ChainRoot(
+        workload=named(chain.root.workload),
+        code=str(cause.precise_code),
+        facts=cause_report(cause).lines(),
+        next_step=cause.advice(),
+        links=[
+            ChainLink(workload=named(link.workload), waits_for=named(link.waits_for), code=link.code, text=link.text)
+            for link in chain.links
+        ],
+    )
+    if not chain.is_cycle:
+        return root
+    code = next(link.code for link in chain.links if link.workload == chain.root.workload)
+    step = _CYCLE_STEPS.get(code, "Let it start without the workload that it waits for")
+    return replace(
+        root, code="Cycle", facts=["it is in a cycle, so waiting does not help", root.facts[0]], next_step=step
     )

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.filter_wording import SEVERAL_BUDGETS
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.reports.cause.chains import root_problem
 from kschedctl.reports.document import NEXT_STEP_LABEL, Fact
 from kschedctl.reports.drain.model import Drain, HeldByBudget
 from kschedctl.reports.grouping import grouped
@@ -36,6 +37,7 @@ def drain_causes(report: Drain) -> list[Fact]:
     blocked = list(_waiting_pdbs(report))
     return [
         *cause_facts(_own_problems(report)),
+        *cause_facts(_roots_of_pdbs(report)),
         *cause_facts(pod_problems(report, pending)),
         *(
             Fact("blocked", each.facts) if is_consequence and not each.cause else cause_facts([each])[0]
@@ -54,7 +56,13 @@ def drain_fixes(report: Drain) -> Iterator[tuple[str, str]]:
         replace(each, hint=_QUOTA_HINT) if each.name in by_quota and each.kind == BlockCode.QUOTA else each
         for each in pod_problems(report, pending)
     )
-    problems = [*_own_problems(report), *_waiting_pdbs(report), *_nodes_to_keep(report), *replacements]
+    problems = [
+        *_roots_of_pdbs(report),
+        *_own_problems(report),
+        *_waiting_pdbs(report),
+        *_nodes_to_keep(report),
+        *replacements,
+    ]
     yield from step_rows(problems, report.remedies)
     yield from ((NEXT_STEP_LABEL, not_verified(text)) for text in _lasting_advice(report))
 
@@ -83,6 +91,22 @@ def _own_problems(report: Drain) -> Iterator[Problem]:
         )
 
 
+def _roots_of_pdbs(report: Drain) -> list[Problem]:
+    """Return why PDBs lack healthy pods, unless the PDB's own entry or that of a replacement says so."""
+    if not any(entry.root for entry in report.blocked_workloads):
+        return []
+    listed = {
+        entry.root.workload if entry.root else entry.workload
+        for entry in report.blocked_workloads
+        if entry.stage != "evict"
+    }
+    stated = {pdb.cause.lines()[0] for pdb in report.deadlocks if pdb.cause}
+    roots = {entry.root.workload: entry.root for entry in report.blocked_workloads if entry.root}
+    return [
+        root_problem(root) for root in roots.values() if root.workload not in listed and root.facts[0] not in stated
+    ]
+
+
 def _pdb_facts(pdb: HeldByBudget) -> list[str]:
     main, *others = pdb.facts or [pdb.why]
     awaited = [pod for pod in pdb.waits_for if pod != pdb.already_pending]
@@ -98,6 +122,15 @@ def _pdb_fixes(pdb: HeldByBudget, report: Drain) -> list[SuggestionReport]:
 def _with_advice(problem: Problem, pdbs: Sequence[HeldByBudget], report: Drain) -> Problem:
     """Add the fixes of the first PDB, and the advice for those that have none."""
     fixed = {fix.unblocks for fix in report.suggestions}
+    # The root's step replaces the advice to find out why pods are not ready.
+    roots = {problem.key for problem in _roots_of_pdbs(report) if problem.cause and problem.cause.next_step}
+    fixed |= {
+        f"{setting.object.namespace}/{setting.object.name}"
+        for entry in report.blocked_workloads
+        if entry.root and entry.root.workload in roots
+        for setting in entry.cause.settings
+        if setting.object and setting.object.kind == "PodDisruptionBudget"
+    }
     unfixed = [pdb for pdb in pdbs if pdb.next_step and pdb.budget not in fixed]
     hint = unfixed[0].next_step if unfixed else ""
     if others := [pdb.budget for pdb in unfixed if pdb.next_step != hint and not pdb.cause]:

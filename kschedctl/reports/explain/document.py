@@ -34,6 +34,7 @@ from kschedctl.reports.explain.pod_group_report import GroupReport
 from kschedctl.reports.explain.rejection_reasons import eligible_first, natural_key
 from kschedctl.reports.explain.resource_consumers import consumer_remarks_text
 from kschedctl.reports.explain.shortfalls import shortfall_document
+from kschedctl.reports.explain.waiting import cause_block, with_root_step
 from kschedctl.reports.free_capacity.histogram import histogram_blocks
 from kschedctl.reports.header import header_line
 from kschedctl.reports.key_figures import explain_key_figures
@@ -48,7 +49,6 @@ from kschedctl.reports.output_media import (
 )
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.suggest.sentences import fix_sections
-from kschedctl.reports.summary import Problem, cause_facts
 from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts, with_findings
@@ -125,7 +125,7 @@ def document(
         else:
             printed_groups.append(group)
     registry, cause = context.registry or IN_TREE, sentences.cause_lines(report)
-    steps = [] if report.stories else pod_steps(report)
+    steps = [] if report.stories else with_root_step(report, pod_steps(report))
     report_document = ReportDocument(
         Headline(_TONES.get(report.outcome, Tone.NO), sentences.verdict(report)),
         lead_lines=[sentences.score_summary(report)] if report.scheduled else [],
@@ -135,7 +135,7 @@ def document(
         build_charts=lambda: _build_charts(report, registry, group),
         key_figures=explain_key_figures(report),
         blocks=[
-            FactList(cause_facts([Problem(cause)] if cause else [])),
+            cause_block(report, cause),
             FactList.from_pairs([*change_rows(report.blocked_workloads), *steps]),
             *_blocks(report, group, registry),
         ],

@@ -7,10 +7,12 @@ from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.objects.phrases import plural
+from kschedctl.reports.cause.chains import only_root
 from kschedctl.reports.cause.since import since_rows
 from kschedctl.reports.document import RECORDED_LABEL, DocumentContext, FactList, Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation, NotStarted, WaitingContainer
 from kschedctl.reports.explain.shortfalls import record_rows, recorded_start_failure, start_step
+from kschedctl.reports.explain.waiting import cause_block, with_root_step
 from kschedctl.reports.header import header_line
 from kschedctl.reports.model import PodSummary
 from kschedctl.reports.next_steps import SHARED_VOLUME_ROLLOUT
@@ -80,14 +82,16 @@ def not_started_document(reports: Sequence[Explanation], context: DocumentContex
     else:
         verdict = f"{len(pods):,} Pending pods are bound to a node but have not started"
         tables.append(_not_started_table(pods))
-    fact_rows.append(("next step", start_step(reports[0], not_started_state)))
+    if only_root(reports[0].blocked_workloads):
+        fact_rows = record_rows(reports[0].records)
+    fact_rows += with_root_step(reports[0], [("next step", start_step(reports[0], not_started_state))])
     fact_rows += since_rows(reports)
     fact_rows += caveat_facts(caveat for caveat in reports[0].cluster.caveats if caveat.may_change_answer)
     report_document = ReportDocument(
         Headline(Tone.NO if any(report.shortfall for report in reports) else Tone.MIXED, verdict),
         header_line=header_line(reports[0], context.now),
         changes=reports[0].cluster.changes,
-        blocks=[*tables, FactList.from_pairs(fact_rows)],
+        blocks=[cause_block(reports[0], ()), *tables, FactList.from_pairs(fact_rows)],
         nodes=[NamedNode(not_started_state.node) for _, not_started_state in pods],
         fits_screen=True,
     )
@@ -96,7 +100,7 @@ def not_started_document(reports: Sequence[Explanation], context: DocumentContex
 
 def _cause_rows(report: Explanation, state: NotStarted) -> list[tuple[str, str]]:
     recorded = [text for _, text in record_rows([record for record in report.records if record.message])]
-    if cause := _known_cause(state):
+    if cause := _known_cause(state) or (report.cause.text if report.cause else ""):
         rows = [("cause", cause), *((RECORDED_LABEL, text) for text in recorded)]
     elif (failure := recorded_start_failure(report)) and recorded:
         rows = [("cause", f"{failure.cause}. {recorded[0]}")]

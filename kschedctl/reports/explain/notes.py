@@ -94,6 +94,8 @@ def _steps_without_eviction(report: Explanation) -> list[tuple[str, str]]:
 
 def specific_hint(report: Explanation) -> str:
     """Return advice that needs more of the report than its cause."""
+    if report.outcome == "NoProfile" and report.cause is not None:
+        return report.cause.next_step
     if report.group is not None and report.outcome == "Unschedulable" and not report.needs_preemption:
         return "" if report.suggestions else _GROUP_HINT
     if report.blocked_by is not None and report.blocked_by.unset_fields:
@@ -164,7 +166,7 @@ def event_notes(report: Explanation, *, show_all: bool = True) -> list[tuple[str
 
 def _recorded_event_rows(report: Explanation) -> list[tuple[str, str]]:
     recorded = report.written
-    if recorded is None:
+    if recorded is None or report.outcome == "NoProfile":  # the cause quotes another scheduler
         return []
     other_rows = []
     if recorded.others:

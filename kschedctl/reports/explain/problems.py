@@ -67,7 +67,7 @@ def report_problems(report: Explanation, workloads: Sequence[ShortWorkload] = ()
 def _shortfall_problem(report: Explanation, shortfall: ShortfallReport) -> Problem:
     """Messages about existing pods name each pod, and those of a quota differ in their amounts."""
     reason, key = shortfall.blocked_by, None
-    if reason.stage != "create" and report.records:
+    if reason.stage != "create" and report.records and not reason.rule:
         key = report.records[0].reason
     elif reason.code in CONSEQUENCES:
         key = reason.code

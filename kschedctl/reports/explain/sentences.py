@@ -41,6 +41,8 @@ def verdict(report: Explanation) -> str:
 
 def cause_lines(report: Explanation, *, with_detail: bool = False) -> list[str]:
     """Say why the pod is not scheduled, one fact in each entry. `with_detail` adds what the reasons would show."""
+    if report.outcome == "NoProfile" and report.cause:
+        return report.cause.lines()
     if report.outcome == "NoProfile":
         return [f"kschedctl has no configuration for that scheduler ({report.message})"]
     if report.group is not None and report.outcome == "Unschedulable":

@@ -8,6 +8,7 @@ from typing import Final
 
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.blocked import named_workload
+from kschedctl.reports.cause.chains import rooted
 from kschedctl.reports.cause.since import since_rows
 from kschedctl.reports.document import Block, FactList, Headline, ReportDocument
 from kschedctl.reports.explain.model import Explanation
@@ -81,6 +82,7 @@ def summary_document(reports: Sequence[Explanation], remedies: Sequence[RemedyRe
         tone, blocks = Tone.YES, list[Block]([_nodes_table(reports), FactList.from_pairs([*steps, *caveat_rows])])
     else:
         problems = [problem for report in reports for problem in report_problems(report)]
+        problems = _rooted(problems, reports)
         tone = Tone.NO if any(report.verdict == "no" for report in reports) else Tone.MIXED
         blocks = _problem_blocks(problems, [*step_rows(problems, remedies), *caveat_rows])
     document = ReportDocument(
@@ -91,6 +93,10 @@ def summary_document(reports: Sequence[Explanation], remedies: Sequence[RemedyRe
         fits_screen=True,
     )
     return with_findings(document, caveats)
+
+
+def _rooted(problems: Sequence[Problem], reports: Sequence[Explanation]) -> list[Problem]:
+    return rooted(problems, [entry for report in reports for entry in report.blocked_workloads])
 
 
 def _starts(report: Explanation) -> bool:
@@ -127,9 +133,10 @@ def stuck_document(
     headline += plural(sum(problem.pods for problem in problems), "pod")
     if all((each := report.shortfall) and each.blocked_by.stage == "create" and is_surge(each) for report in reports):
         headline = f"{plural(count, 'rollout')} {'is' if count == 1 else 'are'} stuck"
+    problems = _rooted(problems, reports)
     rows = []
     if remedies is not None:
-        first = named_workload(by_cause(problems)[0][0].name)
+        first = named_workload(by_cause(problems)[0][0].title)
         command = f"explain {quote(f'{first.kind.lower()}/{first.name}')} -n {quote(first.namespace or '')}"
         rows = [
             *step_rows(problems, remedies),

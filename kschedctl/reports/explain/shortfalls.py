@@ -16,6 +16,7 @@ from kschedctl.findings.start_failures import StartFailure, start_failure_of
 from kschedctl.objects.leases import CONTROLLER_MANAGER_LEASE
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.blocked_by import blocked_by
+from kschedctl.reports.cause.chains import only_root
 from kschedctl.reports.cause.since import since_rows
 from kschedctl.reports.document import (
     RECORDED_LABEL,
@@ -26,11 +27,11 @@ from kschedctl.reports.document import (
     wide_only,
 )
 from kschedctl.reports.explain.model import Explanation, NotStarted, RecordReport, ShortfallReport
+from kschedctl.reports.explain.waiting import cause_block, with_root_step
 from kschedctl.reports.header import header_line
 from kschedctl.reports.quota_increases import quota_refusal_facts
 from kschedctl.reports.suggest.fixes import not_verified
 from kschedctl.reports.suggest.remedies import remedy_rows
-from kschedctl.reports.summary import Problem, cause_facts
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts, with_findings
 
@@ -119,7 +120,7 @@ def shortfall_document(report: Explanation, shortfall: ShortfallReport, context:
     title = f"{workload.kind} {workload.namespace}/{workload.name}"
     counts = f" ({shortfall.ready}/{shortfall.desired} ready)" if shortfall.ready < (shortfall.desired or 0) else ""
     facts = shortfall_facts(shortfall)
-    steps = shortfall_steps(report, shortfall)
+    steps = with_root_step(report, shortfall_steps(report, shortfall))
     if reason.code == "job-failed":
         verdict = f"{title} has failed"
     elif reason.stage == "create" and is_surge(shortfall):
@@ -132,14 +133,15 @@ def shortfall_document(report: Explanation, shortfall: ShortfallReport, context:
     caveats = [
         caveat for caveat in report.cluster.caveats if caveat.may_change_answer and caveat.code != "workload-waiting"
     ]
+    is_quoted = reason.message in facts and not only_root(report.blocked_workloads)
     document = ReportDocument(
         Headline(Tone.NO if shortfall.certain else Tone.MIXED, verdict),
         header_line=header_line(report, context.now),
         changes=report.cluster.changes,
         blocks=[
-            FactList(cause_facts([Problem(facts)])),
+            cause_block(report, facts),
             FactList.from_pairs([*steps, *since_rows([report]), *caveat_facts(caveats)]),
-            wide_only(FactList.from_pairs([] if reason.message in facts else [(RECORDED_LABEL, reason.message)])),
+            wide_only(FactList.from_pairs([] if is_quoted else [(RECORDED_LABEL, reason.message)])),
         ],
         fits_screen=True,
     )
@@ -159,6 +161,8 @@ def recorded_start_failure(report: Explanation) -> StartFailure | None:
 def start_step(report: Explanation, state: NotStarted) -> str:
     """Say what to do about a pod that is bound but has not started."""
     command = f"kubectl describe pod {quote(report.pod.name)} -n {quote(report.pod.namespace)}"
+    if report.cause is not None:
+        return report.cause.next_step
     if not state.node_ready:
         return f"Restore node {state.node}. If it is permanently lost, delete the Node so that its pods are replaced"
     if state.unbound_pvc:
@@ -194,6 +198,8 @@ def _inspection_step(report: Explanation, shortfall: ShortfallReport) -> str:
     """Say where to look."""
     reason, subject = shortfall.blocked_by, report.records[0].object if report.records else shortfall.workload
     namespace = f"-n {quote(report.pod.namespace)}"
+    if reason.next_step:
+        return reason.next_step
     if _is_crashing(report):
         return f"kubectl logs {quote(report.pod.name)} --previous --all-containers {namespace}"
     if reason.code == CONTROL_PLANE_STALLED.id:

@@ -8,6 +8,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import format_names
+from kschedctl.reports.cause.chains import rooted
 from kschedctl.reports.document import Fact
 from kschedctl.reports.gate.model import GateFinding, ScenarioResult
 from kschedctl.reports.gate.sentences import failure_text, outcome_text, place_text
@@ -27,7 +28,9 @@ def gate_causes(scenarios: Sequence[ScenarioResult], *, in_repository: bool = Fa
     """Return each cause once, with its scenarios if there are several. See `place_text` for `in_repository`."""
     causes: dict[object, tuple[Fact, list[str]]] = {}
     for scenario in scenarios:
-        for fact in cause_facts(_problems(scenario, in_repository=in_repository), by_size=False):
+        blocked = scenario.simulation.blocked_workloads if scenario.simulation else ()
+        problems = rooted(_problems(scenario, in_repository=in_repository), blocked)
+        for fact in cause_facts(problems, by_size=False):
             causes.setdefault((*fact.texts, *fact.nested_lines), (fact, []))[1].append(scenario.name)
     return [
         replace(fact, texts=[f"In {format_names(names, 3)}: {fact.texts[0]}"]) if scenarios[1:] else fact

@@ -83,6 +83,7 @@ def pool_reason_report(reason: NoScaleUpReason) -> PoolReason:
         message=reason.message,
         remedy=reason.remedy,
         requirement=reason.requirement,
+        unusable_node=reason.unusable_node.name if reason.unusable_node else None,
         too_small=reason.is_too_small,
         limits=[
             PoolLimitReport(

@@ -28,6 +28,8 @@ def scale_up_clause(report: ScaleUpReport) -> str:
     nodes_text = "{} to {} nodes".format(*report.count_range) if report.count_range else plural(report.count, "node")
     if not report.count and report.verdict == "unknown":
         return f"unknown whether {autoscaler_name} adds a node"
+    if not report.count and any(reason.unusable_node for group in report.no_node for reason in group.reasons):
+        return f"{autoscaler_name} adds nodes that do not help"
     if not report.count:
         return f"{autoscaler_name} adds no node"
     if not report.counted and report.verdict == "fits-with-new-nodes":

@@ -64,6 +64,8 @@ class Inspection(Struct, frozen=True):
 def cause_of_pod(pod: TrackedPod) -> BlockCause | None:
     """Return why an inspected pod is unschedulable. That of a trial was not diagnosed at its end."""
     inspection = pod.inspected
+    if isinstance(inspection, Inspection) and pod.outcome is Outcome.NO_PROFILE:
+        return inspection.cause
     if not isinstance(inspection, Inspection) or pod.outcome is not Outcome.UNSCHEDULABLE or not inspection.reasons:
         return None
     return inspection.cause or with_pool_reasons(inspection.find_symptom(), pod.no_scale_up_reasons)

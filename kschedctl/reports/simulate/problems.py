@@ -11,6 +11,7 @@ from kschedctl.causes.filter_wording import STEP_BY_OUTCOME, kueue_next_step
 from kschedctl.causes.reasons import main_reason
 from kschedctl.objects.phrases import lower_first, plural
 from kschedctl.reports.cause.build import cause_of_reasons
+from kschedctl.reports.cause.chains import changed_by, rooted, title_of
 from kschedctl.reports.document import CAUSE_LABEL, NEXT_STEP_LABEL
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.next_steps import SHARED_VOLUME_ROLLOUT, caveat_steps
@@ -34,7 +35,9 @@ def pending_problems(groups: Iterable[PendingGroup]) -> Iterator[Problem]:
     """Yield a problem for each workload with pending pods."""
     for group in groups:
         cause = group.cause or cause_of_reasons(group.reasons)
-        hint = (group.held_by and kueue_next_step(group.held_by.code)) or STEP_BY_OUTCOME.get(group.outcome, "")
+        hint = (group.held_by and kueue_next_step(group.held_by.code)) or (
+            "" if cause else STEP_BY_OUTCOME.get(group.outcome, "")
+        )
         main = main_reason(group.reasons) if group.reasons else None
         is_shortage = main is not None and main.cause.code == CauseCode.INSUFFICIENT_RESOURCE
         is_advised = not group.already_pending or (cause is not None and cause.decisive)
@@ -103,7 +106,9 @@ def split_waiting_replicas(
     return [each for each in not_created if each not in followers], sentences.not_created_rows(followers)
 
 
-def pod_problems(report: Simulation | Drain, pending: Iterable[PendingGroup]) -> list[Problem]:
+def pod_problems(
+    report: Simulation | Drain, pending: Iterable[PendingGroup], names: Container[str] | None = None
+) -> list[Problem]:
     """Return why pods are not created, are rejected by a kubelet, or stay pending. Gangs come before their pods."""
     not_created, _ = split_waiting_replicas(report.not_created, [*report.pending, *report.refused])
     not_created = without_reported(not_created, report.cluster.caveats)
@@ -119,11 +124,23 @@ def pod_problems(report: Simulation | Drain, pending: Iterable[PendingGroup]) ->
         for group in report.groups
         if (group.min_count and not group.satisfied) or group.suggestions
     ]
-    return [
+    problems = [
         *uncreated_problems(not_created, increases, {rollout.workload for rollout in rollouts}),
         *rejected_problems(report.refused),
         *gangs,
         *pending_problems(pending),
+        *(Problem([], name=title) for title in _waiting_rollouts(report)),
+    ]
+    selected = (problem for problem in problems if names is None or problem.name in names)
+    return rooted(selected, report.blocked_workloads, changed_by(report.fixes))
+
+
+def _waiting_rollouts(report: Simulation | Drain) -> list[str]:
+    """Return the stuck rollouts whose cause is that of a root."""
+    return [
+        title_of(entry.workload)
+        for entry in report.blocked_workloads
+        if entry.root and entry.cause.code == BlockCode.ROLLOUT_STUCK and entry.stage != "evict"
     ]
 
 
@@ -151,6 +168,7 @@ def stuck_rollouts(
     }
     invalid = (group.workload for group in report.pending if group.outcome == "Invalid")
     clauses |= dict.fromkeys(invalid, ": the API server rejects its new pods")
+    clauses |= dict.fromkeys(_waiting_rollouts(report), "")
     for rollout in report.rollouts:
         if rollout.stuck and (workloads is None or rollout.workload in workloads):
             progress_text = f"{rollout.updated} updated, {rollout.old} old"
@@ -164,6 +182,9 @@ def stuck_rollouts(
 def stranded_victims(report: Simulation) -> Iterator[tuple[str, str]]:
     """Say that preemption is why pods that run now are pending afterward."""
     pending_workloads = {group.workload for group in report.pending if group.outcome == "Unschedulable"}
+    pending_workloads -= {
+        title_of(entry.workload) for entry in report.blocked_workloads if entry.cause.type == "Preempted"
+    }
     workloads = [
         victim.workload
         for victim in report.evictions
@@ -189,9 +210,8 @@ def simulation_steps(
     pending = unexplained_groups(report, ("priority-class-missing", "limit-range-rejected"))  # these have a step
     pending = [group for group in pending if _includes_any_workload(group, workloads, report)]
     names = {name for group in pending for name in (group.workload, *group.other_workloads)}
-    problems = pod_problems(report, pending)
     names |= {"", *(workloads or ())}
-    problems = [each for each in problems if workloads is None or each.name in names]
+    problems = pod_problems(report, pending, None if workloads is None else names)
     rows = list(step_rows(problems, remedies))
     if remedies and volume_conflicts(report) and [each.kind for each in remedies[0].changes] == ["rollout"]:
         rows[0] = NEXT_STEP_LABEL, f"or {lower_first(rows[0][1])}"  # it follows the blocker's step

@@ -1,0 +1,52 @@
+"""The cluster in which workloads are blocked."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from functools import cached_property
+from typing import Any
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.causes.owners import SettingOwners
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.simulation.records import Records
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads.manifest_set import ManifestSet
+
+
+class BlockedCluster(Struct, frozen=True, dict=True):
+    """The cluster in which workloads are blocked.
+
+    Attributes:
+        session: Its settled state.
+        release: The manifests that were applied to it.
+        records: What its components recorded.
+        diagnose: Returns why the nodes reject another unbound pod of the session, if they do.
+        describe: Returns the causes of other pods that the simulation has left without a node.
+        result: The simulation that settled it, if the command ran one.
+    """
+
+    session: Session
+    release: ManifestSet | None
+    records: Records
+    diagnose: Callable[[PodRecord], BlockedWorkload | None]
+    describe: Callable[[Sequence[TrackedPod]], Iterable[BlockedWorkload]]
+    result: SimulationResult | None = None
+
+    @cached_property
+    def _owners(self) -> SettingOwners:
+        return SettingOwners(self.session, self.release)
+
+    @cached_property
+    def cache(self) -> dict[Hashable, Any]:
+        """What the lists of several reports on this cluster share."""
+        return {}
+
+    def traced(self, entry: BlockedWorkload) -> BlockedWorkload:
+        """Return an entry with the settings of its cause, each at its owner."""
+        return replace(entry, settings=self._owners.trace(entry.cause.settings(), named(entry.workload), entry.pod))
