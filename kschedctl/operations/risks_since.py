@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.karpenter import NodePool
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.risks import FoundRisk
 from kschedctl.operations.since.probes import SimulationProbe, missing_pods_probe
@@ -27,7 +28,11 @@ def since_for_risks(cluster: Cluster, failing: Sequence[FoundRisk]) -> SinceResu
         else SimulationProbe(Question(disruption.after_changes), cluster.options, SimulationSpec(), keys)
         for disruption, keys in group_pairs((_worst(risk), risk.workload) for risk in risks).items()
     )
-    return search_since(cluster, ManifestSet(), {risk.workload: risk.blocked.settings for risk in risks}, probes)
+    # `check` counts the autoscalers that a cluster has, and a trial may bring back the last NodePool.
+    had_pools = cluster.earlier is not None and cluster.earlier.store.has_any(NodePool)
+    blocked = {risk.workload: risk.blocked.settings for risk in risks}
+    result = search_since(cluster.with_autoscaling() if had_pools else cluster, ManifestSet(), blocked, probes)
+    return replace(result, cluster=cluster.with_restorations(result.cluster.restorations))
 
 
 def _worst(risk: FoundRisk) -> Disruption:

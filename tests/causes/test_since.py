@@ -154,6 +154,11 @@ def test_calling_a_rollout_off_is_no_pass():
     assert (changed(report), notes(report)) == ([], {"since-failed-too"})
 
 
+def test_new_replica_does_not_stand_in_for_the_rollout():
+    release = [m.deployment("web", 2, m.pod_spec(3000, image="app:2", **ON_SSD))]
+    assert changed(ask("gate -f r.json", HEALTHY, HEALTHY, release)) == [("web", "/spec/replicas", "1")]
+
+
 def test_scaling_back_to_zero_is_no_pass():
     assert changed(ask("explain", [A1, *app("web", 9000)], [A1, *app("web", 9000, "")])) == []
 

@@ -24,7 +24,12 @@ from kschedctl.workloads.workload import pod_template
 
 CONDITION_TAINTS: Final = "node.kubernetes.io/"
 """The prefix of the taints that follow from a node's conditions and its cordon."""
-_COUNTERS: Final = ("deprecated.daemonset.template.generation", "deployment.kubernetes.io/revision")
+_BY_CONTROLLERS: Final = (
+    "deprecated.daemonset.",
+    "deployment.kubernetes.io/",
+    "pv.kubernetes.io/",
+    "volume.kubernetes.io/",
+)
 
 
 def comparable_fields(old: TopLevel, new: TopLevel, matching: Matching) -> tuple[Any, Any]:
@@ -79,7 +84,9 @@ def _fields(obj: TopLevel, document: dict[str, Any]) -> dict[str, Any]:
     document.pop("status", None)
     for driver in (value_at(document, "/spec/drivers") or ()) if isinstance(obj, CsiNode) else ():
         driver.pop("nodeID", None)
-    annotations = {key: value for key, value in obj.metadata.annotations.items() if key not in _COUNTERS}
+    annotations = {
+        key: value for key, value in obj.metadata.annotations.items() if not key.startswith(_BY_CONTROLLERS)
+    }
     return document | {"metadata": {"labels": obj.metadata.labels, "annotations": annotations}}
 
 
@@ -90,13 +97,17 @@ def _assigned_fields(old: TopLevel, new: TopLevel, matching: Matching) -> tuple[
             return ("providerID",)
         case Pod():
             return ("nodeName",)
-        case PersistentVolumeClaim() | PersistentVolume() if new.status.phase in ("Bound", ""):
+        case PersistentVolumeClaim() | PersistentVolume() if _is_bound(old) or _is_bound(new):
             return ("volumeName", "claimRef")
         case ResourceSlice() if node_of(old) != node_of(new) == matching.node_names.get(node_of(old)):
             return ("pool",)
         case CsiStorageCapacity() if old.name != new.name:
             return ("nodeTopology",)
     return ()
+
+
+def _is_bound(obj: TopLevel) -> bool:
+    return isinstance(obj, PersistentVolumeClaim | PersistentVolume) and obj.status.phase == "Bound"
 
 
 def _add_node_fields(old: Node, new: Node, before: Any, now: Any) -> None:

@@ -92,7 +92,8 @@ class SimulationProbe:
         """See `Probe.unblocked`. Undoing an innocent change may only call a rollout off, which proves nothing."""
         result = self._run(cluster, inputs, _NewPods(self._retried))
         passing = self._workloads - self._blocked(cluster, inputs, result)
-        if not (idle := passing - _with_new_pods(result)):
+        called_off = self._rolling - {rollout.workload for rollout in result.rollouts}
+        if not (idle := passing - (_with_new_pods(result) - called_off)):
             return passing
         new_pods = _NewPods(self._retried, sorted(idle & self._rolling), sorted(idle - self._rolling))
         result = self._run(cluster, inputs, new_pods)

@@ -18,6 +18,7 @@ from kschedctl.causes.since.difference import StateDifference
 from kschedctl.causes.since.restorations import restoration_of
 from kschedctl.causes.since.rewind import Rewinder, Rewound
 from kschedctl.errors import KschedError
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.report_object import Setting
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.since.notes import NoCulprit, Outcome, notes_about
@@ -137,7 +138,7 @@ class _Search:
     def outcome(self, probe: Probe, key: WorkloadKey, settings: Sequence[Setting]) -> Outcome:
         """Return the sets of differences that block a workload, or why there are none."""
         passes = partial(self._passes, probe, key)
-        likely_owners = self._culprit_owners | self._neighbors(settings)
+        likely_owners = self._culprit_owners | self._neighbors(key, settings)
         sets: list[tuple[StateDifference, ...]] = []
         try:
             for culprits in culprit_sets(self._differences, key, settings, passes, likely_owners):
@@ -148,11 +149,15 @@ class _Search:
                 raise
         return tuple(sets) or self._in_earlier_state(probe, key)
 
-    def _neighbors(self, settings: Sequence[Setting]) -> set[WorkloadKey]:
-        """Return the workloads on the nodes that a cause names."""
+    def _neighbors(self, key: WorkloadKey, settings: Sequence[Setting]) -> set[WorkloadKey]:
+        """Return the nodes that a cause names, or else those of the workload's pools, and the workloads on them."""
         store = self._matching.current.store
-        nodes = [setting.object.name for setting in settings if setting.object and setting.object.kind == "Node"]
-        return set(map(store.workload_of, store.pods_on(nodes)))
+        names = [setting.object.name for setting in settings if setting.object and setting.object.kind == "Node"]
+        own_names = {pod.spec.node_name for pod in store.descendant_pods(key)}
+        if own_names.issuperset(names):
+            pools = {node_pool(node) for node in store.nodes if node.name in own_names}
+            names = [node.name for node in store.nodes if node_pool(node) in pools]
+        return {*(WorkloadKey("Node", "", name) for name in names), *map(store.workload_of, store.pods_on(names))}
 
     def _passes(self, probe: Probe, key: WorkloadKey, undone: Sequence[StateDifference]) -> bool:
         if (trial := frozenset(undone)) not in self._unblocked:

@@ -7,9 +7,7 @@ from pathlib import Path
 
 from tests.accuracy.faults import records as fault_records
 from tests.accuracy.mutants import records as mutant_records
-from tests.accuracy.since.score import score_mutant, score_record
-
-RECORDS = Path(__file__).with_name("records.jsonl.xz")
+from tests.accuracy.since.score import RECORDS, score_mutant, score_record
 
 
 def _rows(options):

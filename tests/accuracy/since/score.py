@@ -14,6 +14,7 @@ from tests.accuracy.since.noise import Noise
 from tests.support import cli
 
 HARMLESS_DIFFERENCES = 100
+RECORDS = Path(__file__).with_name("records.jsonl.xz")
 
 
 def score_mutant(base: dict, case: Case, seed: int, *flags: str) -> dict:
