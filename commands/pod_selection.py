@@ -384,7 +384,11 @@ def print_pod_results(
             text = f"Kueue holds {len(held)} workloads for the same cause: {names}"
             reports, leading_documents = reports[:1], [ReportDocument(Headline(Tone.NO, text))]
     # Each report of a chain would repeat its root.
-    has_chain = len(reports) > 1 and any(entry.root for pod_report in reports for entry in pod_report.blocked_workloads)
-    chunks = one_screen(write_report, reports, display, shorten, leading_documents, is_long=has_chain or not shows_reports)
+    has_chain = len(reports) > 1 and any(
+        entry.root for pod_report in reports for entry in pod_report.blocked_workloads
+    )
+    chunks = one_screen(
+        write_report, reports, display, shorten, leading_documents, is_long=has_chain or not shows_reports
+    )
     emit_chunks(chunks, report)
     return finish()

@@ -97,17 +97,15 @@ def _assigned_fields(old: TopLevel, new: TopLevel, matching: Matching) -> tuple[
             return ("providerID",)
         case Pod():
             return ("nodeName",)
-        case PersistentVolumeClaim() | PersistentVolume() if _is_bound(old) or _is_bound(new):
-            return ("volumeName", "claimRef")
+        case PersistentVolumeClaim() if new.status.phase == "Bound" or not new.spec.volume_name:
+            return ("volumeName",)
+        case PersistentVolume() if new.status.phase == "Bound" or not new.spec.claim_ref:
+            return ("claimRef",)
         case ResourceSlice() if node_of(old) != node_of(new) == matching.node_names.get(node_of(old)):
             return ("pool",)
         case CsiStorageCapacity() if old.name != new.name:
             return ("nodeTopology",)
     return ()
-
-
-def _is_bound(obj: TopLevel) -> bool:
-    return isinstance(obj, PersistentVolumeClaim | PersistentVolume) and obj.status.phase == "Bound"
 
 
 def _add_node_fields(old: Node, new: Node, before: Any, now: Any) -> None:
