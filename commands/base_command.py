@@ -14,6 +14,7 @@ from typer.core import TyperArgument, TyperCommand, TyperGroup, TyperOption
 
 from kschedctl.errors import ClusterError, UsageError
 
+from .cluster_source import selects_live_cluster
 from .kubectl_syntax import move_command_first, normalize_kubectl_options
 from .short_help import COMMON_FLAGS, MAX_EXAMPLES, short_description
 
@@ -25,13 +26,6 @@ HELP_SETTINGS: Final = {"help_option_names": ["-h", "--help"]}
 _HELP_ALL: Final = "--help-all"
 _COMMON_FLAGS: Final = ("--cluster", "--context", "--namespace", "--filename", "--kustomize", "--output")
 _LAST_HEADINGS: Final = ("Cluster changes (applied in order)", "Scheduler options", "Profiling options")
-
-
-def selects_live_cluster(options: Mapping[str, Any]) -> bool:
-    """Return whether a command with these parsed options reads a live cluster."""
-    has_connection_flags = any(options.get(name) for name in ("kubeconfig", "kube_context", "as_user", "as_groups"))
-    has_scenario = options.get("scenario") or options.get("scenario_files")
-    return "cluster" in options and not has_scenario and (has_connection_flags or not options["cluster"])
 
 
 def context_namespace(options: Mapping[str, Any]) -> str | None:

@@ -11,7 +11,8 @@ from msgspec.structs import astuple, replace
 from kschedctl.errors import UsageError
 from kschedctl.observer import SILENT
 
-from .base_command import HELP_SETTINGS, KubectlStyleCommand, context_namespace, selects_live_cluster
+from .base_command import HELP_SETTINGS, KubectlStyleCommand, context_namespace
+from .cluster_source import selects_live_cluster
 from .errors import ExitCode
 from .option_groups import expand_option_groups
 from .options import SchedulerOptions, SinceClusterOptions

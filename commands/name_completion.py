@@ -12,7 +12,7 @@ from typer._click import Context, Parameter
 
 from kschedctl.objects.kind_names import find_kind
 
-from .base_command import selects_live_cluster
+from .cluster_source import selects_live_cluster
 
 _REQUEST_SECONDS: Final = 3.0
 _TOTAL_SECONDS: Final = 5.0

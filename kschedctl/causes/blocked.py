@@ -7,9 +7,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes import registry
 from kschedctl.causes.base import BlockedWorkload
-from kschedctl.causes.blocked_cluster import BlockedCluster as BlockedCluster
+from kschedctl.causes.blocked_cluster import BlockedCluster
 from kschedctl.causes.chain.follow import with_chains
 
 _MAX_TRACED_PODS: Final = 100
@@ -22,6 +21,4 @@ def blocked_workloads(found: Iterable[BlockedWorkload], cluster: BlockedCluster)
         cluster.traced(entry if index < _MAX_TRACED_PODS else replace(entry, pod=None))
         for index, entry in enumerate(found)
     ]
-    for refine in registry.LIST_REFINERS:
-        entries = refine(entries, cluster)
     return with_chains(entries, cluster)

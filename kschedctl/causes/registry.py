@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes import (
@@ -20,13 +20,10 @@ from kschedctl.causes import (
     rollouts,
     volumes,
 )
-from kschedctl.causes.base import BlockCause, BlockedWorkload, Remark
+from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
-
-if TYPE_CHECKING:
-    from kschedctl.causes.blocked import BlockedCluster
 
 DETECTORS: Final[list[Callable[[PodFacts], BlockCause | None]]] = [
     provisioning.failed_provisioning,
@@ -91,6 +88,3 @@ REMARKERS: Final[list[Callable[[FailedAttempt], Iterator[Remark]]]] = [
     node_selection.near_nodes,
 ]
 """Describe the surroundings of a filter's cause. Each sees the remarks of those before it."""
-
-LIST_REFINERS: Final[list[Callable[[list[BlockedWorkload], BlockedCluster], list[BlockedWorkload]]]] = []
-"""See all blocked workloads of a report, and may replace their causes and settings. They keep the order."""

@@ -54,7 +54,7 @@ NOMINATION: Final = ScaleUpEvent(
 TRIGGERED_SCALE_UP: Final = ScaleUpEvent(
     "TriggeredScaleUp",
     r"\{([^\s{]+) ([0-9]{1,9})->([0-9]{1,9})",
-    source="kubernetes/autoscaler: cluster-autoscaler/processors/nodegroupset/nodegroup_set_processor.go",
+    source="kubernetes/autoscaler d7b4c2b58a: cluster-autoscaler/processors/nodegroupset/nodegroup_set_processor.go",
 )
 
 

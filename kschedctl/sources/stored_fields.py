@@ -13,6 +13,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl._version import __version__
 from kschedctl.objects.apps import CronJobSpec
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.pod import ContainerStatus, PodSpec, PodStatus
@@ -36,6 +37,12 @@ def added_after(release: ReleaseNumber) -> frozenset[str]:
     rows = msgspec.json.decode(table, type=list[_Additions])
     later_rows = (row for row in rows if tuple(map(int, row.release.split("."))) > release)
     return frozenset(name for row in later_rows for name in (*row.fields, *row.annotations))
+
+
+def stored_less(release: ReleaseNumber) -> bool:
+    """Return whether a release stored fewer fields than this one, which has the last one's number until it is out."""
+    own_release = tuple(map(int, __version__.split(".")[:3]))
+    return release < own_release and bool(added_after(release))
 
 
 def as_stored_by(release: ReleaseNumber, api_struct: _Struct) -> _Struct:

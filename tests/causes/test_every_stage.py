@@ -5,9 +5,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from msgspec.structs import replace
 
-from kschedctl.causes import registry
 from tests.support import kueue
 from tests.support import manifests as m
 from tests.support.blocked_questions import DRAIN_QUESTIONS, QUESTIONS, ask, named_settings
@@ -131,16 +129,6 @@ def test_command_keeps_its_general_code_and_names_the_event(question, code, duri
     entry = entry_for(question, FAULTS["NodeSelector"])
 
     assert (entry["cause"]["code"], entry["during"]) == (code, during)
-
-
-@pytest.mark.parametrize("question", QUESTIONS)
-def test_every_command_passes_its_list_to_the_refiners(question, monkeypatch):
-    def refine(entries, _cluster):
-        return [replace(entry, pod_count=99) for entry in entries]
-
-    monkeypatch.setattr(registry, "LIST_REFINERS", [refine])
-
-    assert entry_for(question, FAULTS["QuotaExceeded"])["pods"] == 99
 
 
 @pytest.mark.parametrize("question", ["explain", "gate"])

@@ -160,6 +160,8 @@ def test_report_names_the_blocker(answer, register, controller, stage, command):
         "name": "team-a",
         "unsetFields": [],
         "settings": [],
+        "rule": "",
+        "nextStep": "",
     }
 
 

@@ -15,7 +15,7 @@ from kschedctl.simulation.store import Store
 from kschedctl.sources.completeness import PARTIAL_INPUT
 from kschedctl.sources.input_time import input_time
 from kschedctl.sources.snapshot import Header
-from kschedctl.sources.stored_fields import added_after
+from kschedctl.sources.stored_fields import stored_less
 from kschedctl.sources.stored_kinds import ReleaseNumber, writer_release
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.workload import key_of
@@ -51,7 +51,7 @@ class RecordedState(Struct, frozen=True, dict=True):
         """The release that wrote it, if that stored fewer fields than this one."""
         kinds = set(map(type, self.objects))
         release = min(filter(None, (writer_release(header, kinds) for header in self.headers)), default=None)
-        return release if release and added_after(release) else None
+        return release if release and stored_less(release) else None
 
 
 def other_cluster_evidence(earlier: RecordedState, current: RecordedState) -> str:

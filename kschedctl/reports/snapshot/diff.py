@@ -19,7 +19,7 @@ from kschedctl.sources.capacity_totals import allocatable_total, requested_total
 from kschedctl.sources.line_map import FieldPath, path_text
 from kschedctl.sources.load import LoadedObjects
 from kschedctl.sources.reduction import reduce_object
-from kschedctl.sources.stored_fields import added_after, as_stored_by
+from kschedctl.sources.stored_fields import as_stored_by, stored_less
 from kschedctl.sources.stored_kinds import ReleaseNumber, writer_release
 from kschedctl.workloads.workload import pod_template
 
@@ -104,7 +104,7 @@ def diff_snapshots(old_snapshot: tuple[str, LoadedObjects], new_snapshot: tuple[
 def _limiting_release(loaded_objects: LoadedObjects) -> ReleaseNumber | None:
     """Return the release that wrote an input, if it stored less than this one does."""
     release = min(filter(None, map(writer_release, loaded_objects.headers)), default=None)
-    return release if release and added_after(release) else None
+    return release if release and stored_less(release) else None
 
 
 def _diff_side(source: str, loaded_objects: LoadedObjects) -> DiffSide:
