@@ -8,6 +8,7 @@ from typing import Final
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes import (
     autoscalers,
+    awaited_pods,
     cluster_changes,
     cordons,
     jobs,
@@ -15,6 +16,7 @@ from kschedctl.causes import (
     node_selection,
     other_pods,
     pools,
+    preemptors,
     provisioning,
     resources,
     rollouts,
@@ -39,9 +41,11 @@ DETECTORS: Final[list[Callable[[PodFacts], BlockCause | None]]] = [
 """Find a cause behind what the filters show. A new cause is registered here."""
 
 REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [
+    awaited_pods.with_awaited_pods,
     rollouts.with_old_pods,
     pools.with_scale_up,
     autoscalers.with_outage,
+    preemptors.with_recorded_preemptor,
 ]
 """Add to whichever cause was found. All of them run."""
 

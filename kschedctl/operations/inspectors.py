@@ -7,10 +7,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.base import BlockCause
 from kschedctl.causes.diagnose import diagnose
 from kschedctl.causes.facts import PodFacts, index_workloads
 from kschedctl.causes.other_schedulers import scheduler_refusal
 from kschedctl.causes.pools import with_pool_reasons
+from kschedctl.causes.preemptors import with_preemptor
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.storage import StorageClass
 from kschedctl.operations.cluster import Cluster
@@ -102,10 +104,30 @@ def add_causes(result: SimulationResult, cluster: Cluster, preview: Sequence[Tra
                 is_outdated=pod.key in api_state.outdated_pods,
                 is_settled=True,
             )
-            cause = diagnose(facts)
+            cause = _with_simulated_preemptor(diagnose(facts), facts, result)
         diagnosed = replace(inspection, cause=cause)
         for each in (each for each in (pod, *others) if each.inspected is inspection):
             each.inspected = diagnosed
+
+
+def _with_simulated_preemptor(cause: BlockCause, facts: PodFacts, result: SimulationResult) -> BlockCause:
+    names = [eviction.preemptor for eviction in reversed(result.evictions) if eviction.workload == facts.workload]
+    if not names:
+        return cause
+    pending = [pod for pod in result.tasks if pod.workload == facts.workload and pod.pending]
+    if any(pod.extra_copies for pod in pending):
+        return cause  # it wants more pods than were worth trying
+    workloads = {pod.name: pod.workload for pod in result.tasks}
+    preemptors = (workloads.get(name) or _running_workload(name, result) for name in names)
+    records = [pod.record for pod in pending if pod.record and pod.outcome is Outcome.UNSCHEDULABLE]
+    return with_preemptor(cause, facts, preemptors, records)
+
+
+def _running_workload(full_name: str, result: SimulationResult) -> WorkloadKey:
+    """Return a preemptor that was not scheduled itself: a pod that is resized, or a pod group."""
+    namespace, _, name = full_name.partition("/")
+    pod = result.api_state.pod((namespace, name))
+    return result.api_state.workload_of(pod) if pod else WorkloadKey("PodGroup", namespace, name)
 
 
 def _add_scheduler_refusals(result: SimulationResult, cluster: Cluster) -> None:

@@ -12,6 +12,8 @@ from kschedctl.objects.pod import Pod
 from kschedctl.simulation.records import Records, loaded_records
 from kschedctl.workloads import WorkloadKey, workload_key
 
+MAX_USER_PRIORITY: Final = 1_000_000_000
+"""Only the built-in classes for system components are higher."""
 _NAME_GENERATING_KINDS: Final = ("ReplicaSet", "DaemonSet", "Job", "ReplicationController")
 _MAX_PREFIX_LENGTH: Final = 58
 """The API server cuts `generateName` to this length."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
 RECENTLY_PREEMPTED = register(
     "recently-preempted", Stage.SCHEDULE, Weight.NOTE, "An Event shows that a pod of the workload was preempted."
 )
-_MAX_USER_PRIORITY: Final = 1_000_000_000
 
 
 @runs_on(SinglePod)
@@ -28,7 +27,8 @@ def past_preemptions(single_pod: SinglePod) -> Iterator[Finding]:
     cluster, decision = single_pod.cluster, single_pod.decision
     if decision is None or not cluster.cached(_has_preemptions):
         return
-    from kschedctl.simulation.recorded_preemptions import RecordedPreemptions  # few inputs have a preemption
+    # Few inputs have a preemption.
+    from kschedctl.simulation.recorded_preemptions import MAX_USER_PRIORITY, RecordedPreemptions
 
     preemptions = RecordedPreemptions.of(cluster.session.autoscaling.loaded)
     store = preemptions.records.store
@@ -43,7 +43,7 @@ def past_preemptions(single_pod: SinglePod) -> Iterator[Finding]:
     message += f" at {latest.last_seen}" if latest.last_seen else ""
     message += f" ({len(events):,} preemptions in the last hour)" if events[1:] else ""
     step = ""
-    if priority is not None and decision.pod.priority < priority <= _MAX_USER_PRIORITY:
+    if priority is not None and decision.pod.priority < priority <= MAX_USER_PRIORITY:
         step = f"To avoid another preemption, give {workload} a PriorityClass of at least {priority}"
     if step and decision.selected_node is None:  # a failure shows only its own next steps
         message += f". {step}"

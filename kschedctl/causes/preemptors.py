@@ -1,0 +1,225 @@
+"""Pods that stay pending because a pod of higher priority has taken the place of their predecessor."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.admission.refused_fields import containers_by_path, resource_setting
+from kschedctl.causes.base import BlockCause, FixCandidate, Remark, named
+from kschedctl.causes.facts import PodFacts, pods_by_owner
+from kschedctl.causes.owners import in_workload
+from kschedctl.causes.reasons import ReasonGroup
+from kschedctl.causes.suspect import REQUIRED
+from kschedctl.objects.core import Namespace
+from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.report_object import Setting
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.recorded_preemptions import MAX_USER_PRIORITY, RecordedPreemptions
+from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existing_pod
+from kschedctl.workloads import WorkloadKey
+
+_PRIORITY_CLASS: Final = "/spec/priorityClassName"
+_MAX_SINGLE_TRIALS: Final = 3
+_MAX_TRIED_PODS: Final = 50
+
+
+class Preemption(Remark, frozen=True, kw_only=True):
+    """The `preemptors` without which the pending pods of a workload fit. `conflict` words what is in the way."""
+
+    preemptors: tuple[WorkloadKey, ...]
+    conflict: str
+
+
+class Preempted(BlockCause, frozen=True, kw_only=True):
+    """The pod replaces a preempted one. It keeps the `code` of its `symptom`, which scripts already match."""
+
+    preemption: Preemption
+    symptom: BlockCause
+
+    @property
+    def precise_code(self) -> str:
+        """See `BlockCause.precise_code`."""
+        return "Preempted"
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        return self.preemption.text
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        yield Remark("PreemptorConflict", self.preemption.conflict)
+        yield Remark(self.symptom.code, f"for the replacement, {self.symptom.text()}")
+
+    def node_detail(self) -> str:
+        """See `BlockCause.node_detail`."""
+        return self.symptom.node_detail()
+
+    def summary(self) -> str:
+        """See `BlockCause.summary`."""
+        return f"preempted by {_titles(self.preemption.preemptors)}"
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        return self.preemption.hint or self.symptom.hint()
+
+    def own_settings(self) -> Iterator[Setting]:
+        """See `BlockCause.own_settings`."""
+        return iter(dict.fromkeys([*self.preemption.settings, *replace(self.symptom, remarks=()).settings()]))
+
+    def candidates(self) -> Iterator[FixCandidate]:
+        """See `BlockCause.candidates`."""
+        return self.symptom.candidates()
+
+
+def with_recorded_preemptor(cause: BlockCause, facts: PodFacts) -> BlockCause:
+    """Name the preemptor that an Event shows, if the pod is one that the cluster has left pending."""
+    if facts.is_extra_replica:
+        return cause
+    session = facts.session
+    preemptions = RecordedPreemptions.of(session.autoscaling.loaded)
+    if not (events := preemptions.events(facts.workload)):
+        return cause
+    pods = preemptions.records.store.descendant_pods(facts.workload)
+    names = [pod.name for pod in pods if not (pod.spec.node_name or pod.is_terminal or pod.is_terminating)]
+    if facts.pod.name not in names:
+        return cause
+    others = (session.find(facts.pod.namespace, name) for name in names if name != facts.pod.name)
+    pending = [facts.pod, *(other for other in others if other and session.cluster.pods.node[other.id] < 0)]
+    return with_preemptor(cause, facts, filter(None, map(preemptions.preemptor, events)), pending, is_recorded=True)
+
+
+def with_preemptor(
+    cause: BlockCause,
+    facts: PodFacts,
+    preemptors: Iterable[WorkloadKey],
+    pending: Sequence[PodRecord],
+    *,
+    is_recorded: bool = False,
+) -> BlockCause:
+    """Blame some of the `preemptors` of a workload, the latest first, if all its `pending` pods fit without them."""
+    if isinstance(cause, Preempted) or any(isinstance(remark, Preemption) for remark in cause.remarks):
+        return cause
+    keys = (key for key in dict.fromkeys(preemptors) if key != facts.workload)
+    pods_by_preemptor = _outranking_pods(facts, list(keys))
+    trials = [{key: pods} for key, pods in pods_by_preemptor.items()][:_MAX_SINGLE_TRIALS]
+    for trial in [*trials, pods_by_preemptor] if trials[1:] else trials:
+        if node := _node_without(facts, [pod for pods in trial.values() for pod in pods], pending):
+            return _blamed(cause, _preemption(facts, trial, node, is_recorded=is_recorded))
+    return cause
+
+
+def _blamed(cause: BlockCause, preemption: Preemption) -> BlockCause:
+    if cause.is_decisive:  # such as a pool at its limit, whose step is still the one to take
+        return cause.with_remarks(replace(preemption, hint=""))
+    return Preempted(
+        code=cause.code,
+        recurs=bool(preemption.hint),
+        hint_first=cause.hint_first and any(remark.hint for remark in cause.remarks),
+        rules_out=cause.rules_out,
+        remarks=cause.remarks,
+        preemption=preemption,
+        symptom=cause,
+    )
+
+
+def _outranking_pods(facts: PodFacts, keys: Sequence[WorkloadKey]) -> dict[WorkloadKey, list[PodRecord]]:
+    """Return the pods of some workloads or pod groups that hold a node, or are nominated to one."""
+    cluster = facts.session.cluster
+    table = cluster.pods
+    groups = table.classes.groups.in_namespaces({key.namespace for key in keys}.__contains__)
+    records = [
+        record
+        for record in map(table.records.__getitem__, groups[table.classes.group[table.pod_class]].nonzero()[0])
+        if record.pod.priority > facts.pod.pod.priority
+        if table.node[record.id] >= 0 or cluster.nominated_node(record.id)
+    ]
+    found = pods_by_owner(records, cluster)
+    for record in records:
+        if group := record.pod.spec.pod_group:
+            found.setdefault(WorkloadKey("PodGroup", record.namespace, group), []).append(record)
+    return {key: found[key] for key in keys if key in found}
+
+
+def _node_without(facts: PodFacts, removed: Sequence[PodRecord], pending: Sequence[PodRecord]) -> str | None:
+    """Return the node of the first pending pod, if all of them fit without some other pods."""
+    session = facts.session
+    cluster = session.cluster
+    nodes = []
+    with cluster.fork():
+        for record in {record.id: record for record in removed}.values():
+            remove_existing_pod(session, record)
+        for record in pending[:_MAX_TRIED_PODS]:
+            with evaluate_pod(session, record) as decision:
+                node = decision.selected_node if isinstance(decision, Decision) else None
+            if node is None:
+                return None
+            if cluster.pods.node[record.id] < 0:
+                cluster.assume(record.id, cluster.nodes.row_of[node])
+            nodes.append(node)
+    return next(iter(nodes), None)
+
+
+def _preemption(
+    facts: PodFacts, pods_by_preemptor: dict[WorkloadKey, list[PodRecord]], node: str, *, is_recorded: bool
+) -> Preemption:
+    cluster = facts.session.cluster
+    row = cluster.nodes.row_of[node]
+    reasons = [reason for reason in facts.reasons if node in reason.nodes]
+    settings: list[Setting | None] = []
+    conflicts: list[str] = []
+    priorities = []
+    for key, pods in pods_by_preemptor.items():
+        pod = next((record for record in pods if cluster.pods.node[record.id] == row), pods[0])
+        priorities.append(pod.pod.priority)
+        class_setting = Setting(path=_PRIORITY_CLASS, value=pod.pod.spec.priority_class_name)
+        settings.append(in_workload(class_setting, named(key)))
+        for text, setting in (conflict for reason in reasons for conflict in _conflicts(reason, pod, facts)):
+            conflicts.append(text)
+            settings.append(in_workload(setting, named(key)))
+    # The pod's own rule may be what conflicts, as its anti-affinity to the preemptor does.
+    own_rules = (reason for reason in reasons if reason.cause.code != CauseCode.INSUFFICIENT_RESOURCE)
+    settings += (Setting(path=pointer(*reason.field_path)) for reason in own_rules if reason.field_path)
+    settings.append(Setting(path=_PRIORITY_CLASS, value=facts.pod.pod.spec.priority_class_name))
+    preemptors = tuple(pods_by_preemptor)
+    names = _titles(preemptors)
+    tense = "was" if is_recorded else "would be"
+    subject = f"the preemptor's {format_names(list(dict.fromkeys(conflicts)), 2)}" if conflicts else "the preemptor"
+    hint = f"Lower the priority of {names} to {facts.pod.pod.priority}, so that it waits instead of preempting"
+    return Preemption(
+        "Preempted",
+        f"a pod {tense} preempted by {names} (priority {min(priorities)} over {facts.pod.pod.priority})",
+        hint if max(priorities) <= MAX_USER_PRIORITY else "",  # a system component must keep its priority
+        tuple(filter(None, settings)),
+        preemptors=preemptors,
+        conflict=f"without {subject}, it would fit on {node}",
+    )
+
+
+def _conflicts(reason: ReasonGroup, preemptor: PodRecord, facts: PodFacts) -> Iterator[tuple[str, Setting]]:
+    """Yield the fields of a preemptor that give a reason, each with a noun phrase."""
+    code = reason.cause.code
+    key = reason.cause.key
+    containers = containers_by_path(preemptor.pod.spec)
+    if code == CauseCode.INSUFFICIENT_RESOURCE:
+        if any(key in container.resources.requests for container in containers.values()):
+            yield f"{key} request", resource_setting(preemptor.pod.spec, "requests", key)
+    elif code == CauseCode.EXISTING_POD_ANTI_AFFINITY:
+        namespace = facts.session.cluster.objects.find(Namespace, facts.pod.namespace)
+        for index, term in enumerate(preemptor.pod_class.terms.required_anti):
+            if term.matches(facts.pod.namespace, namespace.metadata.labels if namespace else {}, facts.pod.pod.labels):
+                yield "podAntiAffinity", Setting(path=pointer("spec", "affinity", "podAntiAffinity", REQUIRED, index))
+    elif code == CauseCode.HOST_PORT:
+        for path, container in containers.items():
+            for index, port in enumerate(container.ports):
+                if f"{port.host_port}/{port.protocol or 'TCP'}" == key:
+                    yield f"hostPort {port.host_port}", Setting(path=f"{path}/ports/{index}/hostPort")
+
+
+def _titles(keys: Iterable[WorkloadKey]) -> str:
+    return format_names(list(map(str, keys)), 2)
