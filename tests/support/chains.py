@@ -7,6 +7,8 @@ from tests.support.causes import bound_claim, gpu_spec
 NODES = [s.node("a1"), s.node("a2"), m.manifest("v1", "Namespace", m.NAMESPACE)]
 TOO_LARGE = 9000
 WEBHOOK_FAILURE = 'Internal error occurred: failed calling webhook "guard.example.com": no endpoints available'
+_AUTOSCALER_IMAGE = "registry.k8s.io/autoscaling/cluster-autoscaler:v1.36.1"
+_FULL_NODES = [s.pod(f"filler-{node}", on=node, spec=m.pod_spec(3500)) for node in ("a1", "a2")]
 
 
 def beside(app, cpu=100):
@@ -53,9 +55,8 @@ def webhook():
 
 
 def _autoscaler():
-    root = oversized(image="registry.k8s.io/autoscaling/cluster-autoscaler:v1.36.1")
-    fillers = [s.pod(f"filler-{node}", on=node, spec=m.pod_spec(3500)) for node in ("a1", "a2")]
-    return [*root, *fillers, *pending("web", m.pod_spec(1000))]
+    root = oversized(image=_AUTOSCALER_IMAGE)
+    return [*root, *_FULL_NODES, *pending("web", m.pod_spec(1000))]
 
 
 def _provisioner():
@@ -101,3 +102,30 @@ CHAINS = {
     "volume": ("VolumeHolder", volume_holder(deletionTimestamp=s.ago(20))),
 }
 """The code of the first link, and the objects."""
+
+
+def _running_agent(image, **fields):
+    agent = m.workload("DaemonSet", "root", m.pod_spec(100, image=image, nodeSelector={m.HOSTNAME: "a1"}, **fields))
+    return [agent, s.pod("root-1", agent)]
+
+
+def _with_healthy_root(chain, root):
+    others = (obj for obj in CHAINS[chain][1] if not obj["metadata"]["name"].startswith("root"))
+    return [*root, *others]
+
+
+TWINS = {
+    "affinity": [*running("root"), *_FULL_NODES, *pending("web", beside("root", 1000))],
+    "device-plugin": _with_healthy_root("device-plugin", _running_agent("nvidia/k8s-device-plugin:1")),
+    "cni": _with_healthy_root("cni", _running_agent("example.com/cni:1", hostNetwork=True)),
+    "csi": _with_healthy_root("csi", _running_agent("example.com/disk-csi:1")),
+    "provisioner": _with_healthy_root(
+        "provisioner", running("root", m.pod_spec(100, image="example.com/disk-csi-provisioner:1"))
+    ),
+    "webhook": _with_healthy_root("webhook", running("root")),
+    "scheduler": _with_healthy_root("scheduler", running("root-scheduler")),
+    "autoscaler": _with_healthy_root("autoscaler", running("root", m.pod_spec(100, image=_AUTOSCALER_IMAGE))),
+    "quota": [*running("root", m.pod_spec(3000)), *quota("4")],
+    "volume": volume_holder(),
+}
+"""`web` is blocked in the same way, but the other workload is healthy."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import cached_property
+from shlex import join
 
 from msgspec.structs import replace
 
@@ -180,10 +181,16 @@ class WorkloadStates:
             pod = pod or (next_pod(self.cluster.records, workload) if workload else None)
             if shortfall.record is not None:
                 reason = with_recorded_rule(reason, shortfall.record.message, shortfall.workload.namespace)
+                if not cause_of_reason(reason, shortfall.workload).hint():
+                    reason = replace(reason, next_step=f"Resolve that refusal ({_describe(shortfall.record.subject)})")
         elif pod is not None and shortfall.record is not None and not reason.next_step:
             step = f"Repair that pod ({inspection_command(pod, shortfall.record.reason)})"
             reason = replace(reason, text=f"pod {pod.name} is not ready: {reason.text}", next_step=step)
         return cause_of_reason(reason, shortfall.workload).entry(shortfall.count, pod)
+
+
+def _describe(key: WorkloadKey) -> str:
+    return join(["kubectl", "describe", key.kind.lower(), key.name, "-n", key.namespace])
 
 
 def _is_for(node: str, pod: Pod | None) -> bool:

@@ -8,6 +8,7 @@ from typing import Final
 from kschedctl.objects.phrases import plural
 from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity
+from kschedctl.reports.cause.chains import only_root, root_problem
 from kschedctl.reports.cause.settings import change_rows
 from kschedctl.reports.charts import NodeGrid, NodeGroup
 from kschedctl.reports.document import (
@@ -28,6 +29,7 @@ from kschedctl.reports.key_figures import capacity_key_figures
 from kschedctl.reports.output_media import FULL_MEDIA, UNLIMITED, OutputMedium
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
+from kschedctl.reports.summary import cause_facts
 from kschedctl.reports.table import CellKind, Column, Row, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import with_findings
@@ -75,6 +77,8 @@ def _blocks(report: Capacity) -> Iterator[Block]:
     if _meets_target(report):
         if report.message and not report.reasons:
             yield FactList.from_pairs([("next pod", sentences.limit_text(report))])
+    elif root := only_root(report.blocked_workloads):
+        yield FactList(cause_facts([root_problem(root)]))
     elif not report.is_refusal_reported:
         yield FactList.from_pairs([(CAUSE_LABEL, sentences.limit_text(report))])
     yield FactList.from_pairs(change_rows(report.blocked_workloads))

@@ -78,13 +78,17 @@ def rooted(problems: Iterable[Problem], blocked: Sequence[Blocked], fixed: Conta
     roots = {title_of(entry.workload): entry.root for entry in blocked if entry.root and entry.stage != "evict"}
     if not roots:
         return list(problems)
+    problems = list(problems)
+    facts_by_title = {problem.title: problem.facts for problem in problems}
     kept: list[Problem] = []
     followers: dict[str, list[Problem]] = {}
     for problem in problems:
         if root := roots.get(problem.title):
             followers.setdefault(title_of(root.workload), []).append(problem)
             if has_own_cause(root) and problem.title != title_of(root.workload):
-                kept.append(replace(problem, cause=None, hint="", fixes=(), steps=(), is_background=True))
+                stated = {*root.facts, *facts_by_title.get(title_of(root.workload), ())}
+                facts = [*problem.facts[:1], *(fact for fact in problem.facts[1:] if fact not in stated)]
+                kept.append(replace(problem, facts=facts, cause=None, hint="", fixes=(), steps=(), is_background=True))
         else:
             kept.append(problem)
     listed = {title_of(entry.workload) for entry in blocked if not entry.root}

@@ -16,6 +16,7 @@ from kschedctl.reports.summary import Problem, cause_facts
 def cause_block(report: Explanation, facts: Sequence[str]) -> FactList:
     """Return the root's cause, or else the report's own `facts`."""
     root = only_root(report.blocked_workloads)
+    facts = [*facts[:1], *(fact for fact in facts[1:] if root is None or fact not in root.facts)]
     own = [Problem(facts)] if facts and (root is None or has_own_cause(root)) else []
     return FactList(cause_facts([root_problem(root), *own] if root else own))
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import nodes_phrase, plural
+from kschedctl.reports.cause.chains import rooted
 from kschedctl.reports.cause.settings import change_rows
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.consolidation.model import Consolidation
@@ -142,7 +143,7 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
     needs_nodes = report.nodes and report.possible and not report.failed_without
     pending += report.pending_without if needs_nodes else []
     yield FactList.from_pairs(_cause_rows(report))
-    yield FactList(cause_facts([*refusals, *pending_problems(pending)]))
+    yield FactList(cause_facts(rooted([*refusals, *pending_problems(pending)], report.blocked_workloads)))
     yield FactList.from_pairs(change_rows(report.blocked_workloads))
     yield FactList.from_pairs([*waiting_rows, *step_rows(refusals, report.remedies)])
     if unplaceable_groups := [pending_group for pending_group in report.homeless if not pending_group.already_pending]:

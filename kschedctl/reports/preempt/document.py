@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.reports.cause.chains import has_own_cause, only_root, root_problem
 from kschedctl.reports.cause.settings import change_rows
 from kschedctl.reports.document import (
     Block,
@@ -138,7 +139,10 @@ def _node_names(report: Preemption) -> set[str]:
 
 
 def _blocks(report: Preemption, *, is_group_printed: bool) -> Iterator[Block]:
-    if report.cause is not None and report.group is None:
+    root = only_root(report.blocked_workloads)
+    if root is not None:
+        yield FactList(cause_facts([root_problem(root)]))
+    if report.cause is not None and report.group is None and (root is None or has_own_cause(root)):
         yield FactList(cause_facts([Problem(report.cause.lines(with_detail=False))]))
     yield FactList.from_pairs(change_rows(report.blocked_workloads))
     if (message_lines := report.problems or [report.message] * bool(report.message)) and not is_group_printed:
