@@ -39,15 +39,17 @@ class MissingName(NamedTuple):
         text: The reason, with `{}` for the object.
         is_certain: Whether the input proves it.
         has_evidence: False if the input says nothing about such objects.
+        is_pruned: Whether the release deletes it.
     """
 
     text: str
     is_certain: bool = False
     has_evidence: bool = True
+    is_pruned: bool = False
 
     def next_step(self, key: WorkloadKey, workload: WorkloadKey) -> str:
         """Return the advice if the release deletes it for certain. Otherwise, a custom resource may replace it."""
-        is_deleted = self.text == PRUNED and self.is_certain
+        is_deleted = self.is_pruned and self.is_certain
         return f"Restore {key.kind}/{key.name}, or remove it from {workload}" if is_deleted else ""
 
 
@@ -183,7 +185,7 @@ class Suppliers:
         """Return why a reference may be missing if the release has not created it by then."""
         keys, (kind, _, name) = {(namespace, reference), ("", reference)}, reference.partition("/")
         if keys & self.pruned:
-            return MissingName(PRUNED, not self._may_be_generated(kind, name))
+            return MissingName(PRUNED, not self._may_be_generated(kind, name), is_pruned=True)
         names = self._cluster.cached(ClusterNames)
         if reference in (listed := names.listed(namespace)):
             return None

@@ -22,7 +22,7 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.disruption.failure_tolerance import FatalFailure, simulate_node_loss
 from kschedctl.whatif.orders import Question
-from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
+from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.drainable import run_drain
 from kschedctl.whatif.scenarios.expectations import check_expectations
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
@@ -137,7 +137,8 @@ def _trial_parts(
     # A node that an autoscaler or an earlier step has added may have another name next time.
     is_new = {node.name for node in result.api_state.nodes if not result.api_state.loaded.find(Node, node.name)}
     violations = [v for v in outcome.findings if (v.drained or v.failed) and is_new.isdisjoint(v.drained or v.failed)]
-    by_size = taking_turns(sorted(violations, key=_pod_count, reverse=True), lambda violation: violation.cause)
+    largest_first = sorted(violations, key=lambda violation: -violation.size)
+    by_size = taking_turns(largest_first, lambda violation: violation.cause)
     trials = {v.drained or v.failed: v for v in by_size}
     for names, violation in list(trials.items())[:_MAX_TRIALS]:
         if violation.drained:
@@ -145,10 +146,6 @@ def _trial_parts(
         else:
             failure = FatalFailure(names, (), nodes=names if result.api_state.find(Node, names[0]) else ())
             yield FailedPart(Question(partial(simulate_node_loss, failure, expectations.fail_mode)))
-
-
-def _pod_count(violation: Violation) -> float:
-    return sum(amount for name, amount in violation.amounts.items() if "/" in name and ": " not in name)
 
 
 def _headrooms(failed: Sequence[ExpectationResult], expectations: Expectations) -> list[PoolHeadroom]:

@@ -283,7 +283,7 @@ class StuckWorkloads:
 
     def _report(self, shortfalls: Sequence[Shortfall]) -> ShortfallReport:
         count = sum(shortfall.count for shortfall in shortfalls)
-        workload, text = shortfalls[0].workload, shortfalls[0].reason.text
+        workload = shortfalls[0].workload
         report = shortfall_report(shortfalls[0], count, *self.pod_counts(workload))
         if report.blocked_by.stage != "create" or report.blocked_by.code in CONSEQUENCES:
             return report
@@ -296,7 +296,9 @@ class StuckWorkloads:
         rivals = [
             each for each in rivals if each.workload.namespace == workload.namespace and each.reason.exceeds_quota
         ]
-        increases = recorded_increases(text, workload.namespace, ((each.reason.text, each.count) for each in rivals))
+        # A refusal that only the simulation gives is in the API server's words too.
+        refusals = ((rival.record.message if rival.record else rival.reason.text, rival.count) for rival in rivals)
+        increases = recorded_increases(shortfalls[0].record.message, workload.namespace, refusals)
         remedies = [each.remedy for each in self._refusal_fixes(workload, [each.workload for each in rivals])]
         store, remark = self._records.store, ""
         if (owner := store.ownership.workload(workload)) is not None:

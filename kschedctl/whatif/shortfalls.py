@@ -420,10 +420,11 @@ def _with_settings(shortfall: Shortfall, session: Session, pod: Pod | None, cont
     if pod is None:
         return shortfall
     admitted, reason = session.admit_for_evaluation(pod), shortfall.reason
+    recorded = shortfall.record.message if shortfall.record else ""
     error = admitted.limit_range_error if isinstance(admitted, AdmissionRejection) else None
-    if error is None or error.message.rpartition(": ")[2] not in reason.text:
+    if error is None or error.message.rpartition(": ")[2] not in recorded:
         spec = pod.spec if isinstance(admitted, AdmissionRejection) else admitted.spec
-        settings = recorded_settings(reason.text, pod.namespace, spec, controller)
+        settings = recorded_settings(recorded, pod.namespace, spec, controller)
         return replace(shortfall, reason=replace(reason, settings=settings))
     limit_range, text = WorkloadKey("LimitRange", pod.namespace, error.limit_range), f"{reason.text}; {error.origin}"
     reason = replace(reason, blocker=limit_range, text=text, settings=error.settings, rule="limit-range-rejected")

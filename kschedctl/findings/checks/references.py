@@ -57,6 +57,7 @@ class _Missing(NamedTuple):
     path: str
     weight: Weight
     text: str
+    is_pruned: bool = False
 
 
 @runs_on(CreatedPods)
@@ -73,9 +74,9 @@ def missing_configuration(created: CreatedPods) -> Iterator[Finding]:
             if not problem.has_evidence:
                 if path and pod.is_needed:
                     missing.append(_Missing(pod.workload, reference, path, Weight.NOTE, problem.text))
-            elif pod.is_needed or (problem.is_certain and problem.text != PRUNED):
+            elif pod.is_needed or (problem.is_certain and not problem.is_pruned):
                 weight = blocker_if(problem.is_certain and pod.is_needed)
-                missing.append(_Missing(pod.workload, reference, path, weight, problem.text))
+                missing.append(_Missing(pod.workload, reference, path, weight, problem.text, problem.is_pruned))
     return _findings(missing, state.inputs.release)
 
 
@@ -113,8 +114,8 @@ def pruned_references(settled: SettledCluster) -> Iterator[Finding]:
             has_pods = not obj.spec.suspend if isinstance(obj, CronJob) else api_state.descendant_pods(key)
             if has_pods and (key in applied or not _changes_custom_resources(release)):
                 problem = suppliers.problem(obj.namespace, pruned[place], None)
-                weight = blocker_if(problem is None or problem.text != PRUNED or problem.is_certain)
-                missing.append(_Missing(key, pruned[place], path, weight, PRUNED))
+                weight = blocker_if(problem is None or not problem.is_pruned or problem.is_certain)
+                missing.append(_Missing(key, pruned[place], path, weight, PRUNED, is_pruned=True))
     return _findings(missing, release)
 
 
@@ -148,7 +149,8 @@ def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Fin
     for each in missing:
         groups.setdefault(each.weight is Weight.NOTE or (each.workload.namespace, *each[1:]), []).append(each)
     for group in groups.values():
-        workload, reference, path, weight, text = group[0]
+        workload, reference, path, weight, text, is_pruned = group[0]
+        problem = MissingName(text, weight is Weight.BLOCKER, is_pruned=is_pruned)
         parts = ((each.workload.namespace, *each.reference.split("/", 1)) for each in group)
         keys = dict.fromkeys(
             WorkloadKey(kind, "" if kind.endswith("Class") else namespace, name) for namespace, kind, name in parts
@@ -159,6 +161,6 @@ def _findings(missing: Iterable[_Missing], release: ManifestSet) -> Iterator[Fin
             weight=weight,
             place=release.locate_field(workload),
             blocks=dict.fromkeys(each.workload for each in group if weight is Weight.BLOCKER),
-            next_step=MissingName(text, weight is Weight.BLOCKER).next_step(next(iter(keys)), workload),
+            next_step=problem.next_step(next(iter(keys)), workload),
             settings=[Setting(path=path)] if path and weight is not Weight.NOTE else (),
         )

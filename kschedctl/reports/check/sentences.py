@@ -47,7 +47,8 @@ def verdict(report: Check) -> str:
     by_effect = grouped(open_risks, lambda risk: (risk.effect, risk.likelihood == "possible"))
     clauses = [f"{len(same)} {_predicate(same[0], len(same))}" for same in by_effect]
     if report.failing:
-        return ", ".join([clauses[0].replace(" ", f" of {total} ", 1), *clauses[1:]])
+        worst = by_effect[0]
+        return ", ".join([f"{len(worst)} of {total} {_predicate(worst[0], len(worst))}", *clauses[1:]])
     if clauses:
         return f"Of {total}, {', '.join(clauses)}"
     if any(risk.known or risk.accepted for risk in report.risks if not risk.expected):

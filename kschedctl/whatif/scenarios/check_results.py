@@ -49,6 +49,7 @@ class Violation(Struct, frozen=True):
         pods: The number of those pods.
         parts: If it is about several workloads, one violation for each.
         code: The code of what keeps its pods from being created, if it has no `task`.
+        size: How many pods or PDBs stop the drain or the failure. The search for fixes tries the largest first.
     """
 
     message: str
@@ -70,6 +71,7 @@ class Violation(Struct, frozen=True):
     pods: int = 0
     parts: tuple[Violation, ...] = ()
     code: str = ""
+    size: int = 0
 
     @classmethod
     def of_pods(cls, effect: str, tracked_pods: Sequence[TrackedPod], **fields: Any) -> Violation:

@@ -42,6 +42,7 @@ class _DrainBlocker(Struct):
     sample_pod: TrackedPod | None = None
     drains: list[list[str]] = field(default_factory=list)
     amounts: Mapping[str, float] = {}
+    size: int = 1
 
     @property
     def message(self) -> str:
@@ -61,6 +62,7 @@ class _DrainBlocker(Struct):
             other_drains=len(self.drains) > 1,
             cause=cause_key(self.sample_pod) if self.sample_pod else "PDB" if self.pdb else "",
             amounts=self.amounts,
+            size=self.size,
             depends_on_placement=self.sample_pod is not None,
         )
         if self.pdb is None:
@@ -143,6 +145,7 @@ def _blockers(drain_result: DrainSimulation, pdbs: Mapping[str, PodDisruptionBud
             message,
             unmanaged_pods[0].workload if len(unmanaged_pods) == 1 else None,
             amounts={pod.pod.full_name: 1 for pod in unmanaged_pods},
+            size=len(unmanaged_pods),
         )
     overlapping_pdbs: dict[tuple[str, ...], list[BlockingPdb]] = {}
     for pdb in drain_result.blocking_pdbs:
@@ -165,6 +168,7 @@ def _blockers(drain_result: DrainSimulation, pdbs: Mapping[str, PodDisruptionBud
             workload,
             sample_pod=tracked_pods[0],
             amounts=displaced_amounts(drain_result.unscheduled, {workload}),
+            size=sum(1 + pod.extra_copies for pod in drain_result.unscheduled if pod.workload == workload),
         )
     for tracked_pod in drain_result.returning_pods:
         message = f"{tracked_pod.name} would return because of {return_setting(tracked_pod)}"

@@ -9,8 +9,10 @@ from msgspec import Struct
 
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.phrases import format_names
+from kschedctl.scheduler.plugins.node_resources_fit import TOO_MANY_PODS
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FailureUnit
 from kschedctl.whatif.scenarios.baseline import cause_of
@@ -80,7 +82,8 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
     pending |= {pod.workload for pod in impact.after.not_created}
     if not (workloads := sorted(after.keys() - before.keys() - added - pending)):
         return
-    domain, cause = after[workloads[0]]
+    domain, example = after[workloads[0]]
+    cause = cause_of(example)
     kind: Literal["node", "zone"] = "zone" if unit is FailureUnit.ZONES else "node"
     names = format_names([str(workload) for workload in workloads], 3)
     lead = (
@@ -89,20 +92,24 @@ def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
     yield LostMargin(kind, f"{lead} pods of {names} unschedulable (without {domain}: {cause})", workloads[0])
 
 
-def _lacks_only_capacity(cause: str) -> bool:
+def _lacks_only_capacity(pod: TrackedPod) -> bool:
     """Return whether capacity is short, and no node or volume affinity would rule out the other nodes anyway."""
-    return ("Insufficient" in cause or "Too many pods" in cause) and "affinity" not in cause
+    reasons = pod.event_reasons  # kube-scheduler's own, since these trials inspect no decision
+    is_short = any(reason == TOO_MANY_PODS or reason.startswith("Insufficient ") for reason in reasons)
+    return is_short and not any("affinity" in reason for reason in reasons)
 
 
-def _unschedulable_workloads(result: SimulationResult, unit: FailureUnit) -> dict[WorkloadKey, tuple[str, str]] | None:
-    """Map the workloads that lose pods to a failure and its cause. Return None without a second node or zone."""
+def _unschedulable_workloads(
+    result: SimulationResult, unit: FailureUnit
+) -> dict[WorkloadKey, tuple[str, TrackedPod]] | None:
+    """Map the workloads that lose pods to a failure and one such pod. Return None without a second node or zone."""
     nodes = result.api_state.nodes
     domains = {node.metadata.first_label(ZONE_KEYS) if unit is FailureUnit.ZONES else node.name for node in nodes}
     if len(domains - {None}) < 2:
         return None
     tolerance = FailureTolerance(zones=1) if unit is FailureUnit.ZONES else FailureTolerance(nodes=1)
-    examples: dict[WorkloadKey, tuple[str, str]] = {}
+    examples: dict[WorkloadKey, tuple[str, TrackedPod]] = {}
     for failure in tolerance.fatal_failures(result.simulator):
         for pod in failure.pending:
-            examples.setdefault(pod.workload, (failure.failed[0], cause_of(pod)))
+            examples.setdefault(pod.workload, (failure.failed[0], pod))
     return examples

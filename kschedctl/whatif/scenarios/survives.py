@@ -78,6 +78,7 @@ def _failure_finding(
         cause=cause_key(example_pod),
         amounts={**displaced_amounts(failure.pending, set(workloads)), "failures": failure_count},
         depends_on_placement=True,
+        size=pod_count([pod for pod in failure.pending if pod.workload in pods_by_workload]),
     )
 
 

@@ -221,7 +221,7 @@ VIOLATIONS = {
         [],
         LARGE,
         "web",
-        {"amounts": ONE_POD | {"failures": 2}, "failed": ("a1",), **NO_CPU, **PLACED},
+        {"amounts": ONE_POD | {"failures": 2}, "failed": ("a1",), "size": 1, **NO_CPU, **PLACED},
     ),
     "drain": (
         DRAINS,
@@ -233,6 +233,7 @@ VIOLATIONS = {
             "cause": "Insufficient cpu, node(s) were unschedulable",
             "drained": ("a1",),
             "other_drains": True,
+            "size": 1,
             **PLACED,
         },
     ),
@@ -247,6 +248,7 @@ VIOLATIONS = {
             "cause": "PDB",
             "drained": ("a1",),
             "field": ("spec", "minAvailable"),
+            "size": 1,
         },
     ),
     "no controller": (
@@ -254,7 +256,7 @@ VIOLATIONS = {
         [],
         [m.pod("solo", m.pod_spec(1, nodeName="b1"))],
         "solo",
-        {"amounts": {"shop/solo": 1}, "drained": ("b1",)},
+        {"amounts": {"shop/solo": 1}, "drained": ("b1",), "size": 1},
     ),
 }
 
