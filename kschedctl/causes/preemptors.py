@@ -29,7 +29,7 @@ _MAX_SINGLE_TRIALS: Final = 3
 _MAX_TRIED_PODS: Final = 50
 
 
-class Preemption(Remark, frozen=True, kw_only=True):
+class PreemptorsInTheWay(Remark, frozen=True, kw_only=True):
     """The `preemptors` without which the pending pods of a workload fit. `conflict` words what is in the way."""
 
     preemptors: tuple[WorkloadKey, ...]
@@ -39,7 +39,7 @@ class Preemption(Remark, frozen=True, kw_only=True):
 class Preempted(BlockCause, frozen=True, kw_only=True):
     """The pod replaces a preempted one. It keeps the `code` of its `symptom`, which scripts already match."""
 
-    preemption: Preemption
+    preemption: PreemptorsInTheWay
     symptom: BlockCause
 
     @property
@@ -103,7 +103,7 @@ def with_preemptor(
     is_recorded: bool = False,
 ) -> BlockCause:
     """Blame some of the `preemptors` of a workload, the latest first, if all its `pending` pods fit without them."""
-    if isinstance(cause, Preempted) or any(isinstance(remark, Preemption) for remark in cause.remarks):
+    if isinstance(cause, Preempted) or any(isinstance(remark, PreemptorsInTheWay) for remark in cause.remarks):
         return cause
     keys = (key for key in dict.fromkeys(preemptors) if key != facts.workload)
     pods_by_preemptor = _outranking_pods(facts, list(keys))
@@ -114,7 +114,7 @@ def with_preemptor(
     return cause
 
 
-def _blamed(cause: BlockCause, preemption: Preemption) -> BlockCause:
+def _blamed(cause: BlockCause, preemption: PreemptorsInTheWay) -> BlockCause:
     if cause.is_decisive:  # such as a pool at its limit, whose step is still the one to take
         return cause.with_remarks(replace(preemption, hint=""))
     return Preempted(
@@ -167,7 +167,7 @@ def _node_without(facts: PodFacts, removed: Sequence[PodRecord], pending: Sequen
 
 def _preemption(
     facts: PodFacts, pods_by_preemptor: dict[WorkloadKey, list[PodRecord]], node: str, *, is_recorded: bool
-) -> Preemption:
+) -> PreemptorsInTheWay:
     cluster = facts.session.cluster
     row = cluster.nodes.row_of[node]
     reasons = [reason for reason in facts.reasons if node in reason.nodes]
@@ -191,7 +191,7 @@ def _preemption(
     tense = "was" if is_recorded else "would be"
     subject = f"the preemptor's {format_names(list(dict.fromkeys(conflicts)), 2)}" if conflicts else "the preemptor"
     hint = f"Lower the priority of {names} to {facts.pod.pod.priority}, so that it waits instead of preempting"
-    return Preemption(
+    return PreemptorsInTheWay(
         "Preempted",
         f"a pod {tense} preempted by {names} (priority {min(priorities)} over {facts.pod.pod.priority})",
         hint if max(priorities) <= MAX_USER_PRIORITY else "",  # a system component must keep its priority
