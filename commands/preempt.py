@@ -70,6 +70,7 @@ def preempt(
 
     Exit codes: 0 all pods fit, with or without preemption, 1 a pod stays pending or is blocked, 2 error or no verdict.
     """
+    from kschedctl.advice.search_limits import default_limits_for
     from kschedctl.operations.preempt import evaluate_preemption
     from kschedctl.reports.explain.pending_overview import preempt_headline
     from kschedctl.reports.preempt.document import summary_document
@@ -95,7 +96,9 @@ def preempt(
             allowed=report.allowed,
         )
         with_free_capacity = (report.includes_node_details or not report.quiet) and not selected_pods.pending
-        searches = len(selected_pods.requests) == 1
+        requests = selected_pods.requests
+        node_count = requests[0].cluster.session.cluster.nodes.count if requests else 0
+        searches = default_limits_for(len(requests), node_count) is not None
         preemption_reports = selected_pods.evaluate(
             partial(evaluate_preemption, rooms=with_free_capacity, with_fixes=searches)
         )

@@ -106,7 +106,10 @@ def limit_range_problems(spec: PodSpec, limit_ranges: Sequence[LimitRange]) -> l
     for limit_range, rule, subject, field, _, text in limit_range_violations(spec, limit_ranges):
         setting = f"{rule[-2]}.{rule[-1]} of LimitRange {limit_range.full_name}"
         hint = f"Set requests and limits on {subject} that satisfy {setting}, or relax it"
-        origin, settings = f"{subject} violates {setting}", (_setting(limit_range, *rule), field)
+        origin = f"{subject} violates {setting}"
+        settings: tuple[Setting, ...] = (_setting(limit_range, *rule), field)
+        if rule[-2] == "maxLimitRequestRatio":
+            settings += (Setting(path=field.path.replace("/limits/", "/requests/")),)
         problems.setdefault(text, FieldProblem("", f"forbidden: {text}", hint, limit_range.name, origin, settings))
     return list(problems.values())
 

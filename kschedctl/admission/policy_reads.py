@@ -36,6 +36,15 @@ _COMPUTED_FIELD: Final = re.compile(
 _COMPARED: Final = re.compile(r"\b(\w++)(?=\s*+(?:[=!]=|in\s))|(?:[=!]=|\sin\s)\s*+([\w.?]++)")
 
 
+_SELECTOR: Final = re.compile(r"""\.\??(\w+)|\[\??["']([^"']*)["']\]""")
+_SELECTION: Final = re.compile(
+    r"""(?:["'](?P<member>[^"'\s]{1,317})["']\s+in\s+)?(?<![\w.])(?P<root>\w+)"""
+    r"""(?P<selectors>(?:\.\??\w+|\[\??["'][^"']{0,317}["']\])+)(?P<call>\((?:(?P<variable>\w+),)?)?"""
+)
+"""A chain of fields, perhaps after `"key" in`. If a call follows, its last name is the method."""
+_MAX_SEARCHED_TEXT: Final = 4096
+
+
 class PolicyReads(Struct, frozen=True):
     """The names in some expressions.
 
@@ -56,6 +65,21 @@ class PolicyReads(Struct, frozen=True):
     def unstored_fields(self, object_type: type[Struct]) -> frozenset[str]:
         """Return the fields that they may read, and that a typed object lacks."""
         return _unstored_fields(self, object_type)
+
+    def object_fields(self, container_count: int) -> list[tuple[str | int, ...]]:
+        """Return the paths in `object` that they name, without those that only lead to another."""
+        roots: dict[str, tuple[str | int, ...]] = {"object": ()}
+        paths = []
+        for match in _SELECTION.finditer(self.text[:_MAX_SEARCHED_TEXT]):
+            if (root := roots.get(match["root"])) is None:
+                continue
+            names = [name or key for name, key in _SELECTOR.findall(match["selectors"])]
+            path = (*root, *names[: len(names) - bool(match["call"])], *filter(None, [match["member"]]))
+            paths.append(path)
+            if match["variable"] and path[-1:] == ("containers",) and container_count == 1:
+                roots[match["variable"]] = (*path, 0)
+        paths = list(dict.fromkeys(filter(None, paths)))
+        return [path for path in paths if not any(other[: len(path)] == path != other for other in paths)]
 
     def part_of(self, value: Any) -> Any:
         """Return the part of a document on which their results can depend."""

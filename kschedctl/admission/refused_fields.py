@@ -66,7 +66,11 @@ def _counted_fields(entry: str, spec: PodSpec, owner: object, *, are_unset: bool
         yield from (Setting(path=path + pointer("resources", side, resource)) for path in lacking[:1])
         return
     if len(lacking) < len(containers):
-        yield resource_setting(spec, side, resource)
+        largest = resource_setting(spec, side, resource)
+        overhead = [Setting(path=pointer("spec", "overhead", resource))] * (resource in spec.overhead)
+        amounts = (getattr(container.resources, side).get(resource, 0) for container in containers.values())
+        is_mostly_overhead = parse_quantity(spec.overhead.get(resource, 0)) > max(map(parse_quantity, amounts))
+        yield from [*overhead, largest] if is_mostly_overhead else [largest, *overhead]
     elif entry.endswith("requests.storage") and isinstance(owner, StatefulSet) and owner.spec.volume_claim_templates:
         claims = owner.spec.volume_claim_templates
         sizes = [parse_quantity(each.spec.resources.requests.get("storage", 0)) for each in claims]

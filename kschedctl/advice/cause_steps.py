@@ -20,7 +20,7 @@ from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.causes.suspect import Suspect
 from kschedctl.errors import UsageError
-from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch, split_pointer
+from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch, pointer_tokens
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.stages import BlockReason
 from kschedctl.whatif.changes.changes import Change
@@ -118,7 +118,7 @@ def _template_patch(question: WholeQuestion, key: WorkloadKey, values: RequiredV
     is_built_in = key.kind in (kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
     operations = []
     for path, value in values if document and is_built_in else ():
-        tokens = (int(token) if token.isdecimal() else token for token in split_pointer(path))
+        tokens = pointer_tokens(path)
         data = list(value) if isinstance(value, tuple) else value
         operations.append(add_with_parents(document, data, *template_path(key.kind), *tokens))
         document = apply_patch(document, operations[-1:])

@@ -130,6 +130,7 @@ class NoScaleUpReason(Struct, frozen=True):
         outage: Why the autoscaler does not work, if it could otherwise help the pod.
         requirement: The key of the NodePool's requirement that the remedy changes, if known.
         is_too_small: Whether the pod suits the pool's labels and taints, but fits on none of its node types.
+        shortages: If so, each resource of which a new node has too little, with the most that is free on one.
     """
 
     autoscaler: AutoscalerName
@@ -144,6 +145,7 @@ class NoScaleUpReason(Struct, frozen=True):
     is_too_small: bool = False
     unusable_node: UnusableNode | None = None
     outage: AutoscalerOutage | None = None
+    shortages: tuple[tuple[str, int], ...] = ()
 
     def __str__(self) -> str:
         return f"{pool_title(self.autoscaler, self.pool)}: {self.message}"

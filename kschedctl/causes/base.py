@@ -97,6 +97,11 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         """The identifier that is the same in every command."""
         return self.code
 
+    @property
+    def is_comparison(self) -> bool:
+        """Whether it only words its `mismatches`, so that their sides come before its own settings."""
+        return False
+
     def text(self) -> str:
         """Return the main fact as a clause."""
         raise NotImplementedError
@@ -122,7 +127,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         return ""
 
     def own_settings(self) -> Iterator[Setting]:
-        """Yield the responsible fields of a cause without `mismatches`, the most likely first."""
+        """Yield the responsible fields that it knows without `mismatches`, the most likely first."""
         if self.owner or self.field:
             yield Setting(object=self.owner, path=pointer(*self.field.split(".")) if self.field else "")
 
@@ -142,9 +147,10 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         yield from others
 
     def settings(self) -> list[Setting]:
-        """Return the responsible fields, then those of the remarks."""
-        own = mismatch_settings(self.mismatches) or self.own_settings()
-        return [*own, *(setting for remark in self.remarks for setting in remark.settings)]
+        """Return the responsible fields, the most likely first."""
+        own = [*self.own_settings(), *(setting for remark in self.remarks for setting in remark.settings)]
+        compared = mismatch_settings(self.mismatches)
+        return [*compared, *own] if self.is_comparison else [*own, *compared]
 
     def advice(self) -> str:
         """Return the hint, or that of the last remark that has one."""
@@ -154,6 +160,15 @@ class BlockCause(Struct, frozen=True, kw_only=True):
     def with_remarks(self, *remarks: Remark) -> Self:
         """Return a copy with further facts."""
         return replace(self, remarks=(*self.remarks, *remarks))
+
+
+class ComparisonCause(BlockCause, frozen=True, kw_only=True):
+    """A cause that words a failed comparison, and adds no setting behind it."""
+
+    @property
+    def is_comparison(self) -> bool:
+        """See `BlockCause.is_comparison`."""
+        return True
 
 
 class WaitLink(Struct, frozen=True):

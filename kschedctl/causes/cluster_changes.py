@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from kschedctl.autoscaling.settings import LoadedCluster
-from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.base import ComparisonCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin, pods_by_owner
 from kschedctl.causes.reasons import SELECTING_CAUSES
 from kschedctl.causes.volumes import bound_volume_affinity
@@ -25,7 +25,7 @@ from kschedctl.workloads.daemon_set import should_run_on
 _ZONE_KEYS = (ZONE, BETA_ZONE)
 
 
-class LostZone(BlockCause, frozen=True, kw_only=True):
+class LostZone(ComparisonCause, frozen=True, kw_only=True):
     """All nodes that the pod could use were in zones that have none left. A `pin` is decisive."""
 
     zones: str

@@ -9,12 +9,13 @@ from msgspec.structs import replace
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes import registry
 from kschedctl.causes.base import BlockCause
+from kschedctl.causes.comparisons.closest import compare_with_closest
 from kschedctl.causes.facts import FailedAttempt, Origin, Origins, PodFacts
 from kschedctl.causes.node_selection import with_mislabeled_nodes
 from kschedctl.causes.omissions import InputOmission, input_omission
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.reasons import narrow
-from kschedctl.causes.rejection import filter_rejection
+from kschedctl.causes.rejection import filter_rejection, led_by_node
 from kschedctl.objects.apps import StatefulSet
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.scheduler.cache.object_store import ObjectStore
@@ -28,10 +29,19 @@ def diagnose(facts: PodFacts) -> BlockCause:
     """Return the cause of a pod that stays unschedulable."""
     if isinstance(facts.symptom, InputOmission):
         return facts.symptom
-    cause = next(filter(None, (detect(facts) for detect in registry.DETECTORS)), facts.symptom)
+    comparison = compare_with_closest(facts)
+    cause = next(filter(None, (detect(facts) for detect in registry.DETECTORS)), None)
+    cause = cause or led_by_node(facts.symptom, comparison.node)
     for refine in registry.REFINERS:
         cause = refine(cause, facts)
-    return cause
+    return replace(cause, mismatches=comparison.mismatches)
+
+
+def compared_symptom(facts: PodFacts) -> BlockCause:
+    """Return the symptom with both sides, for a pod that gets a node only by preemption."""
+    if isinstance(facts.symptom, InputOmission):
+        return facts.symptom
+    return replace(facts.symptom, mismatches=compare_with_closest(facts).mismatches)
 
 
 def find_symptom(decision: Decision, reasons: Sequence[ReasonGroup], origins: Origins) -> BlockCause:

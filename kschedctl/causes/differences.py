@@ -103,16 +103,16 @@ def in_one_patch(document: Any, operations: Sequence[Operation]) -> list[Operati
     Of two edits of one field, the later one stays.
     """
     removals = {op["path"]: op for op in operations if op["op"] == "remove"}
-    patch: list[Operation] = []
+    ordered: list[Operation] = []
     patched = deepcopy(document)
-    writes = (op for op in operations if op["op"] != "remove" and op not in patch)
+    writes = (op for op in operations if op["op"] != "remove" and op not in ordered)
     for operation in chain(writes, sorted(removals.values(), key=_position, reverse=True)):
         is_new = value_at(document, operation["path"]) is None
         for part in list(merge_add(patched, operation)) if is_new else [operation]:
             with suppress(LookupError):  # another edit has replaced its parent
                 apply_operation(patched, part)
-                patch.append(part)
-    return patch
+                ordered.append(part)
+    return ordered
 
 
 def _position(operation: Operation) -> list[tuple[int, str]]:

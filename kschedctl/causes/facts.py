@@ -9,19 +9,23 @@ from msgspec import Struct
 
 from kschedctl.autoscaling.results import NoScaleUpReason
 from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.inherited import written_spec
 from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES, main_reason
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.node import Node
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.report_object import NamedObject
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.simulation.node_edits import has_simulated_cordon
-from kschedctl.simulation.records import Record
+from kschedctl.simulation.records import Record, loaded_records
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.store import Store
 from kschedctl.workloads import WORKLOAD_TYPES, Ownership, WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.release import ReleaseStep
@@ -40,14 +44,13 @@ class Origin(Struct, frozen=True):
         is_on_one_host: Whether it is a volume that no new node can reach.
         bound_claim: The PVC, if the requirement is that of its bound volume, and the pod's other PVCs in that place.
         immediate_class: The StorageClass that placed that volume without regard to its pod, if one did.
-        setters: The containers that determine a request.
+        setters: The type and name of the containers that determine a request.
         overhead: The part of that request that the RuntimeClass adds.
         is_static_binding: Whether a PVC waits for one of the PVs that an administrator creates, on any node.
         recurs: Whether the setting would affect other pods too.
         zones: The zones that a requirement on the zone could select instead.
         path: `field` as a JSON Pointer, if it has list indexes or keys with dots.
         is_removable: Whether the hint only removes that field.
-        settings: Further fields that the reason rests on, or the parts of the pod's field that do.
     """
 
     requirement: str = ""
@@ -59,14 +62,13 @@ class Origin(Struct, frozen=True):
     is_on_one_host: bool = False
     bound_claim: str = ""
     immediate_class: str = ""
-    setters: tuple[str, ...] = ()
+    setters: tuple[tuple[str, str], ...] = ()
     overhead: int = 0
     is_static_binding: bool = False
     recurs: bool = False
     zones: tuple[str, ...] = ()
     path: str = ""
     is_removable: bool = False
-    settings: tuple[Setting, ...] = ()
 
     @property
     def pointer(self) -> str:
@@ -190,6 +192,36 @@ class PodFacts(Struct, frozen=True, dict=True):
     def workload(self) -> WorkloadKey:
         """The top of the pod's chain of owners."""
         return root_owner(self.pod.pod, self.session.cluster.objects)
+
+    @property
+    def loaded(self) -> Store:
+        """The cluster before any change."""
+        return loaded_records(self.session.autoscaling.loaded).store
+
+    @cached_property
+    def written_spec(self) -> PodSpec:
+        """The pod's spec before admission."""
+        return written_spec(self.pod.pod, self.session.cluster.objects)
+
+    @cached_property
+    def bound_pods(self) -> list[list[PodRecord]]:
+        """The pods that have a node, by their class."""
+        pods = self.session.cluster.pods
+        bound = (record for record, row in zip(pods.records, pods.node.tolist(), strict=False) if row >= 0)
+        return list(group_pairs((record.pod_class.index, record) for record in bound).values())
+
+    def node_of(self, record: PodRecord) -> Node:
+        """Return the node of a bound pod."""
+        cluster = self.session.cluster
+        return cluster.nodes.objects[int(cluster.pods.node[record.id])]
+
+    @cached_property
+    def own_nodes(self) -> set[str]:
+        """The nodes that run pods of the same workload."""
+        objects = self.session.cluster.objects
+        near = (pods for pods in self.bound_pods if pods[0].namespace == self.pod.namespace)
+        own = (pods for pods in near if root_owner(pods[0].pod, objects) == self.workload)
+        return {self.node_of(record).name for pods in own for record in pods}
 
     @cached_property
     def blocked_nodes(self) -> list[Node]:

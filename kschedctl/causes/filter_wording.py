@@ -202,14 +202,14 @@ def placeholders(reason: ReasonGroup) -> dict[str, str]:
     }
 
 
-def request_placeholders(reason: ReasonGroup, setters: Sequence[str], overhead: int) -> dict[str, str]:
+def request_placeholders(reason: ReasonGroup, setters: Sequence[tuple[str, str]], overhead: int) -> dict[str, str]:
     """Return the values for a request that is too large, as amounts of the containers that set it."""
     key, needs, free = reason.cause.key, (reason.needs or 0) - overhead, (reason.closest_free or 0) - overhead
     amounts = format_request(key, needs, max(free, 0), needs - free, overhead)
-    values = {"request": f"{key} request of {setters[0]}", "needs": amounts[0]}
+    values = {"request": f"{key} request of {' '.join(setters[0])}", "needs": amounts[0]}
     ceiling = f"the pod fits beside the running pods with at most {amounts[1]}"
     if setters[1:]:
-        names = format_names([each.rpartition(" ")[2] for each in setters], 4)
+        names = format_names([name for _, name in setters], 4)
         values["request"] = f"pod's {key} request, the sum of containers {names},"
         ceiling = f"it fits with {amounts[2]} less in total"
     elif overhead:

@@ -12,19 +12,17 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.base import ComparisonCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable
 from kschedctl.causes.reasons import SELECTING_CAUSES, STATUS_TAINTS, only_rejected_by
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import FilterRejection
-from kschedctl.causes.suspect import REQUIRED
 from kschedctl.objects.core import Namespace, RuntimeClass
-from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.meta import NodeSelector
 from kschedctl.objects.node import Taint
 from kschedctl.objects.phrases import format_names, nodes_phrase, plural
 from kschedctl.objects.pod_requests import pod_requests
-from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.report_object import NamedObject
 from kschedctl.objects.similar_names import closest_name
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import HOSTNAME, NOT_READY_TAINT, ZONE
@@ -38,9 +36,7 @@ from kschedctl.workloads.replacement_pods import controller_template_spec
 _PINNED_HINT: Final = "Unless the pod needs that node's data or hardware, select a label that several nodes have"
 _RESERVING_TAINTS: Final = (*STATUS_TAINTS, "node-role.", "CriticalAddonsOnly")
 """Nodes with these taints are no spare capacity, however empty."""
-_AFFINITY_TERMS: Final = ("spec", "affinity", "nodeAffinity", REQUIRED, "nodeSelectorTerms")
 _MAX_QUOTE_LENGTH: Final = 200
-_MAX_NODES: Final = 5
 _NODE_CHECKS: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY, CauseCode.UNTOLERATED_TAINT)
 _HIDE_MISLABELING: Final = frozenset({"new-node", "request", "scale-down", "selector-drop", "priority", "uncordon"})
 
@@ -81,14 +77,8 @@ def affinity_origin(cause: Cause, pod: AdmittedPod, _: ObjectStore) -> Iterator[
     """Yield the node affinity's requirements on the key that fails."""
     if pod.spec.affinity and pod.spec.affinity.node_affinity:
         required = pod.spec.affinity.node_affinity.required
-        settings = tuple(
-            Setting(path=pointer(*_AFFINITY_TERMS, term_index, "matchExpressions", index))
-            for term_index, term in enumerate(required.node_selector_terms if required else ())
-            for index, expression in enumerate(term.match_expressions)
-            if expression.key == cause.key
-        )
         affinity = f"node affinity {terms_text(required, cause.key)}".strip()
-        yield Origin(affinity, hint=_PINNED_HINT if cause.key == HOSTNAME else "", settings=settings)
+        yield Origin(affinity, hint=_PINNED_HINT if cause.key == HOSTNAME else "")
 
 
 def taint_origin(cause: Cause, pod: AdmittedPod, _: ObjectStore) -> Iterator[Origin]:
@@ -119,7 +109,7 @@ def _requirement_text(key: str, operator: str, values: Sequence[str]) -> str:
     return f"{key} {operator} [{format_names(values, 3)}]" if values else f"{key} {operator}"
 
 
-class WrongEffect(BlockCause, frozen=True, kw_only=True):
+class WrongEffect(ComparisonCause, frozen=True, kw_only=True):
     """A toleration names a taint but not its effect, and nothing else keeps the pod off those nodes."""
 
     code: str = CauseCode.UNTOLERATED_TAINT
@@ -235,12 +225,10 @@ def _count_text(nodes: Sequence[str], noun: str) -> str:
 
 
 def _cordoned(nodes: Sequence[str], idle: Sequence[str]) -> Remark:
-    owners = (NamedObject(kind="Node", name=node) for node in nodes[:_MAX_NODES])
     return Remark(
         "CordonedNodes",
         f"only a cordon keeps the pod off {_count_text(idle, 'empty node') if idle else nodes_phrase(nodes)}",
         f"Uncordon {nodes_phrase(idle)}, unless work on them is unfinished" if idle else "",
-        tuple(Setting(object=owner, path="/spec/unschedulable") for owner in owners),
     )
 
 

@@ -8,17 +8,14 @@ from typing import Final
 import numpy as np
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.refused_fields import containers_by_path
-from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.base import ComparisonCause, Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
-from kschedctl.causes.suspect import REQUIRED
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.pod_requests import host_ports
 from kschedctl.objects.selectors import SelectorError, parse_label_selector
 from kschedctl.objects.well_known import BETA_ZONE, HOSTNAME, ZONE
 from kschedctl.scheduler.cache.affinity_terms import AffinityTerm
@@ -29,14 +26,12 @@ from kschedctl.scheduler.plugins.explanations.spread import domain_name
 from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod
-from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.stateful_set_update import keeps_pending_pods
 
-_REQUIRED_ANTI: Final = ("spec", "affinity", "podAntiAffinity", REQUIRED)
 _NOUNS: Final = {HOSTNAME: "node", ZONE: "zone", BETA_ZONE: "zone"}
 
 
-class TooFewDomains(BlockCause, frozen=True, kw_only=True):
+class TooFewDomains(ComparisonCause, frozen=True, kw_only=True):
     """A spread constraint or an anti-affinity needs more values of its topology key than the nodes have.
 
     Attributes:
@@ -178,14 +173,11 @@ def port_daemon_set(attempt: FailedAttempt) -> Iterator[Remark]:
     if cause.code != CauseCode.HOST_PORT or cause.name or is_daemon_set_pod(attempt.decision.pod.pod):
         return
     for record in (each for each in attempt.pods_on(attempt.nodes[:1]) if is_daemon_set_pod(each.pod)):
-        containers = containers_by_path(record.pod.spec).items()
-        ports = ((f"{path}/ports/{i}", port) for path, each in containers for i, port in enumerate(each.ports))
-        for path in (path for path, each in ports if f"{each.host_port}/{each.protocol or 'TCP'}" == cause.key):
+        if any(f"{port}/{protocol}" == cause.key for _, protocol, port in host_ports(record.pod.spec)):
             yield Remark(
                 "PortHolder",
                 f"{attempt.owner_of(record)} holds it, and would on new nodes too",
                 "Remove hostPort and expose the pod through a Service. If it needs a host port, use another one",
-                (Setting(object=named(attempt.owner_of(record)), path=f"/spec/template{path}/hostPort"),),
             )
             return
 
@@ -199,23 +191,36 @@ def repelling_workloads(attempt: FailedAttempt) -> Iterator[Remark]:
     """Yield the other workloads whose anti-affinity selects the pod."""
     if attempt.main.cause.code != CauseCode.EXISTING_POD_ANTI_AFFINITY:
         return
-    pod, owners, keys = attempt.decision.pod, dict[WorkloadKey, int](), set[str]()
+    pod = attempt.decision.pod
+    owners = set[WorkloadKey]()
+    keys = set[str]()
     for record in attempt.pods_on(attempt.cluster.nodes.names):
-        for index, term in enumerate(record.pod_class.terms.required_anti):
+        for term in record.pod_class.terms.required_anti:
             if _selects(term, pod, attempt):
-                owners[attempt.owner_of(record)] = index
+                owners.add(attempt.owner_of(record))
                 keys.update(requirement.key for requirement in term.selector.requirements)
-    if others := sorted(owners.keys() - {attempt.owner_of(pod)}, key=str):
+    if others := sorted(owners - {attempt.owner_of(pod)}, key=str):
         names, labels = format_names(list(map(str, others)), 2), pod.pod.labels
         selected = ", ".join(f"{key}={labels[key]}" for key in sorted(keys) if key in labels)
         yield Remark(
             "RepellingWorkload",
             f"the podAntiAffinity of {names} selects this pod" + f" by its label {selected}" * bool(selected),
             f"Narrow the podAntiAffinity of {names} if it is not meant for this pod, or add a node",
-            tuple(
-                Setting(object=named(each), path=pointer(*template_path(each.kind), *_REQUIRED_ANTI, owners[each]))
-                for each in others[:2]
-            ),
+        )
+
+
+def terms_met_separately(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Say that one pod must match all terms of an affinity, if each has a match but no pod matches all."""
+    terms = attempt.decision.pod.pod_class.terms.required if attempt.main.cause.code == CauseCode.POD_AFFINITY else ()
+    if len(terms) < 2:
+        return
+    records = {record.pod_class.index: record for record in attempt.pods_on(attempt.cluster.nodes.names)}
+    matches = [{index for index, record in records.items() if _selects(term, record, attempt)} for term in terms]
+    if all(matches) and not set.intersection(*matches):
+        yield Remark(
+            "SeparateMatches",
+            f"one single pod must match all {len(terms)} terms, but they are met by different pods",
+            "Keep one podAffinity term and make the others preferred, or give one pod the labels of all terms",
         )
 
 

@@ -1,20 +1,29 @@
-"""Trace the settings of a cause to the objects that own them."""
+"""Trace the settings of a cause to the objects that own them, and look up their values, files and lines."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Final
+from functools import cached_property
+from typing import Any, Final
 
 from msgspec.structs import replace
 
 from kschedctl.admission.refused_fields import WORKLOAD_FIELDS
-from kschedctl.objects.json_patch import pointer
+from kschedctl.causes.inherited import FieldSources
+from kschedctl.causes.suspect import value_text
+from kschedctl.objects.json_patch import pointer, pointer_tokens, split_pointer, to_document, value_at
+from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.session import Session
+from kschedctl.sources.embedded_template import embedded_template_path, has_synthesized_template
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.pod_template import template_path
+from kschedctl.workloads.workload import key_of
 
 _COUNTERPARTS: Final = {
     "/spec/replicas": {
@@ -26,6 +35,9 @@ _COUNTERPARTS: Final = {
     "/spec/strategy": {"DaemonSet": "/spec/updateStrategy", "StatefulSet": "/spec/updateStrategy", "Pod": ""},
 }
 """What other kinds have in place of a Deployment's field. Empty if they have nothing like it."""
+_BUILT_IN_KINDS: Final = frozenset(kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
+_PARTLY_READ: Final = frozenset({"securityContext", "volumes", "annotations", "env"})
+"""The input omits fields below these, so one that is absent may still be set."""
 
 
 class SettingOwners:
@@ -33,11 +45,91 @@ class SettingOwners:
 
     def __init__(self, session: Session, release: ManifestSet | None = None) -> None:
         self._session = session
-        self._release = release
+        self._release = release or ManifestSet()
+        self._documents: dict[NamedObject, Any] = {}
 
     def trace(self, settings: Iterable[Setting], workload: NamedObject, pod: Pod | None = None) -> list[Setting]:
         """Return the settings behind a blocked `pod` of a workload, each at its owner."""
-        return list(filter(None, (in_workload(setting, workload) for setting in settings)))
+        sources = FieldSources(pod, self._session.cluster.objects) if pod else None
+        traced = []
+        for setting in settings:
+            setting = sources.source_of(setting) if sources else setting
+            if setting.object is None and pod and (in_resource := self._in_custom_resource(setting, workload, pod)):
+                traced.append(in_resource)
+            elif owned := in_workload(setting, workload):
+                if pod and setting.object is None and owned.object and self._document(owned.object) is None:
+                    owned = _with_value_in(pod, setting.path, owned)
+                traced.append(self.described(owned))
+        return list(dict.fromkeys(traced))
+
+    def _in_custom_resource(self, setting: Setting, workload: NamedObject, pod: Pod) -> Setting | None:
+        """Name a field of the pod by its place in the manifest of a custom resource that holds a whole template."""
+        holder = self._release.embedded_template_for(pod)
+        if holder is None or has_synthesized_template(holder) or setting.path.startswith(WORKLOAD_FIELDS):
+            return None
+        path = pointer(*embedded_template_path(holder) or ()) + setting.path
+        return self._located(_with_value_in(pod, setting.path, replace(setting, object=workload, path=path)))
+
+    def described(self, setting: Setting) -> Setting:
+        """Add the value of a setting, and its place if a manifest has it."""
+        owner = setting.object
+        if owner is None:
+            return setting
+        document = self._document(owner)
+        if document is not None and setting.value is None and setting.path:
+            setting = replace(setting, value=_text(value_at(document, setting.path), setting.path))
+        return self._located(setting)
+
+    def _located(self, setting: Setting) -> Setting:
+        owner = setting.object
+        index = self._manifest_indexes.get((owner.kind, owner.namespace or "", owner.name)) if owner else None
+        if index is None or self._release.raw_input is None:
+            return setting
+        place = self._release.raw_input.place_of(index, pointer_tokens(setting.path))
+        return replace(setting, file=place.file, line=place.line)
+
+    @cached_property
+    def _manifest_indexes(self) -> dict[tuple[str, str, str], int]:
+        indexes: dict[tuple[str, str, str], int] = {}
+        for index, obj in enumerate(self._release.objects):
+            owner = obj.metadata.controller if embedded_template_path(obj) is not None else None
+            indexes.setdefault((owner.kind, obj.namespace, owner.name) if owner else key_of(obj), index)
+        return indexes
+
+    def _document(self, owner: NamedObject) -> Any:
+        if owner not in self._documents:
+            obj = self._find(owner)
+            self._documents[owner] = None if obj is None else to_document(obj)
+        return self._documents[owner]
+
+    def _find(self, owner: NamedObject) -> TopLevel | None:
+        """Return an object as the manifests have it, unless a change has edited it since."""
+        if (kind := find_kind(owner.kind)) is None:
+            return None
+        cluster = self._session.cluster
+        if kind.type is Node and (row := cluster.nodes.row_of.get(owner.name)) is not None:
+            return cluster.nodes.objects[row]
+        current = cluster.objects.find(kind.type, owner.name, owner.namespace or "")
+        index = self._manifest_indexes.get((owner.kind, owner.namespace or "", owner.name))
+        loaded = loaded_records(self._session.autoscaling.loaded).store.find(
+            kind.type, owner.name, owner.namespace or ""
+        )
+        is_unapplied = current is None or current == loaded
+        return self._release.objects[index] if index is not None and is_unapplied else current or loaded
+
+
+def _with_value_in(pod: Pod, path: str, setting: Setting) -> Setting:
+    """Take the value from a pod, for an owner whose own fields are not in the input."""
+    if setting.value is not None or not setting.path or path.startswith(WORKLOAD_FIELDS):
+        return setting
+    return replace(setting, value=_text(value_at(to_document(pod), path), path))
+
+
+def _text(value: Any, path: str) -> str | None:
+    tokens = split_pointer(path)
+    if tokens[-1] == "volumes" or (value is None and not _PARTLY_READ.isdisjoint(tokens)):
+        return None
+    return value_text(value)
 
 
 def in_workload(setting: Setting, workload: NamedObject) -> Setting | None:
@@ -46,7 +138,7 @@ def in_workload(setting: Setting, workload: NamedObject) -> Setting | None:
         return setting
     if (counterpart := _COUNTERPARTS.get(setting.path, {}).get(workload.kind)) is not None:
         return replace(setting, object=workload, path=counterpart) if counterpart else None
-    is_built_in = workload.kind == "Pod" or any(workload.kind == each.__name__ for each in WORKLOAD_TYPES)
-    is_of_pod = not setting.path.startswith(WORKLOAD_FIELDS)
-    prefix = pointer(*template_path(workload.kind)) if is_built_in and is_of_pod else ""
-    return replace(setting, object=workload, path=prefix + setting.path if is_built_in else "")
+    if workload.kind not in _BUILT_IN_KINDS:
+        return replace(setting, object=workload, path="", value=None)
+    prefix = "" if setting.path.startswith(WORKLOAD_FIELDS) else pointer(*template_path(workload.kind))
+    return replace(setting, object=workload, path=prefix + setting.path)

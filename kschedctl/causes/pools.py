@@ -8,10 +8,17 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.results import AutoscalerName, NoScaleUpCode, NoScaleUpReason, pool_title
-from kschedctl.causes.base import BlockCause, Remark
-from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.base import BlockCause, ComparisonCause, FixCandidate, Remark, named
+from kschedctl.causes.comparisons.nodes import allocatable_amount, request_fields
+from kschedctl.causes.facts import PodFacts, is_movable
+from kschedctl.causes.inherited import FieldSources
+from kschedctl.causes.owners import in_workload
+from kschedctl.causes.reasons import narrow
+from kschedctl.objects.json_patch import add_op, split_pointer
 from kschedctl.objects.phrases import format_names, lower_first
-from kschedctl.objects.report_object import NamedObject
+from kschedctl.objects.pod_requests import CPU
+from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.units import format_resource_amount
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 NODE_CHANGES: Final = frozenset({"label-node", "new-node", "taint", "selector-drop", "selector-relax"})
@@ -19,7 +26,7 @@ NODE_CHANGES: Final = frozenset({"label-node", "new-node", "taint", "selector-dr
 _SELECTIONS: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
 
 
-class PoolDoesNotGrow(BlockCause, frozen=True, kw_only=True):
+class PoolDoesNotGrow(ComparisonCause, frozen=True, kw_only=True):
     """A setting keeps the pod's own pool from growing. `symptom` is what the existing nodes lack."""
 
     code: str = "NodePool"
@@ -100,9 +107,89 @@ def _with_unknown_pools(cause: BlockCause, reasons: Sequence[NoScaleUpReason]) -
     return cause.with_remarks(Remark("UnknownPool", "", f"{hint}. Otherwise: {lower_first(cause.hint())}"))
 
 
+class NewNodeTooSmall(PoolDoesNotGrow, frozen=True, kw_only=True):
+    """No existing node could hold the pod, and the closest that an autoscaler could add has too little as well.
+
+    Attributes:
+        request: The field that sets the request, if lowering it alone would do.
+    """
+
+    request: Setting | None
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`. What holds the resources of the existing nodes does not matter."""
+        yield Remark("ExistingNodes", "no existing node has enough either, even without its movable pods")
+
+    @property
+    def _amounts(self) -> str:
+        return format_names([f"{format_resource_amount(*pair)} {pair[0]}" for pair in self.reason.shortages])
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        pool = pool_title(self.reason.autoscaler, self.reason.pool)
+        return f"Request at most {self._amounts}, or give {pool} a larger instance type"
+
+    def candidates(self) -> Iterator[FixCandidate]:
+        """See `BlockCause.candidates`."""
+        if self.request and self.request.object:
+            amount = format_resource_amount(*self.reason.shortages[0])
+            text = f"Lower the cpu request to {amount}, which a new node has free"
+            patch = (add_op(amount, *split_pointer(self.request.path)),)
+            yield FixCandidate(text, self.request.object, patch, kind="request")
+
+
+def _too_small_for_new_nodes(cause: BlockCause, facts: PodFacts) -> NewNodeTooSmall | None:
+    """Detect a shortage that freeing existing nodes would not end. A request beyond every node says that itself."""
+    pools = [reason for reason in facts.pool_reasons if reason.shortages and all(free for _, free in reason.shortages)]
+    if cause.is_decisive or cause.code != CauseCode.INSUFFICIENT_RESOURCE or not pools:
+        return None
+    reason = min(pools, key=lambda reason: len(reason.shortages))
+    if (facts.main.too_large and facts.main.cause.key in dict(reason.shortages)) or _fits_emptied_node(facts):
+        return None
+    is_karpenter = reason.autoscaler == AutoscalerName.KARPENTER
+    return NewNodeTooSmall(
+        owner=NamedObject(kind="NodePool", name=reason.pool) if is_karpenter else None,
+        field="spec.template.spec.requirements" if is_karpenter else "",
+        needs_pod_deletion=facts.symptom.needs_pod_deletion,
+        reason=reason,
+        symptom=cause,
+        request=_reducible_request(facts, reason),
+    )
+
+
+def _fits_emptied_node(facts: PodFacts) -> bool:
+    cluster = facts.session.cluster
+    requests = facts.pod.pod_class.requests
+
+    def fits(row: int) -> bool:
+        records = (cluster.pods.records[pod] for pod in cluster.usage.pods[row])
+        taken = [record.pod_class.requests for record in records if not is_movable(record)]
+        node = cluster.nodes.objects[row]
+        return all(
+            amount + sum(other.get(name, 0) for other in taken) <= allocatable_amount(node, name)
+            for name, amount in requests.items()
+        )
+
+    rows = map(cluster.nodes.row_of.get, narrow(facts.reasons).nodes)
+    return any(fits(row) for row in rows if row is not None)
+
+
+def _reducible_request(facts: PodFacts, reason: NoScaleUpReason) -> Setting | None:
+    """Return the only cpu request, if a modest cut is all that it takes. Less memory could kill the pod."""
+    (resource, free), *others = reason.shortages
+    objects = facts.session.cluster.objects
+    fields = request_fields(facts.pod.pod, resource, objects)
+    if others or resource != CPU or len(fields) != 1 or 2 * free < facts.pod.pod_class.requests[CPU]:
+        return None
+    is_written = FieldSources(facts.pod.pod, objects).source_of(fields[0]) == fields[0]
+    request = in_workload(fields[0], named(facts.workload)) if is_written else None
+    return request if request and request.path else None
+
+
 def with_scale_up(cause: BlockCause, facts: PodFacts) -> BlockCause:
     """Add what the autoscalers decide, and a recorded refusal that the simulation cannot explain."""
     cause = with_pool_reasons(cause, facts.pool_reasons)
+    cause = _too_small_for_new_nodes(cause, facts) or cause
     if cause.is_decisive or all(record.reason != "NotTriggerScaleUp" for record in facts.records):
         return cause
     remark = Remark("ScaleUpDeclined", "Cluster Autoscaler declined to add a node")

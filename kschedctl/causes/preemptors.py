@@ -190,11 +190,13 @@ def _preemption(
     names = _titles(preemptors)
     tense = "was" if is_recorded else "would be"
     subject = f"the preemptor's {format_names(list(dict.fromkeys(conflicts)), 2)}" if conflicts else "the preemptor"
-    hint = f"Lower the priority of {names} to {facts.pod.pod.priority}, so that it waits instead of preempting"
+    hint = f"If {names} should wait instead of preempting, lower its priority to {facts.pod.pod.priority}"
+    # A system component must keep its priority, and a negative one is chosen in order to be preempted.
+    is_meant = max(priorities) > MAX_USER_PRIORITY or facts.pod.pod.priority < 0
     return PreemptorsInTheWay(
         "Preempted",
         f"a pod {tense} preempted by {names} (priority {min(priorities)} over {facts.pod.pod.priority})",
-        hint if max(priorities) <= MAX_USER_PRIORITY else "",  # a system component must keep its priority
+        "" if is_meant else hint,
         tuple(filter(None, settings)),
         preemptors=preemptors,
         conflict=f"without {subject}, it would fit on {node}",

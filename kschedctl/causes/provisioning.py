@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kschedctl.causes.base import BlockCause, FixCandidate, named
+from kschedctl.causes.base import BlockCause, ComparisonCause, FixCandidate, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node import Node
@@ -95,7 +95,7 @@ def release_order(facts: PodFacts) -> ReleaseOrder | None:
     return None
 
 
-class ClaimTooLarge(BlockCause, frozen=True, kw_only=True):
+class ClaimTooLarge(ComparisonCause, frozen=True, kw_only=True):
     """A PVC requests more than its driver publishes for any eligible node."""
 
     code: str = CauseCode.STORAGE_CAPACITY
@@ -121,7 +121,7 @@ class ClaimTooLarge(BlockCause, frozen=True, kw_only=True):
         return f"Add storage capacity for StorageClass {name}, or recreate the PVC with at most {self.size}"
 
 
-class NoCapacityPublished(BlockCause, frozen=True, kw_only=True):
+class NoCapacityPublished(ComparisonCause, frozen=True, kw_only=True):
     """A driver publishes no capacity for the eligible nodes, or zero. The scheduler takes both for a full disk."""
 
     code: str = CauseCode.STORAGE_CAPACITY

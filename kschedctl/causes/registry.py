@@ -66,8 +66,6 @@ TRACERS: Final[Mapping[str, Callable[[Cause, AdmittedPod, ObjectStore], Iterator
     CauseCode.NO_MATCHING_VOLUME: volumes.unmatched_claim_origin,
     CauseCode.PVC_UNUSABLE: volumes.unusable_claim_origin,
     CauseCode.VOLUME_TOPOLOGY: volumes.topology_origin,
-    CauseCode.VOLUME_IN_USE: volumes.single_pod_origin,
-    CauseCode.DEVICES: resources.device_origin,
 }
 """Trace a reason to the object that sets it. The first result counts, and the work does not grow with the cluster."""
 
@@ -88,6 +86,7 @@ REMARKERS: Final[list[Callable[[FailedAttempt], Iterator[Remark]]]] = [
     other_pods.repelling_workloads,
     other_pods.port_daemon_set,
     other_pods.matches_in_other_namespaces,
+    other_pods.terms_met_separately,
     cordons.retired_pool,
     node_selection.near_nodes,
 ]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from functools import cached_property
 from typing import Final
 
@@ -44,24 +44,6 @@ _TEMPLATE_CAUSES: Final = (
     CauseCode.SPREAD_MIN_DOMAINS,
     CauseCode.SPREAD_LABEL,
 )
-_LEAF_BY_CODE: Final[Mapping[str, tuple[str, ...]]] = {
-    CauseCode.SPREAD_LABEL: ("topologyKey",),
-    CauseCode.SPREAD_MIN_DOMAINS: ("minDomains",),
-    CauseCode.SPREAD_SKEW: ("maxSkew",),
-    CauseCode.PVC_UNUSABLE: ("persistentVolumeClaim", "claimName"),
-}
-"""The field within the entry that a reason points to."""
-_NODE_FIELD_BY_CODE: Final[Mapping[str, tuple[str, str]]] = {
-    CauseCode.UNTOLERATED_TAINT: ("Node", "/spec/taints"),
-    CauseCode.CORDONED: ("Node", "/spec/unschedulable"),
-    CauseCode.TOO_MANY_PODS: ("Node", "/status/allocatable/pods"),
-    CauseCode.INSUFFICIENT_RESOURCE: ("Node", "/status/allocatable{}"),
-    CauseCode.SPREAD_LABEL: ("Node", "/metadata/labels{}"),
-    CauseCode.VOLUME_ATTACH_LIMIT: ("CSINode", "/spec/drivers"),
-}
-"""The other side of a conflict. The key of the reason takes the place of `{}`."""
-_ONE_POD_EACH: Final = (CauseCode.POD_ANTI_AFFINITY, CauseCode.HOST_PORT, CauseCode.SPREAD_MIN_DOMAINS)
-_MAX_NODES: Final = 5
 _MAX_ZONES: Final = 6
 _MAX_OBSTACLES: Final = 3
 _UNTRACED: Final = Origins()
@@ -100,6 +82,12 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
     def traced_hint(self) -> str:
         """The advice that follows from the surroundings or the origin."""
         return next((each.hint for each in reversed(self.surroundings) if each.hint), self.origin.hint)
+
+    @property
+    def is_comparison(self) -> bool:
+        """See `BlockCause.is_comparison`. Some origins lie behind both sides, such as a class's binding mode."""
+        is_default_selector = self.owner is not None and self.owner.kind == "Namespace"
+        return not (self.recurs or self.origin.is_removable or is_default_selector)
 
     def node_detail(self) -> str:
         """See `BlockCause.node_detail`."""
@@ -215,11 +203,11 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
 
     def own_settings(self) -> Iterator[Setting]:
         """See `BlockCause.own_settings`."""
-        others = [setting for remark in self.surroundings for setting in remark.settings]
-        yield from _settings_of(*self.narrowing.obstacles[0], self.origin, others)
-        for limit in reversed(self.narrowing.limits):
-            if limit.cause.code != CauseCode.UNTOLERATED_TAINT:  # it reserves nodes that the pod is not meant for
-                yield from _settings_of(limit, limit.nodes, _origin_of(limit, self.origins))
+        if self.owner is not None and self.owner != self.origins.daemon_set and self.field:
+            is_origin = self.owner == self.origin.owner
+            yield Setting(object=self.owner, path=self.origin.pointer if is_origin else pointer(self.field))
+        if self.main.field_path and not self.mismatches:
+            yield Setting(path=pointer(*self.main.field_path))
 
     def candidates(self) -> Iterator[FixCandidate]:
         """See `BlockCause.candidates`."""
@@ -316,6 +304,22 @@ def filter_rejection(
     if origins.daemon_set is not None:
         limits = [limit for limit in narrowing.limits if limit.cause.code != CauseCode.NODE_AFFINITY]
         narrowing = narrowing._replace(limits=limits)
+    return _rejection(reasons, narrowing, origins, surroundings)
+
+
+def led_by_node(cause: BlockCause, node: str) -> BlockCause:
+    """Of several constraints that each reject some eligible nodes, lead with the one on the closest `node`."""
+    if type(cause) is not FilterRejection or cause.is_decisive or cause.main.cause.code in SHORTAGES:
+        return cause
+    obstacles = sorted(cause.narrowing.obstacles, key=lambda obstacle: node not in obstacle[1])
+    if obstacles[0][0] is cause.main:
+        return cause
+    return _rejection(cause.reasons, cause.narrowing._replace(obstacles=obstacles), cause.origins, ())
+
+
+def _rejection(
+    reasons: Sequence[ReasonGroup], narrowing: Narrowing, origins: Origins, surroundings: tuple[Remark, ...]
+) -> FilterRejection:
     reason = narrowing.obstacles[0][0]
     origin, code = _origin_of(reason, origins), reason.cause.code
     cause = FilterRejection(
@@ -378,24 +382,3 @@ def _changes_template(reason: ReasonGroup, origin: Origin) -> bool:
     if reason.cause.code == CauseCode.UNTOLERATED_TAINT:
         return not reason.cause.key.startswith((*STATUS_TAINTS, "node-role."))
     return reason.cause.code in _TEMPLATE_CAUSES and not (origin.owner and origin.owner.kind == "Namespace")
-
-
-def _settings_of(
-    reason: ReasonGroup, nodes: Sequence[str], origin: Origin, others: Sequence[Setting] = ()
-) -> Iterator[Setting]:
-    """Yield the field of the object that owns a requirement, that of the pod, and those of the rejecting `nodes`."""
-    code = reason.cause.code
-    if origin.owner is not None and origin.field:
-        yield Setting(object=origin.owner, path=origin.pointer)
-    yield from (setting for remark in origin.remarks for setting in remark.settings)
-    if reason.field_path and code != CauseCode.CORDONED:
-        leaf = _LEAF_BY_CODE.get(code, ()) if isinstance(reason.field_path[-1], int) else ()
-        yield Setting(path=pointer(*reason.field_path, *leaf))
-    yield from origin.settings
-    yield from others
-    if code in _NODE_FIELD_BY_CODE and (reason.too_large or code != CauseCode.INSUFFICIENT_RESOURCE):
-        kind, path = _NODE_FIELD_BY_CODE[code]
-        path = path.format(pointer(reason.cause.key))
-        yield from (Setting(object=NamedObject(kind=kind, name=node), path=path) for node in nodes[:_MAX_NODES])
-    if code in _ONE_POD_EACH:
-        yield Setting(path="/spec/replicas")

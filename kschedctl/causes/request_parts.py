@@ -21,11 +21,11 @@ def request_parts_text(resource: str, spec: PodSpec) -> str:
     return ", ".join(f"{part_label} {quantity_text(resource, quantity)}" for part_label, quantity in parts)
 
 
-def request_setters(resource: str, spec: PodSpec) -> tuple[str, ...]:
-    """Name the containers that determine a request. Empty for pod-level resources."""
+def request_setters(resource: str, spec: PodSpec) -> tuple[tuple[str, str], ...]:
+    """Return the type and name of the containers that determine a request. Empty for pod-level resources."""
     init_names = {each.name for each in spec.init_containers if not each.is_sidecar}
     containers = [each for each in contributing_containers(resource, spec) if resource in each.resources.requests]
-    return tuple(f"{'init ' * (each.name in init_names)}container {each.name}" for each in containers)
+    return tuple(("init container" if each.name in init_names else "container", each.name) for each in containers)
 
 
 def request_parts(resource: str, spec: PodSpec) -> Iterator[tuple[str, Quantity]]:

@@ -9,12 +9,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.admission.refused_fields import containers_by_path, resource_setting
+from kschedctl.admission.refused_fields import resource_setting
 from kschedctl.causes.base import Remark, named
 from kschedctl.causes.facts import FailedAttempt, Origin, is_movable, pods_by_owner
-from kschedctl.causes.request_parts import contributing_containers, request_parts_text, request_setters
+from kschedctl.causes.request_parts import request_parts_text, request_setters
 from kschedctl.objects.core import LimitRange
-from kschedctl.objects.dra import DeviceClass, ResourceClaim, ResourceClaimTemplate
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -45,7 +44,6 @@ def request_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iter
         remarks=(Remark("RequestParts", f"the {resource} request comes from {parts}"),) if parts else (),
         setters=request_setters(resource, spec),
         overhead=to_resource_units(resource, parse_quantities(spec.overhead).get(resource, ZERO)),
-        settings=tuple(_container_requests(resource, spec)),
     )
     if spec.runtime_class_name and 2 * origin.overhead > to_resource_units(
         resource, pod_requests(spec).get(resource, ZERO)
@@ -54,31 +52,6 @@ def request_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iter
         path = ("overhead", "podFixed", resource)
         origin = replace(origin, owner=owner, field=".".join(path), path=pointer(*path))
     yield origin
-
-
-def _container_requests(resource: str, spec: PodSpec) -> Iterator[Setting]:
-    """Yield the fields that add up to a request. That of an extended resource is only a copy of the limit."""
-    side = "limits" if "/" in resource else "requests"
-    setters = [each for each in contributing_containers(resource, spec) if resource in getattr(each.resources, side)]
-    for path, container in containers_by_path(spec).items():
-        if setters[1:] and container in setters:
-            yield Setting(path=path + pointer("resources", side, resource))
-
-
-def device_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
-    """Yield the selectors of the DeviceClasses that a pod claims, unless another claim holds the devices."""
-    specs = []
-    for source in () if cause.name else pod.spec.resource_claims:
-        if claim := objects.find(ResourceClaim, source.resource_claim_name or "", pod.namespace):
-            specs.append(claim.spec)
-        elif template := objects.find(ResourceClaimTemplate, source.resource_claim_template_name or "", pod.namespace):
-            specs.append(template.spec.spec)
-    requests = [request for spec in specs for request in spec.devices.requests]
-    names = (
-        each.device_class_name for request in requests for each in request.first_available or [request.exactly] if each
-    )
-    classes = filter(None, (objects.find(DeviceClass, name) for name in dict.fromkeys(names)))
-    yield Origin(settings=tuple(Setting(object=named(each), path="/spec/selectors") for each in classes))
 
 
 def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
@@ -183,6 +156,10 @@ def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
     if not is_sole_shortage or main.too_large or attempt.remarks:
         return
     resource = main.cause.key
+    # Freeing a node does not help if it lacks another of the pod's resources altogether.
+    extended = [name for name in attempt.decision.pod.pod_class.requests if "/" in name]
+    nodes = [node for node in nodes if all(name in attempt.node(node).status.allocatable for name in extended)]
+    attempt = replace(attempt, nodes=nodes)
     amounts, movable = _amounts_by_owner(attempt, resource), [_movable_amounts(attempt, n, resource) for n in nodes]
     if not amounts:
         return

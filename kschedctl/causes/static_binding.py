@@ -5,15 +5,11 @@ from __future__ import annotations
 from shlex import quote
 from typing import Final
 
-from msgspec.structs import replace
-
 from kschedctl.admission.defaults import DEFAULT_CLASS_ANNOTATION
-from kschedctl.causes.base import Remark, named
+from kschedctl.causes.base import Remark
 from kschedctl.causes.facts import Origin
 from kschedctl.objects.grouping import group_pairs
-from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.phrases import format_names, lower_first, plural
-from kschedctl.objects.report_object import Setting
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.volumes.claims import (
@@ -27,11 +23,6 @@ from kschedctl.scheduler.volumes.near_misses import NearMiss, near_misses, stati
 
 _MAX_CHECKED: Final = 200
 _MAX_CLAUSES: Final = 3
-_VOLUME_PATHS: Final = {
-    "resources.requests.storage": "/spec/capacity/storage",
-    "selector": "/metadata/labels",
-    "": "/metadata/deletionTimestamp",
-}
 _KIND_ORDER: Final = ("released", "taken", "unfit")
 
 
@@ -53,19 +44,11 @@ def unbound_claim_origin(claim: PersistentVolumeClaim, objects: ObjectStore) -> 
     if default := missing_default_texts(claim, objects):
         clauses.append(f"it sets no storageClassName, and {default[0]}")
         hint = f"{default[1]}, or {lower_first(hint)}"
-    first, *others = (Remark("UnmatchedVolume", clause) for clause in clauses)
     return Origin(
         clause=f"PVC {claim.name} ({requested_storage(claim)}) has no matching PV {scope}",
-        remarks=(replace(first, settings=_differing_fields(claim, misses[0])), *others),
+        remarks=tuple(Remark("UnmatchedVolume", clause) for clause in clauses),
         hint=hint,
     )
-
-
-def _differing_fields(claim: PersistentVolumeClaim, miss: NearMiss) -> tuple[Setting, ...]:
-    tokens = ("spec", *miss.field.split("."))
-    of_volume = Setting(object=named(miss.volume), path=_VOLUME_PATHS.get(miss.field, pointer(*tokens)))
-    is_shared = miss.kind == "unfit" and miss.field
-    return (Setting(object=named(claim), path=pointer(*tokens)), of_volume) if is_shared else (of_volume,)
 
 
 def missing_default_texts(claim: PersistentVolumeClaim, objects: ObjectStore) -> tuple[str, str] | None:

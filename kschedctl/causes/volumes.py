@@ -17,7 +17,6 @@ from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.meta import NodeSelector
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import PodSpec
-from kschedctl.objects.report_object import Setting
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.scheduler.cache.object_store import ObjectStore
@@ -47,12 +46,6 @@ def unusable_claim_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) 
     origins = _deleted_claim(claim) if claim.metadata.deletion_timestamp else _unbound_claim(claim, objects)
     remarks = tuple(_ignored_template(claim, pod, objects))
     yield from (replace(origin, remarks=(*origin.remarks, *remarks)) for origin in origins)
-
-
-def single_pod_origin(cause: Cause, _: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
-    """Yield the access mode that keeps a PVC to the pod that uses it."""
-    if claim := objects.find(PersistentVolumeClaim, cause.name, cause.namespace):
-        yield Origin(settings=(Setting(object=named(claim), path="/spec/accessModes"),))
 
 
 def topology_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
@@ -102,6 +95,11 @@ def _unbound_claim(claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterat
         clause, hint, field = texts
         is_removable = field == "spec.claimRef.uid" and volume.status.phase != "Failed"
         yield Origin("", named(volume), field, hint, clause=clause, is_static_binding=True, is_removable=is_removable)
+    if claim.spec.volume_name and volume is None:
+        yield Origin(
+            clause=f"PVC {claim.name} names PV {claim.spec.volume_name}, which is not in the input",
+            hint=f"Create PV {claim.spec.volume_name}, or recreate the PVC with the volumeName of an existing PV",
+        )
     if not claim.spec.volume_name:  # otherwise, the reason says what state it is in
         yield from _unprovisioned_claim(claim, objects)
 

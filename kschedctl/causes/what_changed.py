@@ -13,9 +13,11 @@ from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 
+from kschedctl.causes.comparisons.running_pods import compare_running_pods
 from kschedctl.causes.differences import undone_differences
 from kschedctl.causes.near_misses import Vocabulary, near_misses
 from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField, value_text
+from kschedctl.causes.witnessed_changes import NodeChanges, object_suspects
 from kschedctl.causes.witnesses import Witnesses
 from kschedctl.objects.apps import ReplicaSet, StatefulSet
 from kschedctl.objects.core import Namespace, RuntimeClass
@@ -64,7 +66,7 @@ class WhatChanged:
         self._since = restorations
         self._cluster, self._release = cluster, release
         self._vocabulary = Vocabulary(session, (*release.objects, *names_of(release.skipped_objects)))
-        self._witnesses = Witnesses(session, cluster, self._restored)
+        self._node_changes = NodeChanges(Witnesses.of(session, with_handwritten=True))
         self._manifests = {_key(each): each for each in release.objects}
         self._base = {_key(each): each for each in base.objects} if base else {}
         self._suspects: dict[WorkloadKey, list[Suspect]] = {}
@@ -133,7 +135,12 @@ class WhatChanged:
         differences = [
             each for old, source in self._versions(key, obj) for each in self._undone(key, old, obj, source)
         ]
-        witnessed = self._witnesses.suspects(key, obj, spec)
+        running = [pod for pod in self._cluster.descendant_pods(key) if pod.spec.node_name]
+        failed = compare_running_pods(running, obj, spec, self._cluster)
+        witnessed = [
+            *self._node_changes.suspects(spec, running),
+            *object_suspects(failed, lambda other: _fields(self._live(other)), self._restored),
+        ]
         in_others = [
             each
             for other in islice(self._references(spec, key.namespace, obj), _MAX_REFERENCES)
@@ -148,8 +155,14 @@ class WhatChanged:
             *(each for each in witnessed if each.looks_meant),
         ]
 
-    def _restored(self, old: TopLevel, now: TopLevel) -> list[Suspect]:
-        suspects = self._undone(_key(now), _fields(old), now, WITNESSES)
+    def _live(self, key: WorkloadKey) -> TopLevel:
+        kind = find_kind(key.kind)
+        obj = self._cluster.find(kind.type, key.name, key.namespace) if kind else None
+        assert obj is not None
+        return obj
+
+    def _restored(self, key: WorkloadKey, old: Any) -> list[Suspect]:
+        suspects = self._undone(key, old, self._live(key), WITNESSES)
         return [replace(suspect, text=f"{suspect.text} in {suspect.evidence[0].owner}") for suspect in suspects]
 
     def _references(self, spec: PodSpec, namespace: str, obj: TopLevel) -> Iterator[TopLevel]:

@@ -1,239 +1,170 @@
-"""Running pods as witnesses. They were admitted and scheduled, so what would reject them now has changed since."""
+"""Running pods as witnesses. Each once passed every comparison, so if it fails one now, the other side has changed."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import cached_property
-from itertools import product
-from typing import Final
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import accumulate, chain
+from typing import Any
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
-from kschedctl.admission.defaults import DEFAULT_CLASS_ANNOTATION
-from kschedctl.admission.quota import missing_required_resources
+from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.causes.comparisons.nodes import compare_labels, compare_tolerations, compare_topology_keys
+from kschedctl.causes.comparisons.running_pods import compare_running_pods
+from kschedctl.causes.inherited import FieldSources
+from kschedctl.causes.owners import in_workload
 from kschedctl.causes.reasons import STATUS_TAINTS
-from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField
-from kschedctl.objects.apps import StatefulSet
-from kschedctl.objects.containers import ResourceRequirements
-from kschedctl.objects.core import LimitRange, LimitRangeItem, PriorityClass, ResourceQuota, RuntimeClass
-from kschedctl.objects.json_patch import add_op, pointer
-from kschedctl.objects.meta import TopLevel
-from kschedctl.objects.node import Node, Taint
-from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.causes.stages.base import StageCause
+from kschedctl.causes.suspect import WITNESSES, value_text
+from kschedctl.objects.mismatch import Distance, Mismatch
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.objects.quantity import ZERO, parse_quantity
+from kschedctl.objects.report_object import Setting
 from kschedctl.objects.selectors import required_node_affinity
-from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass, TopologySelectorLabelRequirement
-from kschedctl.objects.tolerations import is_tolerated, tolerates
-from kschedctl.objects.well_known import INSTANCE_TYPE
-from kschedctl.scheduler.volumes.claims import claim_class_name
+from kschedctl.simulation.records import loaded_records
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
-from kschedctl.whatif.changes.changes import LabelNodes, TaintNodes
-from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
-from kschedctl.workloads import WorkloadKey
-
-_NO_RESOURCES: Final = ResourceRequirements()
+from kschedctl.workloads import WORKLOAD_TYPES
+from kschedctl.workloads.controllers import is_static_pod
+from kschedctl.workloads.replacement_pods import template_node_name
+from kschedctl.workloads.revisions import outdated_pods
+from kschedctl.workloads.stateful_set import REVISION_LABEL
+from kschedctl.workloads.workload import pod_template
 
 
 class Witnesses:
-    """Finds suspects in the nodes and policies of a cluster."""
+    """The pods that ran in a cluster before any change.
 
-    def __init__(
-        self, session: Session, cluster: Store, restored: Callable[[TopLevel, TopLevel], list[Suspect]]
-    ) -> None:
-        self._session = session
-        self._cluster = cluster
-        self._restored = restored
+    A typed `nodeName` proves nothing, so it counts only `with_handwritten`, for a guess that a trial then tests.
+    """
 
-    def suspects(self, key: WorkloadKey, workload: TopLevel, spec: PodSpec) -> list[Suspect]:
-        """Return what running pods show to have changed for a workload with a pod `spec`."""
-        running = [pod for pod in self._cluster.descendant_pods(key) if pod.spec.node_name]
-        earlier = [*self.earlier_classes(running, workload)]
-        earlier += self.earlier_policies(running[0], spec) if running else ()
-        return [
-            *self.changed_taints(spec),
-            *self.lost_labels(spec),
-            *(suspect for old, now in earlier for suspect in self._restored(old, now)),
-            *self.added_taints(running),
-            *self.deleted_classes(running, spec),
-        ]
+    def __init__(self, store: Store, *, with_handwritten: bool = False) -> None:
+        self.store = store
+        self._with_handwritten = with_handwritten
 
-    @cached_property
-    def _nodes(self) -> Mapping[str, Node]:
-        """The nodes as they were loaded. What the user's own changes do to them is no slip."""
-        return {each.name: each for each in self._session.autoscaling.loaded.objects if isinstance(each, Node)}
+    @staticmethod
+    def of(session: Session, *, with_handwritten: bool = False) -> Witnesses:
+        """Return those of a session's input."""
+        return Witnesses(loaded_records(session.autoscaling.loaded).store, with_handwritten=with_handwritten)
 
-    def changed_taints(self, spec: PodSpec) -> Iterator[Suspect]:
-        """Yield the taints whose value a pod tolerated, as pods that were scheduled with the same toleration show."""
-        for toleration in (each for each in spec.tolerations if each.value):
-            index_by_node = {
-                name: index
-                for name, node in self._nodes.items()
-                for index, taint in enumerate(node.spec.taints)
-                if taint.key == toleration.key and taint.effect == "NoSchedule"
-                if not is_tolerated(spec.tolerations, taint)
-                and tolerates(toleration, replace(taint, value=toleration.value))
-            }
-            taints = {name: self._nodes[name].spec.taints[index] for name, index in index_by_node.items()}
-            values: dict[Taint, set[str]] = {}
-            for pod in self._cluster.pods_on(list(taints)) if taints else ():
-                own = (each.value for each in pod.spec.tolerations if each.key == toleration.key and each.value)
-                values.setdefault(taints[pod.spec.node_name], set()).update(own)
-            for taint, tolerated in values.items():
-                if tolerated == {toleration.value}:  # a pod that names the current value shows that it is meant
-                    places = {name: index for name, index in index_by_node.items() if taints[name] == taint}
-                    yield _restore_taint(taint, toleration.value, places)
+    def _counts(self, pod: Pod) -> bool:
+        """Return whether admission and a scheduler have checked a pod."""
+        if not pod.spec.node_name or (pod.metadata.is_handwritten and not self._with_handwritten):
+            return False
+        return not (is_static_pod(pod) or template_node_name(pod, self.store.find))
 
-    def lost_labels(self, spec: PodSpec) -> Iterator[Suspect]:
-        """Yield the labels that a pod needs, for the nodes whose running pods were scheduled because of them."""
-        nodes = self._nodes
-        for label in _required_labels(spec):
-            unlabeled = {name: node for name, node in nodes.items() if label[0] not in node.metadata.labels}
-            pods = self._cluster.pods_on(list(unlabeled)) if unlabeled else ()
-            hosts = sorted({pod.spec.node_name for pod in pods if label in _required_labels(pod.spec)})
-            shapes = {_shape(nodes[name]) for name in hosts}
-            twins = sorted(name for name, node in unlabeled.items() if name not in hosts and _shape(node) in shapes)
-            are_reserved = all(nodes[name].spec.taints for name in twins)
-            for others in ([], twins if are_reserved else twins[:1])[: 1 + bool(twins)] if hosts else ():
-                yield _restore_label(*label, hosts, others)
+    def failing_alike(self, mismatch: Mismatch, node: Node) -> Mismatch | None:
+        """Return how a pod on a node fails the same comparison with it, if one does."""
+        if (has := mismatch.has) is None or has.object != named(node):
+            return None
+        pods = self.store.pods_on([node.name])
+        if has.path.startswith("/status/allocatable/"):
+            return mismatch if _is_overcommitted(filter(self._counts, pods), node, mismatch.key) else None
+        if has.path.startswith("/metadata/labels/"):
+            pods = [pod for pod in pods if mismatch.key in _selected_keys(pod.spec)]
+        elif _is_needed(mismatch, node, pods):
+            return None
+        failures = ((pod, own) for pod in pods for own in _compare_node(pod.spec, node) if own.has == has)
+        return next((own for pod, own in failures if _agree(own, mismatch) and self._counts(pod)), None)
 
-    def added_taints(self, running: Sequence[Pod]) -> Iterator[Suspect]:
-        """Yield the taints on the nodes of some pods that no pod there tolerates, so that they reserve nothing."""
-        taints = dict.fromkeys(
-            taint
-            for pod in running
-            if pod.spec.node_name in self._nodes
-            for taint in self._nodes[pod.spec.node_name].spec.taints
-            if taint.effect == "NoSchedule" and not taint.key.startswith(STATUS_TAINTS)
-            if not is_tolerated(pod.spec.tolerations, taint)
-        )
-        for taint in taints:
-            names = sorted(name for name, node in self._nodes.items() if taint in node.spec.taints)
-            if all(each.key != taint.key for pod in self._cluster.pods_on(names) for each in pod.spec.tolerations):
-                label, value = f"taint {taint.key}", f"{taint.value}:{taint.effect}".lstrip(":")
-                keys = (WorkloadKey("Node", "", name) for name in names)
-                yield Suspect(
-                    f"Remove taint {taint} from {_nodes_text(names)}",
-                    tuple(SuspectField(key, "/spec/taints", label, value, "", WITNESSES) for key in keys),
-                    changes=tuple(TaintNodes(name, taint, remove=True) for name in names),
-                    looks_meant=True,
-                )
+    def judged(self, mismatch: Mismatch, node: Node) -> Mismatch:
+        """Blame a node's side of a comparison if a pod that runs there fails it too."""
+        if (own := self.failing_alike(mismatch, node)) is None:
+            return mismatch
+        return _with_changed_side(mismatch, mismatch.required if own.required is UNSET else own.required)
 
-    def deleted_classes(self, running: Sequence[Pod], template: PodSpec) -> Iterator[Suspect]:
-        """Yield the PriorityClass of a template if it is gone, with the value that it gave a running pod."""
-        name = template.priority_class_name
-        pod = next((each for each in running if each.spec.priority_class_name == name), None)
-        known = [each.name for each in self._cluster.all(PriorityClass)]
-        is_whole_list = any(each.startswith("system-") for each in known)  # every cluster has those
-        if name and pod and pod.spec.priority is not None and is_whole_list and name not in known:
-            fields = {"value": pod.spec.priority, "preemptionPolicy": pod.spec.preemption_policy}
-            manifest = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": name}}
-            yield Suspect(
-                f"Create PriorityClass {name} again, with the value that the running pods have ({pod.spec.priority})",
-                (SuspectField(WorkloadKey("PriorityClass", "", name), ""),),
-                changes=(AddObject(manifest | {key: each for key, each in fields.items() if each is not None}),),
-                looks_meant=True,
-            )
+    def judged_for_pool(self, mismatch: Mismatch, node: Node) -> Mismatch:
+        """Blame a pool's value of a label or taint, if a pod runs on its node thanks to another value.
 
-    def earlier_classes(self, running: Sequence[Pod], workload: TopLevel) -> Iterator[tuple[TopLevel, TopLevel]]:
-        """Yield the StorageClasses of a StatefulSet's volumes: as they must have been, and as they are."""
-        templates = workload.spec.volume_claim_templates if isinstance(workload, StatefulSet) else ()
-        has_default = any(map(_is_default_class, self._cluster.all(StorageClass)))
-        for template, pod in product(templates, running):
-            claim = self._cluster.find(PersistentVolumeClaim, f"{template.name}-{pod.name}", pod.namespace)
-            now = self._cluster.find(StorageClass, claim_class_name(claim)) if claim else None
-            if now and template.spec.storage_class_name is None and not has_default:
-                annotations = {**now.metadata.annotations, DEFAULT_CLASS_ANNOTATION: "true"}
-                yield replace(now, metadata=replace(now.metadata, annotations=annotations)), now
-            if now and len(now.allowed_topologies) == 1:
-                nodes = [self._nodes[each.spec.node_name] for each in running if each.spec.node_name in self._nodes]
-                (term,) = now.allowed_topologies
-                expressions = tuple(_with_values_of(each, nodes) for each in term.match_label_expressions)
-                yield replace(now, allowed_topologies=(replace(term, match_label_expressions=expressions),)), now
-                return
+        A label that the pool does not set at all may come from an agent on the node.
+        """
+        pods = filter(self._counts, self.store.pods_on([node.name]))
+        keys = {key for pod in pods for key in (*_selected_keys(pod.spec), *(t.key for t in pod.spec.tolerations))}
+        is_shown = mismatch.has is not None and mismatch.key in keys and mismatch.distance < Distance.UNRELATED
+        return _with_changed_side(mismatch, mismatch.required) if is_shown else mismatch
 
-    def earlier_policies(self, pod: Pod, template: PodSpec) -> Iterator[tuple[TopLevel, TopLevel]]:
-        """Yield the RuntimeClass, LimitRanges and quotas of a running pod: as they must have been, and as they are."""
-        if runtime := self._cluster.find(RuntimeClass, pod.spec.runtime_class_name or ""):
-            scheduling, overhead = runtime.scheduling, runtime.overhead
-            if scheduling and not scheduling.node_selector.items() <= (pod.spec.node_selector or {}).items():
-                added = (pod.spec.node_selector or {}).items() - (template.node_selector or {}).items()
-                scheduling = replace(scheduling, node_selector=dict(sorted(added)))
-            overhead = overhead and replace(overhead, pod_fixed=pod.spec.overhead)
-            yield replace(runtime, scheduling=scheduling, overhead=overhead), runtime
-        yield from self._earlier_namespace_rules(pod, template)
-
-    def _earlier_namespace_rules(self, pod: Pod, template: PodSpec) -> Iterator[tuple[TopLevel, TopLevel]]:
-        written = {each.name: each.resources for each in template.containers}
-        for resources in (each.resources for each in pod.spec.containers if written.get(each.name) == _NO_RESOURCES):
-            for limits in (each for each in self._cluster.all(LimitRange) if each.namespace == pod.namespace):
-                items = tuple(_with_defaults_of(each, resources) for each in limits.spec.limits)
-                yield replace(limits, spec=replace(limits.spec, limits=items)), limits
-        for quota in (each for each in self._cluster.all(ResourceQuota) if each.namespace == pod.namespace):
-            unset = dict(missing_required_resources(quota, pod.spec))
-            hard = {name: amount for name, amount in quota.spec.hard.items() if name not in unset}
-            yield replace(quota, spec=replace(quota.spec, hard=hard)), quota
+    def changed_settings(self, entry: BlockedWorkload, settings: Sequence[Setting], session: Session) -> list[Setting]:
+        """Return the fields behind a workload's `settings` that differ from what its running pods passed, or may."""
+        store = self.store
+        workload = store.ownership.workload(entry.workload) if entry.pod and settings else None
+        if entry.pod is None or not isinstance(workload, WORKLOAD_TYPES):
+            return []
+        running = list(filter(self._counts, store.descendant_pods(entry.workload)))
+        # The template of an outdated pod may have had what a new pod inherits.
+        outdated = {pod.name for pod in outdated_pods(workload, store.replica_sets_of(workload), store.pods_of)}
+        current = [pod for pod in running if pod.name not in outdated]
+        places = {(setting.object, setting.path) for setting in settings}
+        sources = FieldSources(entry.pod, session.cluster.objects)
+        changed = []
+        for mismatch in compare_running_pods(current, workload, pod_template(workload).spec, store):
+            needs = mismatch.needs and in_workload(sources.source_of(mismatch.needs), named(entry.workload))
+            if mismatch.has and any(side and (side.object, side.path) in places for side in (mismatch.has, needs)):
+                changed.append(_as_changed(mismatch.has, mismatch.required if mismatch.has.path else UNSET))
+        if changed or any(setting.source for setting in settings) or not _is_refused_alike(entry, settings, running):
+            return changed
+        rules = [setting for setting in settings if setting.side == "has"]
+        # Of a policy and its binding, either may be new.
+        return rules if rules[1:] else list(map(_as_changed, rules))
 
 
-def _is_default_class(storage_class: StorageClass) -> bool:
-    return storage_class.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) == "true"
+def _as_changed(setting: Setting, before: Any = UNSET) -> Setting:
+    """Mark a field as changed. `before` is None if it was not set, and UNSET if its value is unknown."""
+    return replace(setting, source=WITNESSES, before=None if before is UNSET else value_text(before))
 
 
-def _with_values_of(
-    expression: TopologySelectorLabelRequirement, nodes: Sequence[Node]
-) -> TopologySelectorLabelRequirement:
-    values = sorted(filter(None, (node.metadata.labels.get(expression.key) for node in nodes)))
-    return replace(expression, values=tuple(dict.fromkeys([*expression.values, *values])))
+def _with_changed_side(mismatch: Mismatch, before: Any) -> Mismatch:
+    assert mismatch.has is not None
+    return replace(mismatch, has=_as_changed(mismatch.has, before), distance=Distance.CHANGED, required=before)
 
 
-def _with_defaults_of(item: LimitRangeItem, resources: ResourceRequirements) -> LimitRangeItem:
-    return replace(
-        item,
-        default={name: resources.limits.get(name, amount) for name, amount in item.default.items()},
-        default_request={name: resources.requests.get(name, amount) for name, amount in item.default_request.items()},
-    )
+def _agree(mismatch: Mismatch, other: Mismatch) -> bool:
+    return mismatch.required is UNSET or other.required is UNSET or mismatch.required == other.required
 
 
-def _required_labels(spec: PodSpec) -> list[tuple[str, str]]:
-    """Return the labels that every node of a pod must have."""
-    required = required_node_affinity(spec)
-    terms = required.node_selector_terms if required else ()
-    expressions = terms[0].match_expressions if len(terms) == 1 else ()
-    single_values = (
-        (each.key, each.values[0]) for each in expressions if each.operator == "In" and len(each.values) == 1
-    )
-    return [*(spec.node_selector or {}).items(), *single_values]
+def _compare_node(spec: PodSpec, node: Node) -> Iterator[Mismatch]:
+    return chain(compare_labels(spec, node), compare_topology_keys(spec, node), compare_tolerations(spec, node))
 
 
-def _shape(node: Node) -> object:
-    return node.spec.taints, node_pool(node), node.metadata.labels.get(INSTANCE_TYPE)
+def _selected_keys(spec: PodSpec) -> list[str]:
+    terms = required.node_selector_terms if (required := required_node_affinity(spec)) else ()
+    return [
+        *(spec.node_selector or ()),
+        *(rule.key for term in terms for rule in term.match_expressions),
+        *(constraint.topology_key for constraint in spec.topology_spread_constraints),
+    ]
 
 
-def _restore_label(key: str, value: str, hosts: Sequence[str], others: Sequence[str]) -> Suspect:
-    text = f"Restore label {key}={value} on {_nodes_text(hosts)}, where pods that select it still run"
-    text += f", and set it on {plural(len(others), 'similar node')} ({format_names(others, 2)})" if others else ""
-    path, names = pointer("metadata", "labels", key), (*hosts, *others)
-    evidence = (
-        SuspectField(WorkloadKey("Node", "", name), path, f"label {key}", "", value, WITNESSES) for name in names
-    )
-    return Suspect(text, tuple(evidence), changes=tuple(LabelNodes(name, key, value) for name in names))
+def _is_needed(mismatch: Mismatch, node: Node, pods: Sequence[Pod]) -> bool:
+    """Return whether some pod tolerates a taint as it is, which shows that it reserves the node."""
+    taint = next((taint for taint in node.spec.taints if taint.key == mismatch.key), None)
+    if taint is None or mismatch.has is None or taint.key.startswith(STATUS_TAINTS):
+        return False
+    values = {toleration.value for pod in pods for toleration in pod.spec.tolerations if toleration.key == taint.key}
+    if mismatch.required is None:
+        return bool(values)
+    return mismatch.has.path.endswith("/value") and taint.value in values - {""}
 
 
-def _restore_taint(taint: Taint, value: str, index_by_node: Mapping[str, int]) -> Suspect:
-    names = sorted(index_by_node)
-    paths = {name: ("spec", "taints", index, "value") for name, index in index_by_node.items()}
-    evidence = (
-        SuspectField(
-            WorkloadKey("Node", "", name), pointer(*paths[name]), f"taint {taint.key}", taint.value, value, WITNESSES
-        )
-        for name in names
-    )
-    changes = (JsonPatch(f"Node/{name}", (add_op(value, *paths[name]),)) for name in names)
-    return Suspect(
-        f"Set taint {taint.key} back to {value} on {_nodes_text(names)}", tuple(evidence), changes=tuple(changes)
-    )
+def _is_overcommitted(pods: Iterable[Pod], node: Node, resource: str) -> bool:
+    """Return whether some pods together request more than their node has."""
+    allocatable = parse_quantity(node.status.allocatable.get(resource, 0))
+    amounts = (parse_quantity(1) if resource == "pods" else pod_requests(pod.spec).get(resource, ZERO) for pod in pods)
+    return any(total > allocatable for total in accumulate(amounts))
 
 
-def _nodes_text(names: Sequence[str]) -> str:
-    return f"node {names[0]}" if len(names) == 1 else f"{len(names)} nodes ({format_names(names, 2)})"
+def _is_refused_alike(entry: BlockedWorkload, settings: Sequence[Setting], running: Sequence[Pod]) -> bool:
+    """Return whether a pod of the same revision runs, and only the template brings what is refused."""
+    cause = entry.cause
+    if not (isinstance(cause, StageCause) and cause.is_lasting and entry.pod):
+        return False
+    is_injected = cause.reason.blocker is not None and cause.reason.blocker.kind == "Container"
+    is_own = all(setting.object == named(entry.workload) for setting in settings if setting.side == "needs")
+    return is_own and not is_injected and _revision(entry.pod) in map(_revision, running)
+
+
+def _revision(pod: Pod) -> tuple[str, str]:
+    owner = pod.metadata.controller
+    return owner.name if owner else pod.name, pod.metadata.labels.get(REVISION_LABEL, "")

@@ -56,11 +56,11 @@ def _extract_priority(
     if name := job_labels.get(PRIORITY_CLASS_LABEL):
         if workload_class := objects.find(WorkloadPriorityClass, name):
             return workload_class.value
-        return Waiting(WaitCode.NO_WORKLOAD, f"WorkloadPriorityClass {name}")
+        return Waiting(WaitCode.NO_WORKLOAD, missing_class=("WorkloadPriorityClass", name))
     if name := next(filter(None, (pod_set.template.spec.priority_class_name for pod_set in pod_sets)), None):
         if pod_class := objects.find(PriorityClass, name):
             return pod_class.value
-        return _SYSTEM_PRIORITIES.get(name) or Waiting(WaitCode.NO_WORKLOAD, f"PriorityClass {name}")
+        return _SYSTEM_PRIORITIES.get(name) or Waiting(WaitCode.NO_WORKLOAD, missing_class=("PriorityClass", name))
     return min((pod_class.value for pod_class in objects.all(PriorityClass) if pod_class.global_default), default=0)
 
 

@@ -82,15 +82,17 @@ class Waiting(Struct, frozen=True, gc=False):
 
     Attributes:
         code: The reason.
-        detail: The uncovered resource, the invalid field, the missing class, or why the ClusterQueue is inactive.
+        detail: The uncovered resource, the invalid field, or why the ClusterQueue is inactive.
         pod_set: The pod set that gets no flavor.
         problems: Why each flavor does not fit it.
+        missing_class: The kind and name of the priority class that does not exist.
     """
 
     code: WaitCode
     detail: str = ""
     pod_set: str = ""
     problems: tuple[FlavorProblem, ...] = ()
+    missing_class: tuple[str, str] = ("", "")
 
 
 def waiting_for_flavor(pod_set: str, problems: list[FlavorProblem]) -> Waiting:

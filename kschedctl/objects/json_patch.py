@@ -61,7 +61,7 @@ def add_with_parents(document: Any, value: Any, *path_tokens: str | int) -> Oper
     parent = document
     for depth, path_token in enumerate(path_tokens[:-1]):
         child = parent[path_token] if isinstance(path_token, int) else parent.get(path_token)
-        if child is None:
+        if child is None or isinstance(child, str | int | float):  # a scalar there is a mistake in the manifest
             return add_op(_nest_under_path(value, path_tokens[depth + 1 :]), *path_tokens[: depth + 1])
         parent = child
     return add_op(value, *path_tokens)
@@ -104,6 +104,11 @@ def value_at(document: Any, path: str) -> Any:
 def split_pointer(path: str) -> list[str]:
     """Split and unescape a JSON pointer."""
     return [path_token.replace("~1", "/").replace("~0", "~") for path_token in path.split("/")[1:]]
+
+
+def pointer_tokens(path: str) -> tuple[str | int, ...]:
+    """Split a JSON pointer into keys and list indexes."""
+    return tuple(int(token) if token.isdecimal() else token for token in split_pointer(path))
 
 
 def apply_patch(document: Any, operations: Iterable[Operation]) -> Any:

@@ -14,13 +14,15 @@ from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import LabelSelector, NodeSelector, TopLevel
 from kschedctl.objects.node import Taint
+from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.objects.selectors import Requirement
+from kschedctl.objects.selectors import Requirement, required_node_affinity
 from kschedctl.objects.similar_names import is_similar
 from kschedctl.objects.tolerations import is_tolerated, tolerates
 
 POD_SPEC: Final = Setting(path="/spec")
 REPLICAS: Final = Setting(path="/spec/replicas")
+TOLERATIONS: Final = Setting(path="/spec/tolerations")
 REQUIRED_TERMS: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 _TAINT_FIELDS: Final = ("key", "value", "effect")
 
@@ -28,10 +30,16 @@ _TAINT_FIELDS: Final = ("key", "value", "effect")
 class Distance(IntEnum):
     """How far apart two sides are. The values add up, so that two near misses weigh more than one other mismatch."""
 
-    NEAR = 3
+    CHANGED = 4
+    """They did match, as a running pod shows."""
+    NEAR = 6
     """A letter or a prefix apart, so that they were probably meant to match."""
-    DIFFERENT = 4
-    UNRELATED = 5
+    TRANSIENT = 7
+    """Only other pods are in the way."""
+    DIFFERENT = 8
+    UNRELATED = 10
+    ABSENT = 11
+    """The node lacks hardware or a disk, which no edit gives it."""
 
 
 class Mismatch(Struct, frozen=True):
@@ -44,8 +52,7 @@ class Mismatch(Struct, frozen=True):
         distance: How far apart they are.
         required: The value with which `has` would pass, or None to remove it. UNSET if there is no single one.
         via: Further fields that take part.
-        is_lasting: Whether the result is independent of the other pods and of the node's health.
-        blames_has: Whether `has` is the likelier fault.
+        amount: How much `has` offers, if that is too little. Of equal candidates, the largest is the closest.
     """
 
     needs: Setting | None
@@ -54,14 +61,13 @@ class Mismatch(Struct, frozen=True):
     distance: Distance = Distance.DIFFERENT
     required: Any = UNSET
     via: tuple[Setting, ...] = ()
-    is_lasting: bool = True
-    blames_has: bool = False
+    amount: int = 0
 
     def sides(self) -> list[Setting]:
-        """Return both sides, the likelier fault first."""
+        """Return both sides. One that is known to have changed is first."""
         needs = self.needs and replace(self.needs, side="needs")
         has = self.has and replace(self.has, side="has")
-        return list(filter(None, (has, needs) if self.blames_has else (needs, has)))
+        return list(filter(None, (has, needs) if has and has.source else (needs, has)))
 
 
 def mismatch_settings(mismatches: Iterable[Mismatch]) -> tuple[Setting, ...]:
@@ -72,6 +78,22 @@ def mismatch_settings(mismatches: Iterable[Mismatch]) -> tuple[Setting, ...]:
 def total_distance(mismatches: Iterable[Mismatch]) -> int:
     """Return how far a candidate is from passing."""
     return sum(mismatch.distance for mismatch in mismatches)
+
+
+def closest(candidates: Iterable[Iterable[Mismatch]]) -> list[Mismatch] | None:
+    """Return the mismatches of the first candidate that is nearest to passing, or None if there is no candidate."""
+    return min(map(list, candidates), key=total_distance, default=None)
+
+
+def name_distance(name: str, other_name: str) -> Distance:
+    """Return how far apart two different names are."""
+    return Distance.NEAR if is_similar(name, other_name) else Distance.DIFFERENT
+
+
+def out_of_reach(mismatches: Iterable[Mismatch]) -> Iterator[Mismatch]:
+    """Mark the mismatches between a node and the place of a disk or device, unless they look like slips."""
+    for mismatch in mismatches:
+        yield mismatch if mismatch.distance <= Distance.NEAR else replace(mismatch, distance=Distance.ABSENT)
 
 
 def field_of(owner: TopLevel | Setting, *path: str | int) -> Setting:
@@ -106,11 +128,11 @@ class Labels(Struct, frozen=True):
         if requirement.accepts(value):
             return
         wanted = requirement.values if requirement.operator == "In" else ()
-        has = replace(field_of(self.field, key), value=value or "")
+        has = field_of(self.field, key)
         if value is None:
             other_keys = [other for other in self.values if requirement.accepts(self.values[other])]
             other_keys = [other for other in other_keys if is_similar(other, key)]
-            is_named = self.field.object is not None and self.field.object.name in wanted
+            is_named = self.field.object is not None and self.field.object.name in wanted  # as in a hostname
             distance = Distance.NEAR if other_keys or is_named else Distance.UNRELATED
             wanted = tuple(self.values[other] for other in other_keys[:1]) or wanted
         else:
@@ -155,8 +177,19 @@ class Labels(Struct, frozen=True):
             yield from self.compare(requirement, field_of(field, "matchExpressions", index))
 
 
+def compare_node_selection(spec: PodSpec, labels: Labels, node_name: str | None = None) -> Iterator[Mismatch]:
+    """Compare a pod's `nodeSelector` and required node affinity."""
+    yield from labels.compare_map(spec.node_selector, field_of(POD_SPEC, "nodeSelector"))
+    if (required := required_node_affinity(spec)) is not None:
+        field = field_of(POD_SPEC, "affinity", "nodeAffinity", REQUIRED_TERMS)
+        yield from labels.compare_terms(required, field, node_name)
+
+
 def compare_taints(
-    taints: Sequence[Taint], taints_field: Setting, tolerations: Sequence[Toleration], tolerations_field: Setting
+    taints: Sequence[Taint],
+    taints_field: Setting,
+    tolerations: Sequence[Toleration],
+    tolerations_field: Setting = TOLERATIONS,
 ) -> Iterator[Mismatch]:
     """Compare each untolerated taint with the toleration that was probably meant for it."""
     for index, taint in enumerate(taints):
@@ -166,7 +199,8 @@ def compare_taints(
         candidates = [Mismatch(tolerations_field, has, taint.key, Distance.UNRELATED, None)]
         for position, toleration in enumerate(tolerations):
             if not any(tolerates(toleration, other) for other in taints):
-                candidates += _compare_toleration(toleration, field_of(tolerations_field, position), taint, has)
+                needs = field_of(tolerations_field, position)
+                candidates += _compare_toleration(toleration, needs, taint, has)
         yield min(candidates, key=lambda mismatch: mismatch.distance)
 
 

@@ -12,7 +12,7 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.costs import COSTS
 from kschedctl.advice.fix_context import as_unbound_pod
-from kschedctl.advice.fix_kinds import Risk
+from kschedctl.advice.fix_kinds import FIX_KINDS, Risk
 from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectCreation, ObjectPatch, PodEviction, Reference
 from kschedctl.advice.patch_target import PatchTarget, patch_target_for_pods
 from kschedctl.advice.question import PodToFix
@@ -97,10 +97,11 @@ class CandidateFinder(Struct, frozen=True):
 
 def _as_suggestion(candidate: FixCandidate, session: Session) -> Suggestion:
     target = Reference(candidate.target.kind, candidate.target.namespace or "", candidate.target.name)
-    step = FixStep("setting", candidate.text, (ObjectPatch(target, candidate.patch),), note=candidate.note)
+    step = FixStep(candidate.kind, candidate.text, (ObjectPatch(target, candidate.patch),), note=candidate.note)
     if not candidate.patch and (record := session.find(target.namespace, target.name)):
         step = replace(step, kind="move", edits=(PodEviction(record.id, target, is_recreated=True),), risk=Risk.SAFE)
-    return Suggestion((step,), 0, Verification(candidate.node, (candidate.node,) * bool(candidate.node)), Risk.SAFE)
+    risk = Risk.SAFE if candidate.kind == "setting" else FIX_KINDS[candidate.kind].risk
+    return Suggestion((step,), 0, Verification(candidate.node, (candidate.node,) * bool(candidate.node)), risk)
 
 
 def blocked_at_end(

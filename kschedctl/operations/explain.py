@@ -308,6 +308,11 @@ def _explain(
         cause = symptom
         if symptom is not None and not explanation.needs_preemption:
             explanation, cause = _with_cause(explanation, symptom, request, decision.pod, scale_up)
+        elif symptom is not None:
+            from kschedctl.causes.diagnose import compared_symptom  # only a failure needs these
+            from kschedctl.causes.facts import PodFacts
+
+            cause = compared_symptom(PodFacts(cluster.session, decision.pod, explanation.reasons, symptom))
         elif explanation.outcome == "NoProfile" and (source := decision.pod.pod.source):
             from kschedctl.causes.other_schedulers import scheduler_refusal  # most pods use a simulated profile
 

@@ -88,7 +88,7 @@ def _corrections(step: ChangeStep, fix: Fix, definitions: Definitions) -> Iterat
             label=each.label,
         )
         if each.source
-        else Setting(object=_named(each.owner), path=each.path)
+        else Setting(object=_named(each.owner), path=each.path, value=each.now or None)
         for each in step.evidence
     ] or [
         Setting(object=_named(target), path=operation["path"].removesuffix("/-"))

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from kschedctl.scheduler.framework.registry import Registry
 
 CAUSE_LABEL: Final = "cause"
+SETTING_LABEL: Final = "setting"
 CHANGED_LABEL: Final = "changed"
 NEXT_STEP_LABEL: Final = "next step"
 CAVEAT_LABEL: Final = "caveat"
@@ -299,7 +300,8 @@ class ReportDocument(Struct, frozen=True):
 
 def with_cause_first(document: ReportDocument, rows: Iterable[tuple[str, str]] = ()) -> ReportDocument:
     """Gather the causes and next steps of `rows` and of all fact lists in the first block, each of them once."""
-    leading: dict[str, dict[object, Fact]] = {CAUSE_LABEL: {}, CHANGED_LABEL: {}, NEXT_STEP_LABEL: {}}
+    labels = (CAUSE_LABEL, SETTING_LABEL, CHANGED_LABEL, NEXT_STEP_LABEL)
+    leading: dict[str, dict[object, Fact]] = {label: {} for label in labels}
     blocks: list[Block] = []
     for block in (FactList.from_pairs(rows), *document.blocks):
         if not isinstance(block, FactList) or block.title:

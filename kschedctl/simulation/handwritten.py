@@ -5,7 +5,7 @@ Objects from an API server stay as they are, because there a missing field is ev
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import reduce
 from typing import Final
 
@@ -25,7 +25,8 @@ from kschedctl.products.add_on_versions import ADD_ONS
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.volumes.claims import is_fully_bound, requested_storage, volume_capacity
 from kschedctl.simulation.session import Session
-from kschedctl.simulation.store import Store
+from kschedctl.simulation.store import Store, pod_key
+from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.snapshot import Header
 from kschedctl.workloads import WORKLOAD_TYPES, Workload, WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.daemon_set import daemon_pod_spec, should_run_on
@@ -212,7 +213,7 @@ class _HandwrittenCluster:
             elif tracked_pod.blocked is not None:
                 self.refusals.setdefault(tracked_pod.workload, tracked_pod.blocked.text)
         if self.pod_counts:
-            self.objects = simulator.objects()
+            self.objects = _with_admitted_specs(simulator.objects(), simulator.tasks)
 
     def compute_pdb_statuses(self) -> None:
         """Do what the disruption controller does. Preemption reads only the status."""
@@ -239,6 +240,15 @@ class _HandwrittenCluster:
             kind = type(updated_objects[0])
             by_name = {obj.full_name: obj for obj in updated_objects}
             self.objects = [by_name.get(obj.full_name, obj) if type(obj) is kind else obj for obj in self.objects]
+
+
+def _with_admitted_specs(objects: list[TopLevel], tracked_pods: Iterable[TrackedPod]) -> list[TopLevel]:
+    """Give the pods that stay pending what admission added, since a pod of the input is not admitted again."""
+    specs = {pod.key: pod.record.pod.spec for pod in tracked_pods if pod.pending and pod.record}
+    return [
+        replace(obj, spec=specs[pod_key(obj)]) if type(obj) is Pod and pod_key(obj) in specs else obj
+        for obj in objects
+    ]
 
 
 def _omitted_node_fields(node: Node, stated_by_others: set[str]) -> Iterator[SuppliedField]:

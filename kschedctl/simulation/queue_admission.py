@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from kschedctl.kueue.diagnosis import blocking_object, describe_wait, owner_key, recorded_status
 from kschedctl.kueue.job_framework import construct_workload, with_flavors
 from kschedctl.kueue.manager import QueueManager
+from kschedctl.kueue.mismatches import wait_mismatches
 from kschedctl.kueue.unmodeled import fair_sharing_evidence
 from kschedctl.kueue.waiting import Waiting
 from kschedctl.kueue.workload_info import AssignedPodSet, WorkloadInfo
@@ -29,11 +30,13 @@ from kschedctl.objects.kueue import (
     POD_GROUP_LABEL,
     POD_GROUP_SIZE,
     POD_SET_LABEL,
+    PRIORITY_CLASS_LABEL,
     KueuePodSet,
     KueueWorkload,
     LocalQueue,
 )
 from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.mismatch import POD_SPEC, Mismatch, field_of, mismatch_settings
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.api_state import ApiState, ShutdownMode
 from kschedctl.simulation.queued_pod_sets import (
@@ -52,6 +55,7 @@ from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.job import expand_job, idle_reason
 from kschedctl.workloads.queued_jobs import CONFIGURATION_KINDS, QueuedJob, queued_job
+from kschedctl.workloads.workload import setting_of
 
 _GROUP_LABEL: Final = "kschedctl.dev/group"
 RECORDED_WAIT: Final = "kueue-recorded-status"
@@ -165,7 +169,10 @@ class QueueAdmission:
         text = describe_wait(self.manager, workload)
         if workload.preemptions and workload not in self.manager.endless:
             text = f"preempted by {owner_key(workload.preemptions[-1].by.source)}; {text}"
-        return BlockReason(Stage.HOLD, _block_code(workload.waiting.code), blocking_object(workload), text)
+        labels = setting_of(owner_key(workload.source), "metadata", "labels")
+        settings = mismatch_settings(wait_mismatches(self.manager, workload, labels))
+        code = _block_code(workload.waiting.code)
+        return BlockReason(Stage.HOLD, code, blocking_object(workload), text, settings=settings)
 
     def contradicting_record(self, workload: WorkloadInfo) -> str:
         """Return the status of a Workload that waits in the cluster, if nothing has changed that could admit it."""
@@ -259,9 +266,14 @@ class QueueAdmission:
         metadata = ObjectMeta(name=key[1], namespace=key[0], labels=labels, owner_references=(job.owner,))
         source = construct_workload(metadata, job.labels, pod_sets, self._world)
         if isinstance(source, Waiting):
-            kind, _, name = source.detail.partition(" ")
+            kind, name = source.missing_class
             text = "it does not exist, so Kueue creates no Workload"
-            self._refused[key] = BlockReason(Stage.HOLD, "kueue-no-priority-class", WorkloadKey(kind, "", name), text)
+            missing_class = WorkloadKey(kind, "", name)
+            label = setting_of(job.display_key, "metadata", "labels", PRIORITY_CLASS_LABEL)
+            needs = field_of(POD_SPEC, "priorityClassName") if kind == "PriorityClass" else label
+            settings = mismatch_settings([Mismatch(needs, replace(setting_of(missing_class), value=""))])
+            code = "kueue-no-priority-class"
+            self._refused[key] = BlockReason(Stage.HOLD, code, missing_class, text, settings=settings)
         elif self._max_copies and (job.owner.kind != "Pod" or job.group):
             self._submit_largest(source, job)
         else:

@@ -11,6 +11,8 @@ from msgspec import Struct, field
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.rejection import RuleViolation
 from kschedctl.autoscaling.results import NoScaleUpReason
+from kschedctl.objects.dra import ResourceClaimTemplate
+from kschedctl.objects.mismatch import POD_SPEC, Mismatch, field_of, mismatch_settings, missing_object
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
@@ -198,6 +200,8 @@ def outcome_reason(outcome: Outcome | None, pod: Pod | AdmittedPod, message: str
             return BlockReason(Stage.APPLY, BlockCode.INVALID, own_pod_key, message)
         case Outcome.GATED if pod.spec.scheduling_gates:
             return BlockReason(Stage.HOLD, BlockCode.SCHEDULING_GATE, own_pod_key, message)
+        case Outcome.GATED if missing_template := _missing_claim_template(pod, message):
+            return missing_template
         case Outcome.GATED:
             return BlockReason(Stage.HOLD, BlockCode.GATED, None, message)
         case Outcome.NO_PROFILE:
@@ -206,6 +210,25 @@ def outcome_reason(outcome: Outcome | None, pod: Pod | AdmittedPod, message: str
             return BlockReason(Stage.SCHEDULE, BlockCode.SCHEDULER_ERROR, None, message)
         case _:
             return BlockReason(Stage.SCHEDULE, BlockCode.UNSCHEDULABLE, None, message)
+
+
+def _missing_claim_template(pod: Pod | AdmittedPod, message: str) -> BlockReason | None:
+    """Return the reason for a pod that got no ResourceClaim. One is generated at once if its template exists."""
+    generated = {status.name for status in pod.status.resource_claim_statuses}
+    for index, claim in enumerate(() if pod.spec.pod_group else pod.spec.resource_claims):
+        if (name := claim.resource_claim_template_name) and claim.name not in generated:
+            needs = field_of(POD_SPEC, "resourceClaims", index, "resourceClaimTemplateName")
+            has = missing_object(ResourceClaimTemplate, name, pod.namespace)
+            return BlockReason(
+                Stage.HOLD,
+                BlockCode.GATED,
+                WorkloadKey("ResourceClaimTemplate", pod.namespace, name),
+                message,
+                settings=mismatch_settings([Mismatch(needs, has)]),
+                rule="claim-template-missing",
+                next_step=f"Create ResourceClaimTemplate {name}, or correct resourceClaimTemplateName",
+            )
+    return None
 
 
 def workload_reason(tracked_pods: Iterable[TrackedPod]) -> BlockReason | None:

@@ -43,7 +43,9 @@ FAULTS = {
         questions=tuple(DRAIN_QUESTIONS),
     ),
     "NodeSelector": Fault(
-        "schedule", {("Deployment", f"{SPEC}/nodeSelector/disk")}, pod={"nodeSelector": {"disk": "ssd"}}
+        "schedule",
+        {("Deployment", f"{SPEC}/nodeSelector/disk"), ("Node", "/metadata/labels/disk")},
+        pod={"nodeSelector": {"disk": "ssd"}},
     ),
     "OutsideLimitRange": Fault(
         "create",

@@ -50,7 +50,10 @@ def test_devices_name_the_selectors_of_their_class(report_for):
         ),
     ]
     spec = m.pod_spec(100, resourceClaims=[{"name": "nic", "resourceClaimTemplateName": "nic"}])
-    assert ("DeviceClass", "/spec/selectors") in settings(report_for, cluster, [m.deployment("web", 1, spec)])
+    assert settings(report_for, cluster, [m.deployment("web", 1, spec)])[:2] == [
+        ("DeviceClass", "/spec/selectors/0/cel/expression"),
+        ("ResourceSlice", "/spec/driver"),
+    ]
 
 
 @pytest.mark.parametrize(

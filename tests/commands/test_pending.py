@@ -69,9 +69,14 @@ def test_equivalent_pods_are_grouped_and_each_listed_once(asked, verb):
 
 
 def without_name(report):
-    """Remove the pod's name from a report, along with `rooms`, which only single-pod reports have."""
-    text = json.dumps(report).replace(report["pod"]["name"], "POD")
-    return json.loads(text) | {"pod": None, "rooms": []}
+    """Remove the pod's name from a report, along with `rooms`, which only single-pod reports have.
+
+    A blocked workload counts the pods that the report stands for.
+    """
+    report = json.loads(json.dumps(report).replace(report["pod"]["name"], "POD"))
+    for entry in report["blocked"]:
+        assert entry.pop("pods") == 1 + len(report["pod"]["equalPods"])
+    return report | {"pod": None, "rooms": []}
 
 
 @pytest.mark.slow

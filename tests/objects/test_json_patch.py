@@ -16,6 +16,7 @@ from kschedctl.objects.json_patch import add_op, add_with_parents, apply_patch, 
         pytest.param({"a": [1]}, add_op(2, "a", "-"), {"a": [1, 2]}, id="at the end of a list"),
         pytest.param({"a": [1, 2]}, remove_op("a", 0), {"a": [2]}, id="out of a list"),
         pytest.param({}, add_with_parents({}, 1, "a", "b", "-"), {"a": {"b": [1]}}, id="with what is on the way"),
+        pytest.param({"a": True}, add_with_parents({"a": True}, 1, "a", "b"), {"a": {"b": 1}}, id="over a scalar"),
         pytest.param(
             {"a": {"b": [0]}},
             add_with_parents({"a": {"b": [0]}}, 1, "a", "b", "-"),

@@ -65,13 +65,14 @@ class PodSecurity(AdmissionPlugin):
         fields = [Setting(path=path) for path in dict.fromkeys(paths)]
         # The pods of a live template were admitted once, so there the label is what has changed.
         label = setting_of(key_of(namespace), "metadata", "labels", ENFORCE_LABEL)
+        own_first = int(isinstance(pod.spec, ManifestPodSpec))
         yield RuleViolation(
             "",
             f"{message}, unless {mutator} changes them" if mutator else message,
             rule="pod-security",
             culprit=key_of(namespace),
             required=namespace.metadata.labels[ENFORCE_LABEL],
-            settings=(*fields, label) if isinstance(pod.spec, ManifestPodSpec) else (label, *fields),
+            settings=(*fields[:own_first], label, *fields[own_first:]),
             required_values=_required_values(controls),
             is_certain=not mutator,
             next_step=host_access_step(pod.namespace) if any(control.is_host_access for control in controls) else "",

@@ -22,6 +22,9 @@ from kschedctl.apiserver.request import AdmissionRequest, Verb
 from kschedctl.apiserver.state import AdmissionState
 from kschedctl.objects import admission_policies as api
 from kschedctl.objects.extensions import MutatingWebhookConfiguration
+from kschedctl.objects.json_patch import pointer, split_pointer
+from kschedctl.objects.manifest_spec import pod_spec_of
+from kschedctl.objects.report_object import Setting
 from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads.workload import key_of, setting_of
 
@@ -30,6 +33,7 @@ _ASK_KUBECTL: Final = "Ask the API server by making the same request with kubect
 _READS_IDENTITY: Final = re.compile(
     f"{READS_NAME.pattern}|resourceNames|hostname|claimName|matchFields|pod-name|-index|topology[.]"
 )
+_MAX_READ_FIELDS: Final = 3
 _MAX_CACHED: Final = 4096
 
 
@@ -100,6 +104,18 @@ class MutatingPolicies(PolicyEvaluator):
         )
 
 
+def _denial_settings(bound: BoundPolicy, refusal: PolicyRefusal, request: AdmissionRequest) -> Iterator[Setting]:
+    """Yield the validation, the field that it reads, and what makes it apply."""
+    yield replace(setting_of(key_of(bound.policy)), path=refusal.path)
+    match split_pointer(refusal.path):
+        case ["spec", "validations", index] if refusal.is_evident:
+            container_count = len(spec.containers) if (spec := pod_spec_of(request.submitted)) else 0
+            for path in bound.validation_reads[int(index)].object_fields(container_count)[:_MAX_READ_FIELDS]:
+                yield Setting(path=pointer(*path)) if request.creates_pod else setting_of(request.key, *path)
+            if bound.binding.name:
+                yield setting_of(key_of(bound.binding), "spec", "matchResources")
+
+
 class ValidatingPolicies(PolicyEvaluator):
     """Evaluates validations on the typed fields, and turns to other evidence for those that stay undecided."""
 
@@ -135,7 +151,7 @@ class ValidatingPolicies(PolicyEvaluator):
             denial if refusal.is_certain else f"{title} may deny it, because {reason}",
             rule="admission-policy",
             culprit=key_of(bound.policy),
-            settings=(replace(setting_of(key_of(bound.policy)), path=refusal.path),),
+            settings=tuple(_denial_settings(bound, refusal, views.request)),
             is_certain=refusal.is_certain,
             next_step="" if refusal.is_certain else _ASK_SERVER if has_dry_run else _ASK_KUBECTL,
         )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property, partial
 from typing import Final
 
@@ -49,6 +49,14 @@ class TemplateFit(Struct, frozen=True, dict=True):
     rejections: Sequence[Status | None]
     overheads: Sequence[str] = ()
     """For each class, the DaemonSet pods that leave too little for it, if any."""
+    requests: Sequence[Mapping[str, int]] = ()
+    """What each class requests."""
+
+    def shortages(self, pod_class: int) -> tuple[tuple[str, int], ...]:
+        """Return each resource of which the node has too little for a class, with the amount that is free."""
+        free = self.node_info.free
+        requests = self.requests[pod_class].items()
+        return tuple((name, max(free.get(name, 0), 0)) for name, amount in requests if amount > free.get(name, 0))
 
     @cached_property
     def schedulable_classes(self) -> frozenset[int]:
@@ -143,7 +151,8 @@ class GroupCandidate(Struct, frozen=True, eq=False, dict=True):
         reason = no_scale_up_reason(self.group.name, NoScaleUpCode.INCOMPATIBLE, message)
         # NodeResourcesFit runs after the filters for taints and labels.
         is_too_small = not remedy and any(each.startswith("Insufficient") for each in filter_reasons)
-        return replace(reason, remedy=remedy, is_too_small=is_too_small)
+        shortages = min((fit.shortages(pod_class) for fit in self.known_fits), key=len) if is_too_small else ()
+        return replace(reason, remedy=remedy, is_too_small=is_too_small, shortages=shortages)
 
 
 def no_scale_up_reason(group: str, code: NoScaleUpCode, message: str, *limits: PoolLimit) -> NoScaleUpReason:
@@ -227,6 +236,7 @@ def _template_fits(
                 TemplateNodeInfo(template.node, snapshot.free_resources(name)),
                 rejections,
                 [overhead_shortage(snapshot.cluster, name, p.pod_class.requests) for p in sample_pods if with_reasons],
+                [pod.pod_class.requests for pod in sample_pods],
             )
             for template, name, rejections in zip(templates, node_names, rejections_by_node, strict=True)
         ]

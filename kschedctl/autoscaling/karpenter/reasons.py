@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -180,7 +180,7 @@ class PoolDiagnosis:
             if reason.code is NoScaleUpCode.UNKNOWN or not has_free_ports:
                 return reason
             if not self._large_enough_types() & ~launchable_types:
-                return replace(reason, is_too_small=True)
+                return replace(reason, is_too_small=True, shortages=tuple(self._shortages(usable_types)))
             return self._with_obstacle(reason, requirements, ", or lower the pod's requests")
         if launchable_types:
             reason = self._new_reason("too few instance types for minValues")
@@ -241,6 +241,11 @@ class PoolDiagnosis:
         for name, amount in self._pod.requests.items():
             possible_types &= type_table.capacity(name).at_least(amount)
         return next((key for key, type_mask in unlabeled_types_by_key.items() if type_mask & possible_types), "")
+
+    def _shortages(self, type_mask: int) -> Iterator[tuple[str, int]]:
+        for name, amount in self._pod.requests.items():
+            if amount > (largest_free := self._template.available(name).largest(type_mask)):
+                yield name, in_scheduler_units(name, max(largest_free, 0))
 
     def _shortage_message(self, type_mask: int) -> str:
         if not type_mask & self._template.with_free_ports(self._pod.ports):

@@ -102,6 +102,7 @@ class OutsideLimitRange(AdmissionDenied, frozen=True, kw_only=True):
     """A request or limit conflicts with the bounds or defaults of a LimitRange."""
 
     rule_kind = "LimitRange"
+    is_lasting = True
     field: str = "spec.limits"
 
     def _rule_hint(self) -> str:
@@ -116,6 +117,8 @@ class OutsideLimitRange(AdmissionDenied, frozen=True, kw_only=True):
 class MissingReference(AdmissionDenied, frozen=True, kw_only=True):
     """The pods name an object that does not exist."""
 
+    is_lasting = True
+
     def _rule_hint(self) -> str:
         kind = self.reason.blocker.kind if self.reason.blocker else "object"
         return f"Create that {kind}, or correct {_FIELD_BY_MISSING_KIND.get(kind, 'its name')} in the template"
@@ -126,7 +129,7 @@ class MissingReference(AdmissionDenied, frozen=True, kw_only=True):
         if missing := self.reason.blocker:
             if not self.reason.settings and missing.kind in _FIELD_BY_MISSING_KIND:
                 yield Setting(path=pointer("spec", _FIELD_BY_MISSING_KIND[missing.kind]))
-            yield Setting(object=named(missing), path="")
+            yield Setting(object=named(missing), path="", value="")
 
     def candidates(self) -> Iterator[FixCandidate]:
         """Create a ServiceAccount. Any other kind needs values that only its owner knows."""
@@ -147,6 +150,7 @@ class PodSecurityViolated(AdmissionDenied, frozen=True, kw_only=True):
         "Set the fields that the message names. If the pods need those privileges, ask for a namespace whose "
         f"{ENFORCE_LABEL} label allows them"
     )
+    is_lasting = True
 
     def candidates(self) -> Iterator[FixCandidate]:
         """Add the fields that the restricted level demands."""
@@ -159,6 +163,7 @@ class PolicyDenied(AdmissionDenied, frozen=True, kw_only=True):
     """A ValidatingAdmissionPolicy denies a request. An expression does not say which value is right."""
 
     rule_kind = "ValidatingAdmissionPolicy"
+    is_lasting = True
     usual_hint = "Change the template to meet the policy, or ask the policy's owner for an exemption"
     field: str = "spec.validations"
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import ClassVar
 
+from msgspec.structs import replace
+
 from kschedctl.causes.base import BlockCause, BlockedWorkload, Remark, named
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.pod import Pod
@@ -23,11 +25,13 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
         rule_kind: The kind of object that holds such rules, at `field`. Without one, `field` is the workload's.
         usual_hint: The advice, unless the reason has its own.
         is_fixable: Whether a simulation can verify a fix.
+        is_lasting: Whether every pod of a template gets the same answer, so that a running one shows a change.
     """
 
     rule_kind: ClassVar[str] = ""
     usual_hint: ClassVar[str] = ""
     is_fixable: ClassVar[bool] = True
+    is_lasting: ClassVar[bool] = False
 
     workload: WorkloadKey
     reason: BlockReason
@@ -64,6 +68,15 @@ class StageCause(BlockCause, frozen=True, kw_only=True):
         is_known = self.field and (owner or not self.rule_kind)
         if is_known and all(setting.object != owner for setting in self.reason.settings):
             yield Setting(object=owner, path=pointer(*self.field.split(".")))
+
+    def settings(self) -> list[Setting]:
+        """Give each field its side: the workload's need something, and those of a rule or another object decide."""
+        settings = super().settings()
+        is_own = [setting.object in (None, named(self.workload)) for setting in settings]
+        if all(is_own) or any(setting.side for setting in self.reason.settings):
+            return settings
+        pairs = zip(settings, is_own, strict=True)
+        return [replace(setting, side="needs" if own else "has") for setting, own in pairs]
 
     def entry(self, pod_count: int = 0, pod: Pod | None = None) -> BlockedWorkload:
         """Return its workload as blocked by it."""

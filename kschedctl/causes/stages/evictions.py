@@ -11,6 +11,7 @@ from kschedctl.causes.filter_wording import SEVERAL_BUDGETS
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.mismatch import REPLICAS, field_of
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import Setting
@@ -149,8 +150,9 @@ def _pdb_settings(pod: PodOnDrainedNode) -> tuple[Setting, ...]:
     first, *others = (state.source for state in pod.blocking_pdbs)
     if others:
         return tuple(Setting(object=named(pdb), path="/spec/selector") for pdb in (first, *others))
-    field = "maxUnavailable" if first.spec.min_available is None else "minAvailable"
-    return Setting(object=named(first), path=f"/spec/{field}"), Setting(path="/spec/replicas")
+    limits = {"minAvailable": first.spec.min_available, "maxUnavailable": first.spec.max_unavailable}
+    fields = [name for name, limit in limits.items() if limit is not None] or limits
+    return *(field_of(first, "spec", name) for name in fields), REPLICAS
 
 
 def _uncounted_cause(store: Store, pdb_state: PdbState) -> Iterator[str]:

@@ -25,6 +25,7 @@ CAUSE_BY_RULE: Final[dict[str, type[StageCause]]] = {
     "runtime-class-missing": admission.MissingReference,
     "config-missing": admission.MissingReference,
     "pvc-missing": admission.MissingReference,
+    "claim-template-missing": admission.MissingReference,
     "pod-security": admission.PodSecurityViolated,
     "admission-policy": admission.PolicyDenied,
     "webhook-unavailable": admission.WebhookUnavailable,
@@ -46,5 +47,6 @@ def cause_of_reason(reason: BlockReason, workload: WorkloadKey) -> StageCause:
         reason = with_recorded_rule(reason, reason.server_message, workload.namespace)
     rule = str(reason.rule or reason.code)
     cause_type = CAUSE_BY_RULE.get(rule, holds.QueueHolds if rule.startswith("kueue-") else StageCause)
-    code = str(reason.code) if cause_type is admission.AdmissionDenied else rule  # that rule is the less precise
+    keeps_code = cause_type is admission.AdmissionDenied or reason.code == BlockCode.GATED  # as released
+    code = str(reason.code) if keeps_code else rule
     return cause_type(code=code, workload=workload, reason=reason)

@@ -10,7 +10,8 @@ from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import ClusterInput, CreatedPods, SettledCluster
 from kschedctl.objects.apps import Job
 from kschedctl.objects.kinds import KIND_BY_TYPE
-from kschedctl.objects.kueue import ClusterQueue, Cohort, KueueWorkload, LocalQueue, is_queued
+from kschedctl.objects.kueue import QUEUE_LABEL, ClusterQueue, Cohort, KueueWorkload, LocalQueue, is_queued
+from kschedctl.objects.mismatch import Mismatch, mismatch_settings, missing_object
 from kschedctl.objects.phrases import format_names, join_with_or
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.controllers.kueue import QUEUE_KINDS, KueueController, admission_of
@@ -19,6 +20,7 @@ from kschedctl.simulation.tracked_pod import PodOrigin
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.job import idle_reason
 from kschedctl.workloads.queued_jobs import QueuedJob, queued_job
+from kschedctl.workloads.workload import setting_of
 
 if TYPE_CHECKING:
     from kschedctl.kueue.unmodeled import UnmodeledFeatures
@@ -161,6 +163,8 @@ def _missing_kinds(created: CreatedPods, jobs: Sequence[QueuedJob]) -> Iterator[
     keys = list(dict.fromkeys(job.display_key for job in jobs))
     is_unknown = any(LocalQueue in kinds for kinds in (cluster.absent, cluster.gaps, cluster.unstored))
     is_proven = missing == [LocalQueue] and not is_unknown
+    label = setting_of(keys[0], "metadata", "labels", QUEUE_LABEL)
+    queue = missing_object(LocalQueue, jobs[0].queue_name, jobs[0].namespace)
     effect = "Kueue never admits it" if is_proven else "its pods are counted as if Kueue admitted them"
     yield QUEUE_NOT_EVALUATED.finding(
         f"{format_names(list(map(str, keys)), 3)} uses LocalQueue {jobs[0].queue_name}, but the input has no "
@@ -168,6 +172,7 @@ def _missing_kinds(created: CreatedPods, jobs: Sequence[QueuedJob]) -> Iterator[
         keys,
         weight=blocker_if(is_proven),
         blocks=keys if is_proven else (),
+        settings=mismatch_settings([Mismatch(label, queue)]) if is_proven else (),
     )
 
 

@@ -9,7 +9,7 @@ from kschedctl.objects.phrases import plural
 from kschedctl.reports.capacity import sentences
 from kschedctl.reports.capacity.model import Capacity
 from kschedctl.reports.cause.chains import only_root, root_problem
-from kschedctl.reports.cause.settings import change_rows
+from kschedctl.reports.cause.settings import setting_rows
 from kschedctl.reports.charts import NodeGrid, NodeGroup
 from kschedctl.reports.document import (
     CAUSE_LABEL,
@@ -81,7 +81,7 @@ def _blocks(report: Capacity) -> Iterator[Block]:
         yield FactList(cause_facts([root_problem(root)]))
     elif not report.is_refusal_reported:
         yield FactList.from_pairs([(CAUSE_LABEL, sentences.limit_text(report))])
-    yield FactList.from_pairs(change_rows(report.blocked_workloads))
+    yield FactList.from_pairs(setting_rows(report.blocked_workloads))
     yield FactList.from_pairs(sentences.notes(report))
     yield from cluster_blocks(report.cluster)
     if report.reasons:

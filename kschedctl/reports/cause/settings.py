@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
 from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.causes.suspect import WITNESSES
+from kschedctl.causes.suspect import REQUIRED, WITNESSES
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.json_patch import split_pointer
 from kschedctl.objects.report_object import NamedObject, Setting
-from kschedctl.reports.document import CHANGED_LABEL
+from kschedctl.reports.document import CHANGED_LABEL, SETTING_LABEL
 from kschedctl.reports.model import Blocked, Caveat
 from kschedctl.reports.suggest.fixes import FixReport
 
 _MAX_SETTINGS: Final = 12
 _MAX_CHANGE_ROWS: Final = 2
+_MAX_CAUSES: Final = 2
+_SIDES: Final = 2
+_EMPTY_IF_UNKNOWN: Final = ("source", "label", "side")
 
 
 def with_evidence(entries: Iterable[Blocked], findings: Sequence[Caveat], fixes: Sequence[FixReport]) -> list[Blocked]:
@@ -27,10 +33,42 @@ def with_evidence(entries: Iterable[Blocked], findings: Sequence[Caveat], fixes:
                 changed.setdefault(workload, []).append(setting)
 
     def ordered(entry: Blocked) -> Blocked:
-        settings = [*changed.get(entry.workload, ()), *corrected.get(entry.workload, ()), *entry.cause.settings]
+        own = entry.cause.settings
+        by_fix = corrected.get(entry.workload, ())
+        proven = [_as_in_cause(setting, own) for setting in by_fix if _is_at_fault(setting, own)]
+        settings = [*changed.get(entry.workload, ()), *proven, *_sides(own), *by_fix, *own]
         return replace(entry, cause=replace(entry.cause, settings=_most_precise(settings)))
 
     return list(map(ordered, entries))
+
+
+def _sides(settings: Sequence[Setting]) -> list[Setting]:
+    """Return the settings up to the second field. The same field on several nodes counts once."""
+    fields = list(dict.fromkeys(map(_field, settings)))[:_SIDES]
+    return [setting for setting in settings if _field(setting) in fields]
+
+
+def _field(setting: Setting) -> tuple[str, str]:
+    return setting.object.kind if setting.object else "", setting.path
+
+
+def _is_at_fault(corrected: Setting, settings: Sequence[Setting]) -> bool:
+    """Return whether a field that a fix changes is the cause, rather than a way around it."""
+    if corrected.path == "/spec/replicas":  # more replicas only bring out a fault that is not about their number
+        return any(_overlap(corrected, setting) and setting.side for setting in settings)
+    was_suspected = corrected.value is not None
+    return was_suspected or any(_overlap(corrected, setting) for setting in _sides(settings))
+
+
+def _as_in_cause(corrected: Setting, settings: Sequence[Setting]) -> Setting:
+    """Prefer the cause's own form of a field that a fix merely patches, since that has the value and the place."""
+    own = (setting for setting in settings if setting.path and _overlap(corrected, setting))
+    return next(own, corrected) if corrected.value is None else corrected
+
+
+def _overlap(setting: Setting, other: Setting) -> bool:
+    shorter, longer = sorted((f"{setting.path}/", f"{other.path}/"), key=len)
+    return setting.object == other.object and longer.startswith(shorter)
 
 
 def _corrected_settings(fixes: Sequence[FixReport]) -> dict[NamedObject, list[Setting]]:
@@ -49,26 +87,87 @@ def _corrected_settings(fixes: Sequence[FixReport]) -> dict[NamedObject, list[Se
 
 
 def _most_precise(settings: Sequence[Setting]) -> list[Setting]:
-    """Drop repeats. A field takes the place of an earlier one that contains it."""
+    """Merge repeats. A field takes the place of an earlier one that contains it, unless that one has changed."""
     kept: dict[tuple[NamedObject | None, str], Setting] = {}
     settings = settings[: 4 * _MAX_SETTINGS]
     for setting in settings:
-        inner = [
-            each for each in settings if each.object == setting.object and each.path.startswith(f"{setting.path}/")
-        ]
-        has_changed = setting.before is not None
-        for each in (*inner[:1], *([setting] if has_changed or not inner else [])):
-            kept.setdefault((each.object, each.path), each)
+        prefix = f"{setting.path}/"
+        inner = [other for other in settings if other.object == setting.object and other.path.startswith(prefix)]
+        if setting.value is not None:  # only a fix names a field without its value, which would tell less
+            inner = [other for other in inner if other.value is not None]
+        stays = not inner or setting.before is not None
+        for own in (*inner[:1], *[setting] * stays):
+            place = own.object, own.path
+            kept[place] = _merged(kept[place], own) if place in kept else own
     return list(kept.values())[:_MAX_SETTINGS]
 
 
-def change_rows(blocked: Sequence[Blocked]) -> list[tuple[str, str]]:
+def _merged(first: Setting, later: Setting) -> Setting:
+    """A fix knows the earlier value of a field, and the cause its side and its place."""
+    missing = (name for name in first.__struct_fields__ if getattr(first, name) is None or name in _EMPTY_IF_UNKNOWN)
+    return replace(first, **{name: getattr(first, name) or getattr(later, name) for name in missing})
+
+
+def setting_rows(blocked: Sequence[Blocked]) -> list[tuple[str, str]]:
+    """Show the first two settings of the first causes, and say what has changed."""
+    roots = (entry for entry in blocked if entry.cause.settings)
+    entries = {(entry.root.code if entry.root else entry.cause.type): entry for entry in reversed(list(roots))}
+    first_entries = sorted(entries.values(), key=blocked.index)[:_MAX_CAUSES]
+    causes = dict.fromkeys(tuple(_setting_texts(entry.cause.settings)) for entry in first_entries)
+    rows = (("" if index else SETTING_LABEL, text) for texts in causes for index, text in enumerate(texts))
+    return [*rows, *_change_rows(blocked)]
+
+
+def _setting_texts(settings: Iterable[Setting]) -> Iterator[str]:
+    """Word the first settings. The same field on several nodes counts once."""
+    named = (setting for setting in settings if setting.object and (setting.path or setting.value == ""))
+    by_field = group_pairs(((*_field(setting), setting.side), setting) for setting in named)
+    for setting, *same_field in islice(by_field.values(), _SIDES):
+        others = [other for other in same_field if other.value == setting.value]
+        assert setting.object is not None
+        owner = setting.object
+        text = f"{owner.namespace}/{owner.kind}/{owner.name}" if owner.namespace else f"{owner.kind} {owner.name}"
+        text += " and others" * bool(others)
+        if not setting.path:
+            yield f"{text} is not in the input"
+            continue
+        value = "" if setting.value is None else f": {setting.value}" if setting.value else " is not set"
+        place = f" ({setting.file}{f':{setting.line}' if setting.line else ''})" if setting.file else ""
+        yield f"{text}, {_field_name(setting.path)}{value}{place}"
+
+
+def _field_name(path: str) -> str:
+    """Name a field by the end of its path, as in `containers[0].resources.requests.cpu`."""
+    tokens = split_pointer(path)
+    if tokens[-3:-1] == ["metadata", "labels"]:
+        return f"label {tokens[-1]}"
+    start = max((index + 1 for index, token in enumerate(tokens[:-1]) if token == "spec"), default=0)
+    indexes = [index for index, token in enumerate(tokens) if token.isdecimal()]
+    start = max([start, *(index - 1 for index in indexes[-1:])])
+    if tokens[start] == REQUIRED:
+        tokens[start] = f"{tokens[start - 1]}.required"
+    return "".join(f"[{token}]" if token.isdecimal() else f".{token}" for token in tokens[start:]).lstrip(".")
+
+
+def _change_rows(blocked: Sequence[Blocked]) -> list[tuple[str, str]]:
     """Say what has changed, once for each field and pair of values."""
     texts: dict[tuple[str, str | None, str | None], str] = {}
-    for setting in (each for entry in blocked for each in entry.cause.settings if each.source):
-        now = f"is {setting.value}" if setting.value else "is not set"
-        before = f"was {setting.before}" if setting.before else "was not set"
-        origin = "when the running pods were scheduled" if setting.source == WITNESSES else f"in {setting.source}"
-        text = f"{setting.label} {now}, and {before} {origin}"
-        texts.setdefault((setting.label.rpartition(".")[2], setting.value, setting.before), text)
+    for setting in (setting for entry in blocked for setting in entry.cause.settings if setting.source):
+        label = setting.label or _subject(setting)
+        texts.setdefault((label.rpartition(".")[2], setting.value, setting.before), _change_text(label, setting))
     return [(CHANGED_LABEL, text) for text in list(texts.values())[:_MAX_CHANGE_ROWS]]
+
+
+def _subject(setting: Setting) -> str:
+    owner = setting.object
+    return _field_name(setting.path) if setting.path or owner is None else f"{owner.kind} {owner.name}"
+
+
+def _change_text(label: str, setting: Setting) -> str:
+    if setting.before is None:
+        verb = "was different" if setting.path else "existed"
+        return f"{label} {verb} when the running pods were scheduled"
+    now = f"is {setting.value}" if setting.value else "is not set"
+    before = f"was {setting.before}" if setting.before else "was not set"
+    origin = "when the running pods were scheduled" if setting.source == WITNESSES else f"in {setting.source}"
+    return f"{label} {now}, and {before} {origin}"

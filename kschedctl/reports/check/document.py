@@ -9,11 +9,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import format_names, plural
-from kschedctl.reports.cause.settings import change_rows, with_evidence
+from kschedctl.reports.cause.settings import setting_rows, with_evidence
 from kschedctl.reports.charts import PoolChart, ShareChange
 from kschedctl.reports.check import sentences
 from kschedctl.reports.check.model import Check, PoolReserve, WorkloadRisk, workload_title
 from kschedctl.reports.document import (
+    CHANGED_LABEL,
     Block,
     DocumentContext,
     Fact,
@@ -139,11 +140,14 @@ def _group_facts(report: Check, risks: Sequence[WorkloadRisk], *, is_brief: bool
     # A risk below --fail-on is not in `blocked`, and a workload's entry there is only that of its worst risk.
     entry = Blocked(workload=worst.workload, cause=worst.cause)
     listed = [own for own in report.blocked_workloads if (own.workload, own.during) == (worst.workload, worst.event)]
-    changed = change_rows(listed or with_evidence([entry], report.findings, report.fixes if group.remedies else ()))
+    rows = setting_rows(listed or with_evidence([entry], report.findings, report.fixes if group.remedies else ()))
+    if is_brief:  # only the worst cause has the lines for its settings
+        settings = [row for row in rows if row[0] != CHANGED_LABEL and worst is report.risks[0]]
+        rows = [*settings, *[row for row in rows if row[0] == CHANGED_LABEL][:1]]
     return [
         Fact(sentences.EFFECT_LABELS[worst.effect], [worst.title], [(0, line) for line in lines]),
         *cause_facts([problem]),
-        *FactList.from_pairs([*changed[: 1 if is_brief else None], *steps]).facts,
+        *FactList.from_pairs([*rows, *steps]).facts,
     ]
 
 

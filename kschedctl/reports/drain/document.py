@@ -7,7 +7,7 @@ from functools import partial
 from types import MappingProxyType
 from typing import Final
 
-from kschedctl.reports.cause.settings import change_rows
+from kschedctl.reports.cause.settings import setting_rows
 from kschedctl.reports.document import (
     Block,
     DocumentContext,
@@ -84,7 +84,7 @@ def _blocks(report: Drain) -> Iterator[Block]:
         yield FactList.from_pairs(scale_down_causes(report.scale_down))
     yield FactList.from_pairs(upgrade_facts(report.upgrade))
     yield FactList(drain_causes(report))
-    yield FactList.from_pairs(change_rows(report.blocked_workloads))
+    yield FactList.from_pairs(setting_rows(report.blocked_workloads))
     _, waiting_rows = split_waiting_replicas(report.not_created, [*report.pending, *report.refused])
     yield FactList.from_pairs([*waiting_rows, *upgrade_outlook(report.upgrade), *drain_fixes(report)])
     if report.possible:

@@ -10,7 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.units import format_resource_amount
-from kschedctl.reports.cause.settings import change_rows
+from kschedctl.reports.cause.settings import setting_rows
 from kschedctl.reports.cause.since import since_rows
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.document import (
@@ -136,7 +136,7 @@ def document(
         key_figures=explain_key_figures(report),
         blocks=[
             cause_block(report, cause),
-            FactList.from_pairs([*change_rows(report.blocked_workloads), *steps]),
+            FactList.from_pairs([*setting_rows(report.blocked_workloads), *steps]),
             *_blocks(report, group, registry),
         ],
         fits_screen=not report.stories and report.searched != "fully",

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.cause.settings import change_rows
+from kschedctl.reports.cause.settings import setting_rows
 from kschedctl.reports.document import (
     Block,
     DocumentContext,
@@ -72,7 +72,7 @@ def _blocks(report: Gate) -> Iterator[Block]:
             rows = [("error", scenario.error)]
         open_caveats = [caveat for caveat in scenario.caveats if caveat.is_open]
         visible_rows = [*sentences.margin_rows(scenario), *caveat_facts(open_caveats)]
-        changed = [] if scenario.passed else change_rows(report.blocked_workloads)
+        changed = [] if scenario.passed else setting_rows(report.blocked_workloads)
         visible_rows[:0] = [*changed, *sentences.main_rows(rows)[:_MAX_VISIBLE]]
         blocks: list[Block] = [FactList(all_causes[:_MAX_VISIBLE])] if all_causes else []
         blocks += _facts(visible_rows, shown_rows, 3 * _MAX_VISIBLE)

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from kschedctl.reports.cause.settings import change_rows
+from kschedctl.reports.cause.settings import setting_rows
 from kschedctl.reports.document import (
     NEXT_STEP_LABEL,
     Block,
@@ -50,7 +50,7 @@ def document(report: Gate, context: DocumentContext = _NO_CONTEXT) -> ReportDocu
     advice = FactList.from_pairs(row for scenario in scenarios for row in sentences.advice_rows(scenario)).facts
     blocks = [
         FactList(gate_causes(scenarios)),
-        FactList.from_pairs(change_rows(report.blocked_workloads)),
+        FactList.from_pairs(setting_rows(report.blocked_workloads)),
         FactList([fact for fact in advice if fact.label == NEXT_STEP_LABEL]),
         MediaSpecificBlock(
             frozenset({OutputMedium.HTML} if len(scenarios) > 1 else ()), lambda: summary_table(report)

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.cause.chains import rooted
-from kschedctl.reports.cause.settings import change_rows
+from kschedctl.reports.cause.settings import setting_rows
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.document import (
@@ -144,7 +144,7 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
     pending += report.pending_without if needs_nodes else []
     yield FactList.from_pairs(_cause_rows(report))
     yield FactList(cause_facts(rooted([*refusals, *pending_problems(pending)], report.blocked_workloads)))
-    yield FactList.from_pairs(change_rows(report.blocked_workloads))
+    yield FactList.from_pairs(setting_rows(report.blocked_workloads))
     yield FactList.from_pairs([*waiting_rows, *step_rows(refusals, report.remedies)])
     if unplaceable_groups := [pending_group for pending_group in report.homeless if not pending_group.already_pending]:
         steps = [] if report.remedies else [("next step", _catalog_advice(report, unplaceable_groups))]

@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.reports.cause.chains import has_own_cause, only_root, root_problem
-from kschedctl.reports.cause.settings import change_rows
+from kschedctl.reports.cause.settings import setting_rows
 from kschedctl.reports.document import (
     Block,
     DocumentContext,
@@ -144,7 +144,7 @@ def _blocks(report: Preemption, *, is_group_printed: bool) -> Iterator[Block]:
         yield FactList(cause_facts([root_problem(root)]))
     if report.cause is not None and report.group is None and (root is None or has_own_cause(root)):
         yield FactList(cause_facts([Problem(report.cause.lines(with_detail=False))]))
-    yield FactList.from_pairs(change_rows(report.blocked_workloads))
+    yield FactList.from_pairs(setting_rows(report.blocked_workloads))
     if (message_lines := report.problems or [report.message] * bool(report.message)) and not is_group_printed:
         yield TextLines(message_lines)
     if report.group is not None and not is_group_printed:

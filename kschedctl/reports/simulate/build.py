@@ -245,7 +245,7 @@ def pending_groups(tracked_pods: Iterable[TrackedPod]) -> list[PendingGroup]:
             suggestions=_first_suggestions(group_pods),
             other_scheduler=_other_scheduler(group_pods[0]),
             already_pending=group_pods[0].was_pending,
-            held_by=blocked_by(group_pods[0].blocked) if group_pods[0].outcome is Outcome.GATED else None,
+            held_by=blocked_by(_hold_reason(group_pods[0])),
             cause=group_cause(group_pods[0], reasons),
         )
         for reasons, group_pods in merged_groups
@@ -263,7 +263,8 @@ def group_cause(pod: TrackedPod, reasons: Sequence[ReasonGroup]) -> RootCause | 
 def on_all_nodes(cause: BlockCause, reasons: Sequence[ReasonGroup]) -> BlockCause:
     """Extend the cause of one DaemonSet pod to the nodes of the others."""
     if isinstance(cause, DaemonSetRejection) and reasons:
-        return filter_rejection(reasons, cause.origins, cause.surroundings).with_remarks(*cause.remarks)
+        extended = filter_rejection(reasons, cause.origins, cause.surroundings).with_remarks(*cause.remarks)
+        return replace(extended, mismatches=cause.mismatches)
     return cause
 
 
@@ -279,6 +280,12 @@ def _traced(tracked_pod: TrackedPod) -> object:
 
 def _printed_form(reasons: Iterable[ReasonGroup]) -> list[tuple[str, list[str]]]:
     return [(reason.text, reason.nodes) for reason in reasons]
+
+
+def _hold_reason(tracked_pod: TrackedPod) -> BlockReason | None:
+    """Return what holds a gated pod, if more is known than that it is gated."""
+    reason = tracked_pod.reason if tracked_pod.outcome is Outcome.GATED else None
+    return reason if reason and (tracked_pod.blocked or reason.rule) else None
 
 
 def _other_scheduler(tracked_pod: TrackedPod) -> str | None:

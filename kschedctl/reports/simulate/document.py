@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.reports.cause.settings import change_rows
+from kschedctl.reports.cause.settings import setting_rows
 from kschedctl.reports.document import (
     Block,
     DocumentContext,
@@ -93,11 +93,11 @@ def document(report: Simulation, context: DocumentContext) -> ReportDocument:
 
 
 def _blocks(report: Simulation) -> Iterator[Block]:
-    yield FactList.from_pairs(stranded_victims(report))
+    yield FactList.from_pairs(stranded_victims(report, report.blocked_workloads))
     yield FactList(cause_facts(pod_problems(report, unexplained_groups(report))))
     _, waiting_rows = split_waiting_replicas(report.not_created, [*report.pending, *report.refused])
     yield FactList.from_pairs([*waiting_rows, *stuck_rollouts(report)])
-    yield FactList.from_pairs(change_rows(report.blocked_workloads))
+    yield FactList.from_pairs(setting_rows(report.blocked_workloads))
     yield default_only(FactList.from_pairs(sentences.completed_rollouts(report, is_brief=True)))
     yield wide_only(FactList.from_pairs(sentences.completed_rollouts(report, is_brief=False)))
     yield FactList.from_pairs([*sentences.notes(report), *simulation_steps(report), *note_rows(report)])

@@ -13,7 +13,7 @@ from kschedctl.objects.phrases import lower_first, plural
 from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.cause.chains import changed_by, rooted, title_of
 from kschedctl.reports.document import CAUSE_LABEL, NEXT_STEP_LABEL
-from kschedctl.reports.model import Caveat
+from kschedctl.reports.model import Blocked, Caveat
 from kschedctl.reports.next_steps import SHARED_VOLUME_ROLLOUT, caveat_steps
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.sentences import join_names
@@ -35,7 +35,7 @@ def pending_problems(groups: Iterable[PendingGroup]) -> Iterator[Problem]:
     """Yield a problem for each workload with pending pods."""
     for group in groups:
         cause = group.cause or cause_of_reasons(group.reasons)
-        hint = (group.held_by and kueue_next_step(group.held_by.code)) or (
+        hint = (group.held_by and (group.held_by.next_step or kueue_next_step(group.held_by.code))) or (
             "" if cause else STEP_BY_OUTCOME.get(group.outcome, "")
         )
         main = main_reason(group.reasons) if group.reasons else None
@@ -179,12 +179,10 @@ def stuck_rollouts(
                 yield CAUSE_LABEL, f"{state}: {rollout.stuck}" if with_reasons else state
 
 
-def stranded_victims(report: Simulation) -> Iterator[tuple[str, str]]:
-    """Say that preemption is why pods that run now are pending afterward."""
+def stranded_victims(report: Simulation, explained: Iterable[Blocked] = ()) -> Iterator[tuple[str, str]]:
+    """Say that preemption is why pods that run now are pending afterward, unless an `explained` cause does."""
     pending_workloads = {group.workload for group in report.pending if group.outcome == "Unschedulable"}
-    pending_workloads -= {
-        title_of(entry.workload) for entry in report.blocked_workloads if entry.cause.type == "Preempted"
-    }
+    pending_workloads -= {title_of(entry.workload) for entry in explained if entry.cause.type == "Preempted"}
     workloads = [
         victim.workload
         for victim in report.evictions

@@ -317,10 +317,6 @@ class DeviceClaims:
         """Return Filter's result for a node, or an empty fit if the profile disables Filter."""
         return state.evaluate_node(node) if self._is_filter_enabled else NodeFit()
 
-    def pre_filter_cause(self, pod: PodRecord, cluster: ClusterState) -> Cause:
-        """Attribute the rejection to the pod's ResourceClaims."""
-        return Cause(CauseCode.DEVICES)
-
     def details(self, state: DeviceClaimState, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Explain which devices each request could use and why the others were rejected."""
         node = rows.node(row)

@@ -31,6 +31,7 @@ from kschedctl.scheduler.framework.plugin import (
     Scores,
 )
 from kschedctl.scheduler.framework.plugin_spec import PluginSpec
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 from kschedctl.scheduler.framework.status import Background, Code, Detail, Status
 from kschedctl.scheduler.framework.verdicts import Verdicts
 
@@ -173,6 +174,10 @@ class DynamicResources(Plugin[Any, Any]):
     def works_before_binding(self, state: Any) -> bool:
         """Return whether there are claims to update."""
         return state is not None
+
+    def pre_filter_cause(self, pod: PodRecord, cluster: ClusterState) -> Cause:
+        """Attribute the rejection to the pod's ResourceClaims."""
+        return Cause(CauseCode.DEVICES)
 
     def details(self, state: Any, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Explain which devices each request could use and why the others were rejected."""

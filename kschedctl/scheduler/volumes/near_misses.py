@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import lru_cache
 from typing import Final, Literal, NamedTuple
 
@@ -52,7 +53,7 @@ def near_misses(claim: PersistentVolumeClaim, objects: ObjectStore, max_count: i
 
 
 def _near_miss(volume: PersistentVolume, claim: PersistentVolumeClaim, objects: ObjectStore) -> NearMiss | None:
-    if mismatch := _mismatch(volume, claim):
+    if mismatch := next(unfit_fields(volume, claim), None):
         return NearMiss(volume, "unfit", *mismatch)
     if (reference := volume.spec.claim_ref) is None:
         return None
@@ -67,22 +68,26 @@ def _near_miss(volume: PersistentVolume, claim: PersistentVolumeClaim, objects: 
     return NearMiss(volume, "taken", f"is {'bound to' if volume.status.phase == 'Bound' else 'reserved for'} {name}")
 
 
-def _mismatch(volume: PersistentVolume, claim: PersistentVolumeClaim) -> tuple[str, str] | None:
-    """Follow the checks of upstream `FindMatchingVolume` that concern neither reservations nor nodes."""
-    spec, wanted, reference = volume.spec, claim.spec, volume.spec.claim_ref
+def unfit_fields(volume: PersistentVolume, claim: PersistentVolumeClaim) -> Iterator[tuple[str, str]]:
+    """Yield each obstacle as a predicate, with the PVC's field.
+
+    These are the checks of upstream `FindMatchingVolume` that concern neither reservations nor nodes.
+    """
+    spec = volume.spec
+    wanted = claim.spec
+    reference = spec.claim_ref
     if volume_capacity(volume) < requested_storage(claim):
-        return "is too small", "resources.requests.storage"
+        yield "is too small", "resources.requests.storage"
     if (mode := spec.volume_mode or _FILESYSTEM) != (wanted.volume_mode or _FILESYSTEM):
-        return f"has volumeMode {mode}", "volumeMode"
+        yield f"has volumeMode {mode}", "volumeMode"
     if (spec.volume_attributes_class_name or "") != (wanted.volume_attributes_class_name or ""):
-        return "has another volumeAttributesClassName", "volumeAttributesClassName"
+        yield "has another volumeAttributesClassName", "volumeAttributesClassName"
     if volume.metadata.deletion_timestamp:
-        return "is being deleted", ""
+        yield "is being deleted", ""
     if missing_modes := sorted(set(wanted.access_modes).difference(spec.access_modes)):
-        return f"lacks access mode {', '.join(missing_modes)}", "accessModes"
+        yield f"lacks access mode {', '.join(missing_modes)}", "accessModes"
     is_reserved = reference is not None and (reference.namespace, reference.name) == (claim.namespace, claim.name)
     selector = None if is_reserved else wanted.selector
     if selector and not parse_label_selector(selector).matches(volume.metadata.labels):
         labels = ",".join(f"{key}={value}" for key, value in selector.match_labels.items())
-        return f"does not match the PVC's selector {labels}".rstrip(), "selector"
-    return None
+        yield f"does not match the PVC's selector {labels}".rstrip(), "selector"

@@ -14,6 +14,7 @@ from kschedctl.reports.document import (
     CAVEAT_LABEL,
     CHANGED_LABEL,
     NEXT_STEP_LABEL,
+    SETTING_LABEL,
     Fact,
     FactList,
     KeyFigure,
@@ -29,6 +30,8 @@ from kschedctl.writers.html.elements import Markup, element
 from kschedctl.writers.html.figures.render_chart import render_chart
 
 _MAX_LEADING_CAUSES: Final = 3
+
+_STEP_LABELS = (SETTING_LABEL, CHANGED_LABEL, NEXT_STEP_LABEL)
 
 
 def quiet_article(document: ReportDocument) -> Markup:
@@ -68,12 +71,12 @@ def article(document: ReportDocument, charts: Sequence[Chart], *, with_node_ids:
 def _fact_panels(facts: Sequence[Fact]) -> Iterator[Markup]:
     """Render the first causes with the next step, and then the rest, so that many causes cannot hide the fix."""
     causes = [fact for fact in facts if fact.label == CAUSE_LABEL]
-    steps = [fact for fact in facts if fact.label in (CHANGED_LABEL, NEXT_STEP_LABEL)]
+    steps = [fact for fact in facts if fact.label in _STEP_LABELS]
     later_causes = causes[_MAX_LEADING_CAUSES:] if steps else []
     later_facts = [
         *(replace(fact, label="more causes") for fact in later_causes),
         *(fact for fact in facts if fact.label == CAVEAT_LABEL),
-        *(fact for fact in facts if fact.label not in (CAUSE_LABEL, CHANGED_LABEL, NEXT_STEP_LABEL, CAVEAT_LABEL)),
+        *(fact for fact in facts if fact.label not in (CAUSE_LABEL, *_STEP_LABELS, CAVEAT_LABEL)),
     ]
     for panel in ([*causes[: len(causes) - len(later_causes)], *steps], later_facts):
         if panel:

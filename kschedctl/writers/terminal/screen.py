@@ -14,6 +14,7 @@ from kschedctl.reports.document import (
     CAUSE_LABEL,
     CAVEAT_LABEL,
     NEXT_STEP_LABEL,
+    SETTING_LABEL,
     Checklist,
     Fact,
     FactList,
@@ -113,7 +114,8 @@ class _Screen:
                 self._show(part, min(table.min_rows, part.size), is_required=True)
         leading_causes = self._split_causes()
         growing = [part for part in self._parts if part.label in _NOUNS and part not in leading_causes]
-        facts = [part for part in self._parts if part.facts and part.label not in _NOUNS]
+        facts = [part for part in self._parts if part.facts and part.label not in (*_NOUNS, SETTING_LABEL)]
+        self._show_settings()
         for _ in range(_FIRST_ENTRIES - 1):  # they take turns, so that many of one kind cannot hide another kind
             growing = [part for part in growing if self._show_next(part)]
         for part in facts:
@@ -163,6 +165,14 @@ class _Screen:
                 causes.size, causes.facts = len(all_facts), all_facts
         return [causes]
 
+    def _show_settings(self) -> None:
+        """Show the settings of as many causes as leave the first next step on the screen."""
+        for part in (part for part in self._parts if part.label == SETTING_LABEL):
+            while self._show_next(part):
+                if self._head_lines + sum(self._heights[: part.block_index + 1]) > SCREEN_LINES:
+                    self._show(part, part.shown - 1, is_required=True)
+                    break
+
     def _grow(self, part: _Part, max_entries: int) -> None:
         if part.shown < part.size <= min(max_entries, self._max_lines) and self._show(part, part.size):
             return
@@ -208,4 +218,5 @@ def _parts(index: int, block: RenderableBlock) -> list[_Part]:
 
 def _entries(facts: Iterable[Fact]) -> Iterator[Fact]:
     for fact in facts:
-        yield from [fact] if fact.has_details else (Fact(fact.label, [text]) for text in fact.texts)
+        is_one_entry = fact.has_details or fact.label == SETTING_LABEL
+        yield from [fact] if is_one_entry else (Fact(fact.label, [text]) for text in fact.texts)

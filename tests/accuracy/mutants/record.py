@@ -71,7 +71,7 @@ class _Screen:
         self._workloads = list(map(key, base["release"]))
         report = ask_verdict(inputs(base, None, "gate"))
         if report["verdict"] != "yes":
-            details = report["stderr"] or report["blocked"] or report["caveats"]
+            details = report["stderr"] or report["blocked"] or report["findings"]
             raise SystemExit(f"the release must pass on the healthy cluster: {details}")
         self._passing = {("gate", None)} | {
             (question, workload)
