@@ -146,6 +146,8 @@ def test_default_that_a_limit_range_has_lost_is_named(report_for):
 def test_typed_pod_is_no_witness(report_for):
     typed = m.pod("typed", ON_OWN_NODES | {"nodeName": "d1"}) | {"status": {"phase": "Running"}}
 
-    report = report_for("gate -f r.json --no-fixes", [*own_nodes(disk=""), typed], [m.deployment("web", 1, ON_OWN_NODES)])
+    report = report_for(
+        "gate -f r.json --no-fixes", [*own_nodes(disk=""), typed], [m.deployment("web", 1, ON_OWN_NODES)]
+    )
 
     assert changed(report) == []

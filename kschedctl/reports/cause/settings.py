@@ -35,7 +35,7 @@ def with_evidence(entries: Iterable[Blocked], findings: Sequence[Caveat], fixes:
     def ordered(entry: Blocked) -> Blocked:
         own = entry.cause.settings
         by_fix = corrected.get(entry.workload, ())
-        proven = [_as_in_cause(setting, own) for setting in by_fix if _is_at_fault(setting, own)]
+        proven = [_as_in_cause(setting, own) for setting in by_fix if _is_at_fault(setting, own, by_fix)]
         settings = [*changed.get(entry.workload, ()), *proven, *_sides(own), *by_fix, *own]
         return replace(entry, cause=replace(entry.cause, settings=_most_precise(settings)))
 
@@ -52,10 +52,11 @@ def _field(setting: Setting) -> tuple[str, str]:
     return setting.object.kind if setting.object else "", setting.path
 
 
-def _is_at_fault(corrected: Setting, settings: Sequence[Setting]) -> bool:
+def _is_at_fault(corrected: Setting, settings: Sequence[Setting], by_fix: Sequence[Setting]) -> bool:
     """Return whether a field that a fix changes is the cause, rather than a way around it."""
     if corrected.path == "/spec/replicas":  # more replicas only bring out a fault that is not about their number
-        return any(_overlap(corrected, setting) and setting.side for setting in settings)
+        is_only_change = corrected.before is not None and all(_overlap(corrected, other) for other in by_fix)
+        return is_only_change or any(_overlap(corrected, setting) and setting.side for setting in settings)
     was_suspected = corrected.value is not None
     return was_suspected or any(_overlap(corrected, setting) for setting in _sides(settings))
 
