@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeVar
 
-from kschedctl.reports.document import ReportDocument
+from kschedctl.reports.document import NEXT_STEP_LABEL, ReportDocument
 from kschedctl.reports.model import Report
 from kschedctl.writers.formats import DisplayOptions
 from kschedctl.writers.writer_loading import Writer
@@ -40,7 +40,8 @@ def _fits(chunks: Sequence[str], reports: Sequence[Report]) -> bool:
     lines = "".join(chunks).splitlines()
     if all(each.simulated_answer() == "yes" and not any(c.blocks for c in each.all_caveats()) for each in reports):
         return len(lines) <= SCREEN_LINES
-    step_lines = (index for index, line in enumerate(lines) if line.lstrip().startswith("Next step:"))
+    label = f"{NEXT_STEP_LABEL.capitalize()}:"
+    step_lines = (index for index, line in enumerate(lines) if line.lstrip().startswith(label))
     return len(lines) <= FAILURE_LINES and next(step_lines, 0) < SCREEN_LINES
 
 

@@ -14,6 +14,7 @@ from kschedctl.admission.refused_fields import field_tokens
 from kschedctl.admission.rejection import FieldProblem, RuleViolation
 from kschedctl.admission.validation.manifests import manifest_problems
 from kschedctl.apiserver.partial_document import PartialDocument, is_omitted
+from kschedctl.objects.field_errors import NOT_FOUND, REQUIRED_VALUE
 from kschedctl.objects.json_patch import pointer, value_at
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import TopLevel
@@ -58,15 +59,13 @@ def _identity(problem: FieldProblem) -> str:
 
 def _depends_on_omitted(problem: FieldProblem, kind: type[TopLevel], partial: PartialDocument) -> bool:
     path = tuple(field_tokens(problem.path))
-    if problem.message.startswith("Not found") and "volumeMounts" in path:
+    if problem.message.startswith(NOT_FOUND) and "volumeMounts" in path:
         return not partial.is_whole((*path[:-5], "volumes"))
     if partial.is_whole(path) or not is_omitted(kind, path):
         return False
     if any(written[:-1] == path and not _has(partial.new, written) for written in partial.whole_paths):
         return False  # the patch removes a part of it
-    return problem.message.startswith("Required value") or (
-        _has(partial.new, path[:-1]) and not _has(partial.new, path)
-    )
+    return problem.message.startswith(REQUIRED_VALUE) or (_has(partial.new, path[:-1]) and not _has(partial.new, path))
 
 
 def _has(document: Mapping[str, Any], path: tuple[str | int, ...]) -> bool:

@@ -8,6 +8,10 @@ import msgspec
 
 from kschedctl.objects.go_semantics import quote
 
+REQUIRED_VALUE = "Required value"
+NOT_FOUND = "Not found"
+"""The API server starts each message with the type of its error."""
+
 _GO_JSON_ESCAPES = str.maketrans({"<": r"\u003c", ">": r"\u003e", "&": r"\u0026"})
 """The extra characters that Go's JSON encoder escapes."""
 
@@ -39,7 +43,7 @@ def unsupported_value(field_value: str, supported_values: Sequence[str]) -> str:
 
 def required_value(detail: str = "") -> str:
     """Format a `Required value` error."""
-    return f"Required value: {detail}" if detail else "Required value"
+    return f"{REQUIRED_VALUE}: {detail}" if detail else REQUIRED_VALUE
 
 
 def forbidden(detail: str) -> str:
@@ -54,7 +58,7 @@ def duplicate_value(field_value: str) -> str:
 
 def not_found(field_value: str, detail: str = "") -> str:
     """Format a `Not found` error."""
-    return f"Not found: {quote(field_value)}: {detail}" if detail else f"Not found: {quote(field_value)}"
+    return f"{NOT_FOUND}: {quote(field_value)}: {detail}" if detail else f"{NOT_FOUND}: {quote(field_value)}"
 
 
 def too_long(limit: int) -> str:

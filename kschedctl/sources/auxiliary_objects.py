@@ -67,9 +67,7 @@ def malformed_note(raw_object: Any, kind: Kind, error: SchemaMismatchError) -> N
     name_parts = [metadata.get(key) for key in ("namespace", "name")] if isinstance(metadata, Mapping) else []
     name = "/".join(name_part for name_part in name_parts if isinstance(name_part, str)) or "without a name"
     first_mismatch = error.mismatches[0]
-    rule = first_mismatch.message.partition(", got ")[0]
-    if not rule.startswith(("expected ", "must ", "missing;", "unsupported value;", "restricted label;", "set both ")):
-        rule = "invalid value; pass the object with -f to see why"
+    rule = first_mismatch.rule or "invalid value; pass the object with -f to see why"
     return Note(code=OBJECT_MALFORMED, text=f"ignored {kind.kind} {name}: {path_text(first_mismatch.path)}: {rule}")
 
 
@@ -104,7 +102,9 @@ def auxiliary_problems(obj: TopLevel) -> Iterator[FieldMismatch]:
             yield from _check_at_least("maxReplicaCount", scaler.maximum, scaler.min_replica_count)
             yield from _check_at_least("idleReplicaCount", scaler.idle_replica_count or 0, 0)
             if not re.fullmatch(r"[0-9]{1,9}", obj.metadata.annotations.get(KEDA_PAUSED_REPLICAS, "0")):
-                yield FieldMismatch(("metadata", "annotations", KEDA_PAUSED_REPLICAS), 'expected a count such as "2"')
+                yield FieldMismatch.of_rule(
+                    ("metadata", "annotations", KEDA_PAUSED_REPLICAS), 'expected a count such as "2"'
+                )
         case VerticalPodAutoscaler(spec=vpa):
             yield from _check_required(vpa.target_ref, "targetRef", "kind", "name")
             yield from _check_enum(vpa.update_policy.update_mode, _UPDATE_MODES, "updatePolicy", "updateMode")
@@ -117,7 +117,9 @@ def auxiliary_problems(obj: TopLevel) -> Iterator[FieldMismatch]:
         case OpenShiftScheduler():
             yield from _check_enum(obj.spec.profile, _OPENSHIFT_PROFILES, "profile")
         case AksScheduler() if obj.spec.raw_config and not embedded_configuration(obj.spec.raw_config):
-            yield FieldMismatch(("spec", "rawConfig"), "expected one KubeSchedulerConfiguration in YAML or JSON")
+            yield FieldMismatch.of_rule(
+                ("spec", "rawConfig"), "expected one KubeSchedulerConfiguration in YAML or JSON"
+            )
 
 
 def embedded_configuration(config_text: str) -> dict[str, Any]:
@@ -139,20 +141,22 @@ def _policy_problems(policy: VpaContainerPolicy, *field_path: str | int) -> Iter
     )
     for resource, amount in policy.max_allowed.items():
         if str(amount).startswith("-"):
-            yield FieldMismatch(("spec", *field_path, "maxAllowed", resource), "must not be negative")
+            yield FieldMismatch.of_rule(("spec", *field_path, "maxAllowed", resource), "must not be negative")
 
 
 def _check_required(target: AutoscalerTarget, parent_field: str, *fields: str) -> Iterator[FieldMismatch]:
     for field in fields:
         if not getattr(target, field):
-            yield FieldMismatch(("spec", parent_field, field), f"missing; set it to the workload's {field}")
+            yield FieldMismatch.of_rule(("spec", parent_field, field), f"missing; set it to the workload's {field}")
 
 
 def _check_at_least(field: str, field_value: int, minimum: int) -> Iterator[FieldMismatch]:
     if field_value < minimum:
-        yield FieldMismatch(("spec", field), f"must be at least {minimum}, got {field_value}")
+        yield FieldMismatch.of_rule(("spec", field), f"must be at least {minimum}", field_value)
 
 
 def _check_enum(field_value: str, allowed_values: tuple[str, ...], *field_path: str | int) -> Iterator[FieldMismatch]:
     if field_value and field_value not in allowed_values:
-        yield FieldMismatch(("spec", *field_path), f"unsupported value; use one of {', '.join(allowed_values)}")
+        yield FieldMismatch.of_rule(
+            ("spec", *field_path), f"unsupported value; use one of {', '.join(allowed_values)}"
+        )

@@ -100,12 +100,12 @@ def with_parsed_data(config_map: AutoscalerConfigMap, raw_object: Mapping[str, A
         return replace(config_map, kschedctl_status=_parse_status(str(config_map_data.get("status") or "{}")))
     except SchemaMismatchError as error:
         first_mismatch = error.mismatches[0]
-        message = (
-            f"{path_text(first_mismatch.path)}: {first_mismatch.message}"
+        mismatch = (
+            FieldMismatch(("data", "status"), f"{path_text(first_mismatch.path)}: {first_mismatch.message}")
             if first_mismatch.path
-            else "expected a YAML mapping"
+            else FieldMismatch.of_rule(("data", "status"), "expected a YAML mapping")
         )
-        raise SchemaMismatchError([FieldMismatch(("data", "status"), message)]) from None
+        raise SchemaMismatchError([mismatch]) from None
 
 
 def parse_priorities(priorities_yaml: str) -> tuple[GroupPriority, ...]:

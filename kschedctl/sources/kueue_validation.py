@@ -25,22 +25,22 @@ def kueue_problems(obj: TopLevel) -> Iterator[FieldMismatch]:
         case LocalQueue(spec=local_queue):
             yield from _check_enum(local_queue.stop_policy, _STOP_POLICIES, "stopPolicy")
             if not local_queue.cluster_queue:
-                yield FieldMismatch(("spec", "clusterQueue"), "missing; set it to the name of a ClusterQueue")
+                yield FieldMismatch.of_rule(("spec", "clusterQueue"), "missing; set it to the name of a ClusterQueue")
         case KueueWorkload(spec=workload):
             if not workload.pod_sets:
-                yield FieldMismatch(("spec", "podSets"), "missing; a Workload needs at least one pod set")
+                yield FieldMismatch.of_rule(("spec", "podSets"), "missing; a Workload needs at least one pod set")
             for index, pod_set in enumerate(workload.pod_sets):
                 if pod_set.count < 0:
-                    yield FieldMismatch(("spec", "podSets", index, "count"), "must not be negative")
+                    yield FieldMismatch.of_rule(("spec", "podSets", index, "count"), "must not be negative")
 
 
 def _cluster_queue_problems(queue: ClusterQueue) -> Iterator[FieldMismatch]:
     spec, is_v1beta1 = queue.spec, queue.api_version.endswith("v1beta1")
     preemption, fungibility = spec.preemption, spec.flavor_fungibility
     if spec.cohort and not is_v1beta1:
-        yield FieldMismatch(("spec", "cohort"), "not a field of v1beta2; write cohortName")
+        yield FieldMismatch.of_rule(("spec", "cohort"), "not a field of v1beta2; write cohortName")
     if spec.cohort_name and is_v1beta1:
-        yield FieldMismatch(("spec", "cohortName"), "not a field of v1beta1; write cohort")
+        yield FieldMismatch.of_rule(("spec", "cohortName"), "not a field of v1beta1; write cohort")
     cohort_field = "cohort" if is_v1beta1 else "cohortName"
     yield from _quota_problems(spec.resource_groups, "" if spec.cohort or spec.cohort_name else cohort_field)
     yield from _check_enum(spec.queueing_strategy, ("BestEffortFIFO", "StrictFIFO"), "queueingStrategy")
@@ -60,7 +60,9 @@ def _cluster_queue_problems(queue: ClusterQueue) -> Iterator[FieldMismatch]:
     policy_path = "preemption", "borrowWithinCohort", "policy"
     yield from _check_enum(preemption.borrow_within_cohort.policy, lower, *policy_path)
     if preemption.borrow_within_cohort.policy == "LowerPriority" and preemption.reclaim_within_cohort == "Never":
-        yield FieldMismatch(("spec", *policy_path), "must be Never, unless reclaimWithinCohort allows preemption")
+        yield FieldMismatch.of_rule(
+            ("spec", *policy_path), "must be Never, unless reclaimWithinCohort allows preemption"
+        )
     try:
         parse_label_selector(spec.namespace_selector)
     except SelectorError as error:
@@ -73,21 +75,21 @@ def _quota_problems(groups: Sequence[QuotaResourceGroup], unset_parent: str) -> 
 
     def check_unique(kind: str, name: str, path: FieldPath) -> Iterator[FieldMismatch]:
         if (kind, name) in seen:
-            yield FieldMismatch(path, f"duplicate {kind}; it may appear only once in the resource groups")
+            yield FieldMismatch.of_rule(path, f"duplicate {kind}; it may appear only once in the resource groups")
         seen.add((kind, name))
 
     for index, group in enumerate(groups):
         group_path = "spec", "resourceGroups", index
         for name, values in (("coveredResources", group.covered_resources), ("flavors", group.flavors)):
             if not values:
-                yield FieldMismatch((*group_path, name), "missing; a resource group needs at least one")
+                yield FieldMismatch.of_rule((*group_path, name), "missing; a resource group needs at least one")
         for position, resource in enumerate(group.covered_resources):
             yield from check_unique("resource", resource, (*group_path, "coveredResources", position))
         for position, flavor in enumerate(group.flavors):
             path = (*group_path, "flavors", position)
             yield from check_unique("flavor", flavor.name, (*path, "name"))
             if tuple(quota.name for quota in flavor.resources) != group.covered_resources:
-                yield FieldMismatch((*path, "resources"), "must list the coveredResources, in the same order")
+                yield FieldMismatch.of_rule((*path, "resources"), "must list the coveredResources, in the same order")
             for row, quota in enumerate(flavor.resources):
                 amounts: dict[str, Quantity] = {}
                 for name, raw_amount in (
@@ -97,17 +99,21 @@ def _quota_problems(groups: Sequence[QuotaResourceGroup], unset_parent: str) -> 
                 ):
                     field_path, is_limit = (*path, "resources", row, name), name != "nominalQuota"
                     if raw_amount is None:
-                        yield from () if is_limit else [FieldMismatch(field_path, "missing; set it to a quantity")]
+                        yield from (
+                            () if is_limit else [FieldMismatch.of_rule(field_path, "missing; set it to a quantity")]
+                        )
                     elif not is_quantity(str(raw_amount)):
-                        yield FieldMismatch(field_path, "expected a quantity such as 8, 500m or 64Gi")
+                        yield FieldMismatch.of_rule(field_path, "expected a quantity such as 8, 500m or 64Gi")
                     elif amounts.setdefault(name, parse_quantity(raw_amount)) < ZERO:
-                        yield FieldMismatch(field_path, "must not be negative")
+                        yield FieldMismatch.of_rule(field_path, "must not be negative")
                     elif is_limit and unset_parent:
-                        yield FieldMismatch(field_path, f"needs a Cohort; remove it, or set spec.{unset_parent}")
+                        yield FieldMismatch.of_rule(
+                            field_path, f"needs a Cohort; remove it, or set spec.{unset_parent}"
+                        )
                     elif name == "lendingLimit" and amounts[name] > amounts.get("nominalQuota", amounts[name]):
-                        yield FieldMismatch(field_path, "must not exceed nominalQuota")
+                        yield FieldMismatch.of_rule(field_path, "must not exceed nominalQuota")
 
 
 def _check_enum(value: str, allowed: Sequence[str], *path: str) -> Iterator[FieldMismatch]:
     if value not in allowed:
-        yield FieldMismatch(("spec", *path), f"unsupported value; use one of {', '.join(allowed)}")
+        yield FieldMismatch.of_rule(("spec", *path), f"unsupported value; use one of {', '.join(allowed)}")

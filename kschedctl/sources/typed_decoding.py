@@ -23,10 +23,22 @@ _MAX_QUOTED_LENGTH = 40
 
 
 class FieldMismatch(Struct, frozen=True):
-    """A field whose value has the wrong type or structure."""
+    """A field whose value has the wrong type or structure.
+
+    Attributes:
+        path: The field.
+        message: The problem. It may quote the value.
+        rule: What the field must be, without its value, so that a snapshot can store it. Empty if not known.
+    """
 
     path: FieldPath
     message: str
+    rule: str = ""
+
+    @classmethod
+    def of_rule(cls, path: FieldPath, rule: str, got: object = None) -> FieldMismatch:
+        """Return the mismatch for a rule that quotes no value."""
+        return cls(path, rule if got is None else f"{rule}, got {got}", rule)
 
 
 class SchemaMismatchError(Exception):
@@ -80,7 +92,7 @@ class _TypeChecker:
     def value(self, raw_value: Any, type_: inspect.Type, field_path: FieldPath) -> Any:
         match type_:
             case inspect.StructType() | inspect.DictType() if not isinstance(raw_value, Mapping):
-                return self._record_mismatch(field_path, f"expected a mapping, got {describe(raw_value)}")
+                return self._record_mismatch(field_path, "expected a mapping", describe(raw_value))
             case inspect.StructType():
                 return self._check_struct(raw_value, type_, field_path)
             case inspect.DictType():
@@ -112,7 +124,7 @@ class _TypeChecker:
     ) -> Any:
         if not isinstance(raw_value, list):
             list_syntax_hint = '; start each item with "- "' if isinstance(raw_value, Mapping) else ""
-            return self._record_mismatch(field_path, f"expected a list, got {describe(raw_value)}{list_syntax_hint}")
+            return self._record_mismatch(field_path, "expected a list", f"{describe(raw_value)}{list_syntax_hint}")
         return [self._check_element(element, type_.item_type, (*field_path, i)) for i, element in enumerate(raw_value)]
 
     def _check_element(self, raw_value: Any, type_: inspect.Type, field_path: FieldPath) -> Any:
@@ -127,16 +139,18 @@ class _TypeChecker:
     def _check_scalar(self, raw_value: Any, allowed_types: tuple[inspect.Type, ...], field_path: FieldPath) -> Any:
         allowed_type = next((type_ for type_ in allowed_types if _accepts(type_, raw_value)), None)
         if allowed_type is None:
-            actual = f"got {describe(raw_value)}{_quoting_hint(allowed_types, raw_value)}"
-            return self._record_mismatch(field_path, f"expected {_describe_expected(allowed_types)}, {actual}")
+            actual = f"{describe(raw_value)}{_quoting_hint(allowed_types, raw_value)}"
+            return self._record_mismatch(field_path, f"expected {_describe_expected(allowed_types)}", actual)
         if isinstance(allowed_type, inspect.IntType) and (bound_text := _out_of_range(allowed_type, raw_value)):
             if _is_quantity(allowed_types):
                 return str(Decimal(raw_value))
-            return self._record_mismatch(field_path, f"{raw_value} is out of range: {bound_text}")
+            message = f"{raw_value} is out of range: {bound_text}"
+            self._mismatches.append(FieldMismatch(field_path, message, f"must be {bound_text}"))
+            return None
         return raw_value
 
-    def _record_mismatch(self, field_path: FieldPath, message: str) -> None:
-        self._mismatches.append(FieldMismatch(field_path, message))
+    def _record_mismatch(self, field_path: FieldPath, rule: str, got: str) -> None:
+        self._mismatches.append(FieldMismatch.of_rule(field_path, rule, got))
 
 
 def describe(raw_value: Any) -> str:

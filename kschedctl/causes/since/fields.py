@@ -33,7 +33,7 @@ _BY_CONTROLLERS: Final = (
 
 
 def comparable_fields(old: TopLevel, new: TopLevel, matching: Matching) -> tuple[Any, Any]:
-    """Return two versions as documents that differ only in what both states record, and what somebody chose."""
+    """Return two versions as documents that differ only in what both states record, and that a user sets."""
     releases = filter(None, (matching.earlier.limiting_release, matching.current.limiting_release))
     moved = old
     if isinstance(old, ResourceSlice):

@@ -51,7 +51,7 @@ def preempt(
     candidate_limits: CandidateLimits | None = None,
     extenders: Extenders | None = None,
 ) -> PreemptionResult:
-    """Find a node on which `pod` fits after lower-priority pods are evicted.
+    """Select the node on which `pod` fits after lower-priority pods are evicted.
 
     Args:
         framework: The pod's profile.
