@@ -148,6 +148,10 @@ WORDING: Final[Mapping[str, tuple[str, str]]] = {
         "the pod's volumes exceed the attach limit on {nodes}",
         "Add nodes, or use an instance type that allows more attached volumes",
     ),
+    CauseCode.CSI_DRIVER_MISSING: (
+        "CSI driver {key} is not installed on {any}",
+        "Run the node plugin of CSI driver {key} on those nodes",
+    ),
     CauseCode.DEVICES: (
         "the devices that the pod claims are not available on {any}",
         "Add a node with matching devices, or correct the ResourceClaim's class and selectors",

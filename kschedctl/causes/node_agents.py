@@ -27,7 +27,6 @@ from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.workloads.daemon_set import daemon_pod_spec, matches_node, pinned_node, should_run_on
 
 _STARTUP_TAINT_SUFFIX: Final = "/agent-not-ready"
-_NO_DRIVER: Final = " CSI driver is not installed on the node"
 _COMMON_WORDS: Final = frozenset({"com", "csi", "driver", "io", "k8s", "kubernetes", "node", "storage", "topology"})
 
 
@@ -107,7 +106,7 @@ def _agent_fault(
     """Return the fault of the agent behind `reason`, which rejects a pod on `nodes`, where it otherwise belongs."""
     reserved = _reserved(spec, nodes)
     nodes = reserved or nodes
-    is_meant = bool(reserved) or reason.cause.code == CauseCode.UNTOLERATED_TAINT or _NO_DRIVER in reason.reason
+    is_meant = bool(reserved) or reason.cause.code in (CauseCode.UNTOLERATED_TAINT, CauseCode.CSI_DRIVER_MISSING)
     for need in _needs(cluster, spec, reason, nodes):
         # Products ship a DaemonSet for each platform, so one that selects the nodes goes first.
         agents = [each for each in need.agents if _selected(each, nodes)] or need.agents
@@ -140,9 +139,8 @@ def _needs(cluster: ClusterState, spec: PodSpec, reason: ReasonGroup, nodes: Seq
         yield _Need(f"there is no {key} on any eligible node", _device_plugins(cluster, key))
     elif code == CauseCode.UNTOLERATED_TAINT and key.endswith(_STARTUP_TAINT_SUFFIX):
         yield _Need(f"startup taint {key} has not been removed", _agents(cluster, _maker(key)))
-    elif reason.reason.endswith(_NO_DRIVER):
-        driver = reason.reason.removesuffix(_NO_DRIVER)
-        yield _Need(f"CSI driver {driver} is not registered", csi_agents(cluster, driver))
+    elif code == CauseCode.CSI_DRIVER_MISSING:
+        yield _Need(f"CSI driver {key} is not registered", csi_agents(cluster, key))
     elif code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY):
         for label in _missing_labels(spec, nodes):
             yield _Need(f"no eligible node has label {label}", _labelers(cluster, label))

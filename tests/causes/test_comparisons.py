@@ -45,6 +45,19 @@ def local_storage(host="a1", **volume_fields):
     ]
 
 
+def required_driver():
+    """No node has registered the driver of a bound volume."""
+    csi = {"driver": "disk.example.com", "volumeHandle": "disk"}
+    claim = {"namespace": m.NAMESPACE, "name": "data"}
+    volume = {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "9Gi"}, "csi": csi, "claimRef": claim}
+    pvc = s.pvc("data", accessModes=["ReadWriteOnce"], volumeName="disk", resources={"requests": {"storage": "5Gi"}})
+    return [
+        m.manifest("storage.k8s.io/v1", "CSIDriver", csi["driver"], spec={"preventPodSchedulingIfMissing": True}),
+        m.manifest("v1", "PersistentVolume", "disk", spec=volume),
+        s.aged(pvc, 30, annotations={"pv.kubernetes.io/bind-completed": "yes"}) | {"status": {"phase": "Bound"}},
+    ]
+
+
 def published(**fields):
     driver = m.manifest("storage.k8s.io/v1", "CSIDriver", m.CSI_DRIVER, spec={"storageCapacity": True})
     defaults = {"storageClassName": "zonal", "capacity": "9Ti", "nodeTopology": {"matchLabels": {m.ZONE: "a"}}}
@@ -96,6 +109,7 @@ DATABASE = m.stateful_set("web", 1, m.pod_spec(100), zonal=True)
 QUEUES = [kueue.flavor(), kueue.cluster_queue(), kueue.local_queue()]
 AFFINITY = f"{SPEC}/affinity/podAffinity/{REQUIRED}"
 QUOTA = "/spec/resourceGroups/0/flavors/0/resources/0/nominalQuota"
+CLAIM_NAME = f"{SPEC}/volumes/0/persistentVolumeClaim/claimName"
 QUEUE_LABEL = "/metadata/labels/kueue.x-k8s.io~1queue-name"
 OVERSIZED = {
     "nodeSelector": {"pool": "general"},
@@ -104,6 +118,7 @@ OVERSIZED = {
 DEFAULTS = {"limits": [{"type": "Container", "defaultRequest": {"cpu": "9"}}]}
 
 CASES = {
+    "CSI driver": (required_driver(), WITH_PVC, [("web", CLAIM_NAME), ("a1", "/spec/drivers")]),
     "label": (
         [],
         web(nodeSelector={"pool": "bacth"}, tolerations=[m.POOL_TAINT]),

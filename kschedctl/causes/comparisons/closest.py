@@ -48,7 +48,8 @@ COMPARISONS: Final[Mapping[str, Callable[[PodFacts, ReasonGroup, Node], Iterator
     CauseCode.NO_MATCHING_VOLUME: volumes.claims,
     CauseCode.STORAGE_CAPACITY: volumes.claims,
     CauseCode.VOLUME_IN_USE: volumes.claims,
-    CauseCode.VOLUME_ATTACH_LIMIT: volumes.attach_limit,
+    CauseCode.VOLUME_ATTACH_LIMIT: volumes.csi_node_driver,
+    CauseCode.CSI_DRIVER_MISSING: volumes.csi_node_driver,
     CauseCode.DEVICES: devices.resource_claims,
 }
 """Find both sides behind a filter's reason. Any other reason has only the field of the pod."""

@@ -213,8 +213,8 @@ def compare_allowed_topologies(storage_class: StorageClass, node: Node) -> list[
     return list(out_of_reach(closest(terms) or ()))
 
 
-def attach_limit(facts: PodFacts, reason: ReasonGroup, node: Node) -> Iterator[Mismatch]:
-    """Compare the pod's volumes with the limit of the node's driver."""
+def csi_node_driver(facts: PodFacts, reason: ReasonGroup, node: Node) -> Iterator[Mismatch]:
+    """Compare the pod's volumes with the node's drivers, or with the attach limit of the one that they need."""
     needs = next((_reference(facts, use) for use in claim_uses(facts.pod.pod)), field_of(POD_SPEC, "volumes"))
     csi_node = facts.session.cluster.objects.find(CsiNode, node.name)
     drivers = [driver.name for driver in csi_node.spec.drivers] if csi_node else []

@@ -32,6 +32,7 @@ _FIXED_FIELDS: Final[Mapping[str, FieldPath]] = MappingProxyType(
         CauseCode.VOLUME_IN_USE: ("volumes",),
         CauseCode.VOLUME_TOPOLOGY: ("volumes",),
         CauseCode.VOLUME_ATTACH_LIMIT: ("volumes",),
+        CauseCode.CSI_DRIVER_MISSING: ("volumes",),
         CauseCode.DEVICES: ("resourceClaims",),
     }
 )

@@ -37,6 +37,7 @@ class CauseCode(StrEnum):
     STORAGE_CAPACITY = "StorageCapacity"
     VOLUME_IN_USE = "VolumeInUse"
     VOLUME_ATTACH_LIMIT = "VolumeAttachLimit"
+    CSI_DRIVER_MISSING = "CSIDriverMissing"
     DEVICES = "Devices"
     RESIZE = "Resize"
 

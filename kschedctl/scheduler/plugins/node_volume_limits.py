@@ -117,17 +117,19 @@ class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
 
     def _reject_missing_drivers(self, group: _VolumesToAttach, nodes: Mask, rows: Rows) -> Verdicts:
         """Reject nodes that lack a required driver, reporting the first one by name."""
-        storage = ClusterStorage.of(rows.cluster)
+        csi_nodes = ClusterStorage.of(rows.cluster).csi_nodes
         check_verdicts = []
-        for driver in sorted(set(group.volumes.values())):
-            csi_driver = storage.catalog.drivers.get(driver)
-            if csi_driver is None:
-                continue
-            if self._requires_all_drivers or csi_driver.spec.prevent_pod_scheduling_if_missing:
-                lacks_driver = nodes & ~rows.column(storage.csi_nodes.nodes_with_driver(driver))
-                reason = f"{driver} CSI driver is not installed on the node"
-                check_verdicts.append(Verdicts.reject(lacks_driver, Code.UNSCHEDULABLE, reason))
+        for driver in self._required_drivers(group, rows.cluster):
+            lacks_driver = nodes & ~rows.column(csi_nodes.nodes_with_driver(driver))
+            check_verdicts.append(Verdicts.reject(lacks_driver, Code.UNSCHEDULABLE, _not_installed(driver)))
         return first_failures(*check_verdicts)
+
+    def _required_drivers(self, group: _VolumesToAttach, cluster: ClusterState) -> Iterator[str]:
+        """Yield the drivers without which a node is rejected, sorted by name."""
+        drivers = ClusterStorage.of(cluster).catalog.drivers
+        for driver in sorted(set(group.volumes.values()) & drivers.keys()):
+            if self._requires_all_drivers or drivers[driver].spec.prevent_pod_scheduling_if_missing:
+                yield driver
 
     def _attached_volumes(self, cluster: ClusterState) -> AttachedVolumes:
         return ClusterStorage.of(cluster).attached_volumes(portworx_by_annotation=self._portworx_by_annotation)
@@ -170,9 +172,20 @@ class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
             if attach_limit != NO_LIMIT and new_count and attached_count + new_count > attach_limit:
                 yield AttachLimitShortage(driver, attach_limit, attached_count, new_count)
 
+    def _missing_driver(self, state: tuple[_VolumesToAttach, ...], rows: Rows, row: int) -> str | None:
+        if not self._checks_driver_installed:
+            return None
+        csi_nodes = ClusterStorage.of(rows.cluster).csi_nodes
+        (group,) = (group for group in state if group.nodes[rows.index[row]])
+        drivers = self._required_drivers(group, rows.cluster)
+        return next((driver for driver in drivers if not rows.column(csi_nodes.nodes_with_driver(driver))[row]), None)
+
     def details(self, state: tuple[_VolumesToAttach, ...], rows: Rows, row: int) -> tuple[Detail, ...]:
-        """Report the limit, usage and need of each driver that would exceed its limit."""
+        """Report a missing driver, or else the limit, usage and need of each driver that would exceed its limit."""
         node_name = rows.node(row).name
+        if driver := self._missing_driver(state, rows, row):
+            reason = _not_installed(driver)
+            return (Detail(self.name, reason, reason, reason, cause=Cause(CauseCode.CSI_DRIVER_MISSING, driver)),)
         return tuple(
             Detail(
                 self.name,
@@ -187,6 +200,10 @@ class NodeVolumeLimits(Plugin[tuple[_VolumesToAttach, ...], None]):
             )
             for shortage in self.shortages(state, rows, row)
         )
+
+
+def _not_installed(driver: str) -> str:
+    return f"{driver} CSI driver is not installed on the node"
 
 
 def _volumes_to_attach(
