@@ -16,6 +16,7 @@ from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.apiserver.state import AdmissionState
 from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.core import LimitRange
+from kschedctl.objects.limit_ranger_annotation import defaulted_resources
 from kschedctl.objects.meta import RawQuantity
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import parse_quantities
@@ -52,6 +53,7 @@ def with_webhook_changes(request: AdmissionRequest, predecessor: Pod, state: Adm
     if request.pod is not predecessor and spec.containers != template.containers:
         restored = _without_resizes(spec, template)
         spec = restored if restored != spec and _was_resized(predecessor, request.owners, state) else spec
+    spec = _without_removed_defaults(spec, template, predecessor, state)
     return _without_default_resources(spec, template, predecessor.namespace, state)
 
 
@@ -86,6 +88,30 @@ def _without_resizes(spec: PodSpec, template: PodSpec) -> PodSpec:
         return container
 
     return spec.map_containers(restore)
+
+
+def _without_removed_defaults(spec: PodSpec, template: PodSpec, predecessor: Pod, state: AdmissionState) -> PodSpec:
+    """Remove what a pod's annotation says a LimitRange gave it, if none has such a default any more."""
+    defaulted = defaulted_resources(predecessor.metadata.annotations)
+    if not (defaulted and state.knows_limit_ranges):
+        return spec
+    defaults = _defaults_of(state.context.limit_ranges.get(predecessor.namespace, ()))
+    declared = containers_by_name(default_pod_spec(template))
+
+    def remaining(container: Container, side: str) -> dict[str, RawQuantity]:
+        own = getattr(declared.get(container.name, Container()).resources, side)
+        return {
+            resource: amount
+            for resource, amount in getattr(container.resources, side).items()
+            if (container.name, side, resource) not in defaulted or resource in own | getattr(defaults, side)
+        }
+
+    def without_defaults(container: Container) -> Container:
+        requests = remaining(container, "requests")
+        limits = remaining(container, "limits")
+        return replace(container, resources=replace(container.resources, requests=requests, limits=limits))
+
+    return spec.map_containers(without_defaults)
 
 
 def _without_default_resources(spec: PodSpec, template: PodSpec, namespace: str, state: AdmissionState) -> PodSpec:

@@ -149,6 +149,15 @@ class AdmissionState(Memoizing, frozen=True):
             missing_classes_refuse=self.inputs.missing_classes_refuse,
         )
 
+    @property
+    def knows_limit_ranges(self) -> bool:
+        """Whether a namespace without a LimitRange has none. A plain file may just have left them out."""
+        cluster = self.inputs.cluster
+        if any(LimitRange in kinds for kinds in (cluster.absent, cluster.unread, cluster.unstored)):
+            return False
+        is_live_read = any(header.taken_at for header in cluster.headers)
+        return is_live_read or self.inputs.original.objects.has_any(LimitRange)
+
     def knows_priority_class(self, name: str) -> bool:
         """Return whether the objects are right about a PriorityClass: the list is whole, or a change wrote it."""
         is_changed = self.objects.find(PriorityClass, name) != self.inputs.original.objects.find(PriorityClass, name)

@@ -17,6 +17,7 @@ from kschedctl.objects.core import LimitRange
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.limit_ranger_annotation import LIMIT_RANGER_ANNOTATION
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import PodSpec
 from kschedctl.objects.pod_requests import parse_quantities, pod_requests, to_resource_units
@@ -29,7 +30,6 @@ from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.pod_template import template_path
 from kschedctl.workloads.replacement_pods import controller_template_spec
 
-_LIMIT_RANGER: Final = "kubernetes.io/limit-ranger"
 _MIN_SHARE_OF_ONE_NODE: Final = 0.25
 _MIN_FRAGMENTED_SHARE: Final = 0.25
 """Every full pool has leftovers. They are the cause only if this much of the pool is free."""
@@ -98,7 +98,7 @@ def _limit_range_default(
             remark = f"{subject} {verb} no request, so {setting} applies"
             hint = f"Set resources.requests.{resource} on {subject} to what {need}, or lower {setting}"
             hint += " and delete the pending pods" * exists
-        elif default < amount and exists and _LIMIT_RANGER in pod.metadata.annotations:
+        elif default < amount and exists and LIMIT_RANGER_ANNOTATION in pod.metadata.annotations:
             remark = f"the pod was created with a higher default request than {setting} gives now"
             hint = "Delete the pending pods, so that their replacements get the current default"
         else:

@@ -8,6 +8,7 @@ from typing import Final
 
 from kschedctl.objects.cluster_autoscaler import DAEMON_SET_POD, SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT, SCALE_DOWN_DISABLED
 from kschedctl.objects.kueue import MIN_PARALLELISM, POD_GROUP_SIZE, TOPOLOGY_ANNOTATIONS
+from kschedctl.objects.limit_ranger_annotation import LIMIT_RANGER_ANNOTATION
 from kschedctl.objects.node_group_members import MACHINE_ANNOTATIONS, NODE_GROUP_ANNOTATION
 from kschedctl.objects.well_known import ACCEPT_RISKS
 from kschedctl.objects.workload_autoscalers import KEDA_PAUSED_REPLICAS
@@ -32,6 +33,7 @@ KEPT_ANNOTATIONS = frozenset(
         "karpenter.sh/do-not-disrupt",
         ACCEPT_RISKS,
         "kubernetes.io/config.mirror",
+        LIMIT_RANGER_ANNOTATION,
         "meta.helm.sh/release-name",
         "pv.kubernetes.io/bind-completed",
         "pv.kubernetes.io/bound-by-controller",

@@ -1,7 +1,12 @@
 """A deleted pod is replaced from its controller's template, through the admission that applies after a change."""
 
+import json
+from pathlib import Path
+
 import pytest
 
+from kschedctl import Cluster
+from tests.support import cli
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.causes import run_with_fix
@@ -115,3 +120,51 @@ def test_deleting_the_pending_pod_is_the_fix_after_a_lower_default(amount, kind)
     cluster = [*stuck(spec(), spec(cpu("5"))), limit_range("5")]
     remedies = run_with_fix("simulate -o json", cluster, [limit_range(amount)]).report.get("remedies", [])
     assert [remedy["changes"][0]["kind"] for remedy in remedies[:1]] == [kind] * bool(kind)
+
+
+def defaulted_cluster(template, limit_ranges):
+    """A quota needs the cpu limit that a LimitRange once gave a running pod."""
+    owner = s.observed(m.workload("ReplicaSet", "web", spec(template)))
+    pod = s.pod("web-x", owner, spec=spec(cpu("1", "requests", "limits")))
+    if not template:
+        entries = "cpu request for container main; cpu limit for container main"
+        pod["metadata"]["annotations"] = {"kubernetes.io/limit-ranger": f"LimitRanger plugin set: {entries}"}
+    return [
+        m.node("a1"),
+        m.node("a2"),
+        owner,
+        pod,
+        m.pdb("other", minAvailable=0),
+        m.quota({"limits.cpu": "10"}),
+        *limit_ranges,
+    ]
+
+
+ELSEWHERE = limit_range("1", "default") | {"metadata": {"name": "defaults", "namespace": "other"}}
+
+
+@pytest.mark.parametrize("conversion", [None, [], ["--redact", "names"]], ids=["list", "snapshot", "redacted"])
+@pytest.mark.parametrize(
+    ("template", "limit_ranges", "expected"),
+    [
+        pytest.param({}, [ELSEWHERE], "no", id="deleted"),
+        pytest.param({}, [limit_range("1")], "no", id="only a request remains"),
+        pytest.param({}, [limit_range("1", "default")], "yes", id="still there"),
+        pytest.param(cpu("1", "requests", "limits"), [ELSEWHERE], "yes", id="not needed"),
+        pytest.param({}, [], "yes", id="not exported"),
+    ],
+)
+def test_replacement_loses_a_default_that_was_removed(template, limit_ranges, expected, conversion):
+    Path("c.json").write_text(json.dumps(m.as_list(defaulted_cluster(template, limit_ranges))))
+    if conversion is not None:
+        cli.run("snapshot", "convert", "c.json", "--to", "snapshot", "-o", "s.json", *conversion)
+        assert ("container main" in Path("s.json").read_text()) == (not template and not conversion)
+    cluster = "c.json" if conversion is None else "s.json"
+    nodes = [node.name for node in Cluster.load(cluster).objects if node.kind == "Node"]
+    assert cli.run("drain", nodes[0], "-c", cluster, "-o", "json").report["verdict"] == expected
+
+
+def test_drain_advises_no_higher_quota_for_a_missing_limit():
+    output = " ".join(run_with_fix("drain a1", defaulted_cluster({}, [ELSEWHERE])[1:]).stdout.split())
+    assert "Set limits.cpu" in output
+    assert "Raise" not in output

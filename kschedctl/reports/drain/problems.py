@@ -51,7 +51,11 @@ def drain_fixes(report: Drain) -> Iterator[tuple[str, str]]:
     # If a PDB blocks the drain, the nodes never become empty, so the pending pods need another fix.
     waiting = {each.pod for each in report.waits_for_removal if not report.deadlocks}
     pending = [_before_draining(group) for group in report.pending if not waiting.issuperset(group.pods)]
-    by_quota = {group.workload for group in report.not_created if group.blocked_by_quota}
+    by_quota = {
+        group.workload
+        for group in report.not_created
+        if group.blocked_by_quota and not (group.blocked_by and group.blocked_by.unset_fields)
+    }
     replacements = (
         replace(each, hint=_QUOTA_HINT) if each.name in by_quota and each.kind == BlockCode.QUOTA else each
         for each in pod_problems(report, pending)

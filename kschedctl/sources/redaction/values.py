@@ -11,6 +11,7 @@ from msgspec import Struct
 from kschedctl.objects import karpenter_labels, kueue
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES
 from kschedctl.objects.kinds import Kind, RedactedName
+from kschedctl.objects.limit_ranger_annotation import LIMIT_RANGER_ANNOTATION, with_container_names
 from kschedctl.objects.node_group_members import NODE_GROUP_ANNOTATION
 from kschedctl.products import platforms
 from kschedctl.products.operator_budgets import LIFTED_BUDGETS
@@ -117,6 +118,8 @@ def annotation_value(key: str, value: str, redaction_scope: RedactionScope) -> s
         terms = (term.partition("=") for term in value.split(",") if "=" in term)
         selector = labels({label.strip(): text.strip() for label, _, text in terms}, redaction_scope)
         return ",".join(f"{label}={text}" for label, text in selector.items())
+    if key == LIMIT_RANGER_ANNOTATION:
+        return with_container_names(value, redaction_scope.names.text)
     if key == SAFE_LOCAL_VOLUMES:
         return ",".join(map(redaction_scope.names.text, value.split(",")))
     if key in (_POD_CLAIM_ANNOTATION, NODE_GROUP_ANNOTATION, *GANG_ANNOTATION_KEYS):
