@@ -136,6 +136,9 @@ def removal_problems(old: TopLevel, new: TopLevel, gates: AdmissionGates) -> Pro
             *(rule.key for rule in new.spec.tolerations),
         }
         paths += ("spec.tolerations" for rule in spec.tolerations if rule.key not in kept)
+    elif isinstance(old, Job) and isinstance(new, Job) and not old.spec.suspend:
+        has_fewer_labels = old.spec.template.metadata.labels.keys() - new.spec.template.metadata.labels.keys()
+        paths += ["spec.template"] if has_fewer_labels else []
     for path in paths[:1]:
         yield replace(_immutable_error(Field(path), new, gates), hint=f"Restore the live {path}")
 

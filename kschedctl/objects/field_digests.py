@@ -44,6 +44,8 @@ APP_ARMOR: Final = "appArmorAnnotations"
 """The key for the number of such a Pod's AppArmor annotations, which a snapshot drops."""
 APPLIED_FIELDS: Final = "lastAppliedFields"
 """The key for the names of the optional, immutable fields that `kubectl apply` has set in another kind."""
+APPLIED_LABELS: Final = "lastAppliedLabels"
+"""The key for how many labels `kubectl apply` has set in a Job's template."""
 _OPTIONAL_FIELDS: Final[Mapping[type, str]] = {
     Job: "backoffLimitPerIndex completionMode completions managedBy podFailurePolicy successPolicy",
     StatefulSet: "podManagementPolicy serviceName",
@@ -76,6 +78,8 @@ def with_field_digests(obj: _T, source: Mapping[str, Any] | msgspec.Raw | memory
         digests |= _update_evidence(obj, source)
     if _LAST_APPLIED in obj.metadata.annotations and (names := _applied_fields(obj)):
         digests = {**(digests or {}), APPLIED_FIELDS: names}
+    if isinstance(obj, Job) and (label_count := _applied_label_count(obj)):
+        digests = {**(digests or {}), APPLIED_LABELS: str(label_count)}
     return obj if digests is None else replace(obj, metadata=replace(obj.metadata, kschedctl_digests=digests))
 
 
@@ -85,6 +89,13 @@ def _applied_fields(obj: TopLevel) -> str:
         spec = json.loads(obj.metadata.annotations[_LAST_APPLIED])["spec"]
         return " ".join(name for name in names if spec.get(name) is not None)
     return ""
+
+
+def _applied_label_count(job: Job) -> int:
+    with suppress(AttributeError, KeyError, TypeError, ValueError, RecursionError):
+        labels = json.loads(job.metadata.annotations[_LAST_APPLIED])["spec"]["template"]["metadata"]["labels"]
+        return len(labels.keys() & job.spec.template.metadata.labels.keys())
+    return 0
 
 
 def _update_evidence(obj: TopLevel, source: Mapping[str, Any] | msgspec.Raw | memoryview) -> dict[str, str]:

@@ -326,6 +326,19 @@ def test_apply_removes_an_immutable_field_only_if_kubectl_set_it(manifest, field
     assert findings([*cluster, applied(manifest)], [], [manifest]) == {}
 
 
+def test_job_template_cannot_lose_a_label():
+    def labels(**values):
+        return {"spec": {"template": {"metadata": {"labels": values}}}}
+
+    manifest = patched(job(), **labels(chart="1"))
+    live = patched(applied(manifest), **labels(**{"job-name": manifest["metadata"]["name"]}))
+    patch = strategic(labels(chart=None), f"shop/job/{manifest['metadata']['name']}")
+    assert findings([*LIVE, live], [], [job()]) == REJECTED
+    assert findings([*LIVE, live], [patch]) == REJECTED
+    assert findings([*LIVE, live], [], [manifest]) == {}
+    assert findings([*LIVE, manifest], [], [job()]) == {}  # another field manager may own it
+
+
 def test_suspended_job_can_change_only_where_it_runs():
     cluster = [*LIVE, job(suspend=True, pod=container(args=["-v"]))]
     assert findings(cluster, [], [job(suspend=True, pod=container(args=["-q"]))]) == REJECTED

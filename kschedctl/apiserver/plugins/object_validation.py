@@ -18,7 +18,7 @@ from kschedctl.apiserver.request import AdmissionRequest, Verb
 from kschedctl.apiserver.state import KnownCluster
 from kschedctl.objects.apps import Deployment, Job, StatefulSet
 from kschedctl.objects.containers import ResourceRequirements
-from kschedctl.objects.field_digests import SUSPENDED_SPEC
+from kschedctl.objects.field_digests import APPLIED_LABELS, SUSPENDED_SPEC, value_count
 from kschedctl.objects.kueue import LocalQueue
 from kschedctl.objects.manifest_spec import without_manifest
 from kschedctl.objects.meta import TopLevel
@@ -128,6 +128,8 @@ def _changes_job_template(live_job: Job, applied_job: Job, document: Mapping[str
         return not is_same_template(_fixed_while_suspended(applied, gates), _fixed_while_suspended(live, gates))
     if stored and not any(validate_value_types(document)) and compute_digest(stored) == live.kschedctl_digest:
         applied = replace(applied, kschedctl_digest=live.kschedctl_digest)  # the server dropped the other fields
+    if len(applied.metadata.labels) < value_count((live_job.metadata.kschedctl_digests or {}).get(APPLIED_LABELS, "")):
+        return True
     labels = {**live.metadata.labels, **applied.metadata.labels}
     return not is_same_template(replace(applied, metadata=replace(live.metadata, labels=labels)), live)
 
