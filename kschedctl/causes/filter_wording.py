@@ -148,6 +148,10 @@ WORDING: Final[Mapping[str, tuple[str, str]]] = {
         "the pod's volumes exceed the attach limit on {nodes}",
         "Add nodes, or use an instance type that allows more attached volumes",
     ),
+    "TooManyVolumes": (
+        "the pod has more volumes than {any} can attach, even when empty",
+        "Use fewer volumes in each pod, or an instance type that attaches more. Further nodes like these do not help",
+    ),
     CauseCode.CSI_DRIVER_MISSING: (
         "CSI driver {key} is not installed on {any}",
         "Run the node plugin of CSI driver {key} on those nodes",
@@ -170,6 +174,8 @@ def wording_of(reason: ReasonGroup) -> tuple[str, str]:
     cause, code = reason.cause, reason.cause.code
     if code == CauseCode.INSUFFICIENT_RESOURCE and reason.too_large:
         code = "NotOffered" if reason.max_allocatable == 0 else "TooLarge"
+    elif code == CauseCode.VOLUME_ATTACH_LIMIT and reason.too_large:
+        code = "TooManyVolumes"
     elif code == CauseCode.UNTOLERATED_TAINT and cause.key.startswith(STATUS_TAINTS):
         code = "OutOfService"
     elif code == CauseCode.UNTOLERATED_TAINT and cause.key.endswith(("/control-plane", "/master")):

@@ -20,6 +20,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names, lower_first, nodes_phrase
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.selectors import required_node_affinity
+from kschedctl.objects.similar_names import closest_name
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.products.node_agents import NODE_LABELERS
 from kschedctl.scheduler.cache.state import ClusterState
@@ -187,6 +188,11 @@ def _selector_fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Nod
     hint = f"Give the nodes the label that DaemonSet {agent.full_name} selects, or correct its selector"
     if spec.affinity and not labels:  # the nodes have another value, such as the name of their pool
         hint = f"Extend the node affinity of DaemonSet {agent.full_name} to those nodes"
+    for key, value in (spec.node_selector or {}).items():
+        if similar := closest_name(value, {node.metadata.labels.get(key, "") for node in nodes}):
+            # Other pods select the value that the nodes have.
+            hint = f"Change the nodeSelector of DaemonSet {agent.full_name} from {key}={value} to {key}={similar}"
+            return _Fault((text,), hint, agent, "spec.template.spec.nodeSelector", is_certain=True)
     facts = (text, *islice(_possible_labelers(cluster, agent, nodes), int(follow and bool(labels))))
     return _Fault(facts, hint, agent, f"spec.template.spec.{'affinity' if spec.affinity else 'nodeSelector'}")
 

@@ -206,6 +206,14 @@ def _first_missing_ordinal(records: Records, stateful_set: StatefulSet) -> int:
     return next((ordinal for ordinal in ordinals if ordinal not in used_ordinals), ordinals.stop)
 
 
+def down_node_step(node: str) -> str:
+    """Say how to release the pods of a node that is down. While it may still run them, two would share a volume."""
+    return (
+        f"Restore node {node}. Only once it is certainly shut down, delete the Node or taint it with "
+        "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
+    )
+
+
 def _bound_pod_shortfall(records: Records, pod: Pod) -> Shortfall | None:
     workload, node_key = records.store.workload_of(pod), WorkloadKey("Node", "", pod.spec.node_name)
     node = records.store.find(Node, node_key.name)
@@ -217,9 +225,9 @@ def _bound_pod_shortfall(records: Records, pod: Pod) -> Shortfall | None:
             return None
         cause = f"node {node_key.name} is not ready" if is_node_down else "check its finalizers"
         text = f"the old pod is stuck terminating; {cause}"
-        return Shortfall(
-            workload, BlockReason(Stage.CREATE, BlockCode.OLD_POD_TERMINATING, key_of(pod), text), 1, (pod,)
-        )
+        step = down_node_step(node_key.name) if is_node_down else ""
+        reason = BlockReason(Stage.CREATE, BlockCode.OLD_POD_TERMINATING, key_of(pod), text, next_step=step)
+        return Shortfall(workload, reason, 1, (pod,))
     record = records.start_failure(pod)
     if is_node_down and (record is None or record.reason in (*STARTING_REASONS, "Pending")):
         # Nodes that join or leave have such DaemonSet pods, and no other node needs them.

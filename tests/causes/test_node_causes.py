@@ -45,6 +45,13 @@ def test_repair_comes_before_a_new_node_if_the_agent_runs_on_the_nodes(command, 
     assert (cause["decisive"], cause["nextStep"].split()[0]) == (False, "Repair" if is_crashing else "Add")
 
 
+def test_agents_misspelled_selector_is_corrected_before_any_node_is_relabeled(command):
+    cluster = [m.node("g1"), agent(PLUGIN, nodeSelector={"pool": "generals"})]
+    cause = result(command, cluster, m.pod("train", gpu_spec(1)))["cause"]
+    assert cause["decisive"]
+    assert "pool=generals to pool=general" in cause["nextStep"]
+
+
 def test_agent_without_a_fault_is_not_blamed(command):
     cluster = [*NODES, agent(PLUGIN, **TOLERANT), agent("amd-device-plugin")]
     pod = m.pod("train", gpu_spec(1, **TOLERANT))

@@ -250,3 +250,14 @@ def test_pod_cannot_end_on_an_unreachable_node(tmp_path, taint, codes):
     pod = s.pod("db-0", db, deletionTimestamp=s.ago(1))
     (path := tmp_path / "c.json").write_text(json.dumps(m.as_list([node, db, pod])))
     assert [report.shortfall.blocked_by.code for report in explain_stuck(Cluster.load(str(path)))] == codes
+
+
+def test_step_for_a_pod_on_a_dead_node_releases_it(tmp_path):
+    node = s.node("a1")
+    node["spec"] = {"taints": [{"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}]}
+    node["status"]["conditions"][0]["status"] = "Unknown"
+    db = s.observed(m.stateful_set("db", 1, s.SPEC), replicas=1)
+    path = tmp_path / "c.json"
+    path.write_text(json.dumps(m.as_list([node, db, s.pod("db-0", db, deletionTimestamp=s.ago(1))])))
+    (report,) = explain_stuck(Cluster.load(str(path)))
+    assert "node.kubernetes.io/out-of-service" in report.shortfall.blocked_by.next_step

@@ -23,7 +23,7 @@ from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store, pod_key
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.shortfalls import TERMINATION_GRACE, Shortfall, find_shortfalls, next_pod
+from kschedctl.whatif.shortfalls import TERMINATION_GRACE, Shortfall, down_node_step, find_shortfalls, next_pod
 from kschedctl.workloads import Ownership, Workload, WorkloadKey
 from kschedctl.workloads.daemon_set import pinned_node
 from kschedctl.workloads.readiness import is_ready
@@ -59,7 +59,7 @@ class StuckTerminating(BlockCause, frozen=True, kw_only=True):
     def hint(self) -> str:
         """See `BlockCause.hint`."""
         if self.is_node_down:
-            return f"Restore node {self.pod.spec.node_name}. Delete the Node only once it is certainly shut down"
+            return down_node_step(self.pod.spec.node_name)
         return f"Check its finalizers and its kubelet (kubectl describe pod {self.pod.name} -n {self.pod.namespace})"
 
     def own_settings(self) -> Iterator[Setting]:
