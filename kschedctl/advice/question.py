@@ -16,6 +16,7 @@ from kschedctl.causes.suspect import Suspect
 from kschedctl.causes.what_changed import WhatChanged
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.well_known import ZONE
@@ -131,6 +132,7 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
         closed_nodes: The nodes that the user made unschedulable before the question.
         applies: Selects the objects of the release that are simulated.
         restorations: What undoes the changes that have blocked each workload since an earlier snapshot.
+        mismatches: The comparisons that each blocked workload fails.
     """
 
     session: Session
@@ -146,12 +148,20 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
     closed_nodes: frozenset[str] = frozenset()
     applies: Callable[[TopLevel], bool] = lambda _: True
     restorations: Mapping[WorkloadKey, Sequence[Suspect]] = {}
+    mismatches: Mapping[WorkloadKey, Sequence[Mismatch]] = {}
 
     @cached_property
     def what_changed(self) -> WhatChanged:
         """The suspects in the cluster and the release."""
         definitions = self.definitions
-        return WhatChanged(self.session, definitions.cluster, definitions.release, definitions.base, self.restorations)
+        return WhatChanged(
+            self.session,
+            definitions.cluster,
+            definitions.release,
+            definitions.base,
+            self.restorations,
+            self.mismatches,
+        )
 
 
 class Failures(Struct, frozen=True, dict=True):

@@ -34,6 +34,8 @@ from kschedctl.workloads import WorkloadKey
 
 _MAX_GUESSES: Final = 6
 _MAX_WORKLOADS: Final = 6
+_FOR_NEW_PODS: Final = ("LimitRange", "ResourceClaimTemplate", "RuntimeClass")
+"""The kinds whose changes do not reach a pod that exists."""
 _RESTART_ANNOTATION: Final = ("spec", "template", "metadata", "annotations", "kubectl.kubernetes.io/restartedAt")
 
 
@@ -125,17 +127,17 @@ def suspect_step(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) ->
         changes += tuple(patch_changes(Reference(*target), operations, definitions))
     changes += tuple(change for edit in suspect.edits for change in edit.changes)
     owners = {field.owner for field in suspect.evidence}
-    if any(other.kind in ("RuntimeClass", "LimitRange") for other in owners):  # these apply only to new pods
+    if any(other.kind in _FOR_NEW_PODS for other in owners):
         deletions = pod_deletions(definitions.pending_pods(Reference(*key)))
         changes += tuple(deletion for deletion in deletions if deletion not in changes)
     meant_kind = "setting" if (owner.kind, evidence.source) == ("Node", WITNESSES) else "undo"
-    kind = meant_kind if suspect.looks_meant else "revert" if evidence.source else "typo"
+    kind = suspect.kind or (meant_kind if suspect.looks_meant else "revert" if evidence.source else "typo")
     live_object = definitions.live_object(owner) if definitions.file_of(owner) is None else None
     source = deployment_source(live_object) if live_object else ""
     step = ChangeStep(
         kind, suspect.text, changes, f"{key} {kind}", workloads=frozenset([key]), evidence=suspect.evidence
     )
-    effects = [_note(step), deletion_clause(changes), source and f"change it in {source}"]
+    effects = [suspect.note or _note(step), deletion_clause(changes), source and f"change it in {source}"]
     return replace(step, consequence="; ".join(filter(None, effects)), places=(str(key),) if owners == {key} else ())
 
 

@@ -31,7 +31,7 @@ from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.workload import pod_template
 
 _KIND_BY_NOUN: Final = {"claim": "PersistentVolumeClaim", "volume": "PersistentVolume"}
-_LABEL_MAPS: Final = ("nodeSelector", "matchLabels")
+_LABEL_MAPS: Final = ("nodeSelector", "matchLabels", "nodeLabels")
 _OTHER_SELECTORS: Final = ("labelSelector", "namespaceSelector", "selector")
 _LARGE_AMOUNT: Final = re.compile(r"(\d{3,9})(|G|Gi)")
 _SMALLER_UNITS: Final = {"": "m", "G": "M", "Gi": "Mi"}

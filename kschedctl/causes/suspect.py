@@ -58,6 +58,8 @@ class Suspect(Struct, frozen=True):
         looks_meant: Whether the current value is probably intended, so that other fixes come first.
         parts: The edits, if it takes several.
         is_difference: Whether it undoes a difference from an earlier version. Those can be undone together.
+        kind: The kind of fix, if it neither corrects a slip nor undoes a change.
+        note: Its consequence, if that differs from its kind's.
     """
 
     text: str
@@ -67,6 +69,8 @@ class Suspect(Struct, frozen=True):
     looks_meant: bool = False
     parts: tuple[Suspect, ...] = ()
     is_difference: bool = False
+    kind: str = ""
+    note: str = ""
 
     @property
     def edits(self) -> list[Suspect]:

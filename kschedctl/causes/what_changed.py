@@ -7,28 +7,32 @@ on nodes that no longer suit them.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from functools import cached_property
-from itertools import islice
+from functools import cache, cached_property
+from itertools import chain, islice
 from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 
 from kschedctl.causes.comparisons.running_pods import compare_running_pods
 from kschedctl.causes.differences import undone_differences
+from kschedctl.causes.mismatch_edits import MismatchEdits
 from kschedctl.causes.near_misses import Vocabulary, near_misses
+from kschedctl.causes.spellings import Spellings
 from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField, value_text
 from kschedctl.causes.witnessed_changes import NodeChanges, object_suspects
 from kschedctl.causes.witnesses import Witnesses
 from kschedctl.objects.apps import ReplicaSet, StatefulSet
 from kschedctl.objects.core import Namespace, RuntimeClass
+from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.json_patch import add_op, apply_patch, pointer, remove_op, split_pointer, to_document, value_at
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.mismatch import REPLICAS, Distance, Mismatch
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.report_object import Setting
-from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.objects.storage import CsiStorageCapacity, PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.scheduler.volumes.claims import claim_class_name, volume_class_name
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
@@ -46,13 +50,15 @@ T = TypeVar("T", bound=TopLevel)
 
 _SET_BY_OTHERS: Final = ("nodeName", "hostname", "subdomain", "priority", "preemptionPolicy", "overhead", "volumes")
 """What controllers and admission put in the spec of a pod, whatever its template says."""
+_PUBLISHED_BY_DRIVERS: Final = (CsiStorageCapacity, ResourceSlice)
 _MAX_REFERENCES: Final = 20
 
 
 class WhatChanged:
     """Finds suspects in a cluster, a `release` for it, and the `base` revision of that release.
 
-    `restorations` undo what has blocked each workload since an earlier snapshot.
+    `restorations` undo what has blocked each workload since an earlier snapshot, and `mismatches` are the
+    comparisons that each fails.
     """
 
     def __init__(
@@ -62,13 +68,18 @@ class WhatChanged:
         release: ManifestSet,
         base: ManifestSet | None,
         restorations: Mapping[WorkloadKey, Sequence[Suspect]],
+        mismatches: Mapping[WorkloadKey, Sequence[Mismatch]],
     ) -> None:
+        self._mismatches = mismatches
         self._since = restorations
         self._cluster, self._release = cluster, release
         self._vocabulary = Vocabulary(session, (*release.objects, *names_of(release.skipped_objects)))
         self._node_changes = NodeChanges(Witnesses.of(session, with_handwritten=True))
         self._manifests = {_key(each): each for each in release.objects}
         self._base = {_key(each): each for each in base.objects} if base else {}
+        self._edits = MismatchEdits(
+            cluster, cache(self.document), self._vocabulary, Spellings(cluster, release.objects)
+        )
         self._suspects: dict[WorkloadKey, list[Suspect]] = {}
 
     def suspects(self, key: WorkloadKey, *, with_images: bool = False) -> list[Suspect]:
@@ -138,22 +149,42 @@ class WhatChanged:
         running = [pod for pod in self._cluster.descendant_pods(key) if pod.spec.node_name]
         failed = compare_running_pods(running, obj, spec, self._cluster)
         witnessed = [
-            *self._node_changes.suspects(spec, running),
+            *self._node_changes.suspects(self._with_runtime_class(spec), running),
             *object_suspects(failed, lambda other: _fields(self._live(other)), self._restored),
         ]
+        mismatches = self._mismatches.get(key, ())
+        if not _is_about_count(mismatches):  # fewer replicas would only avoid the pod that meets the fault
+            differences = [suspect for suspect in differences if suspect.evidence[0].path != REPLICAS.path]
+        references = chain(self._references(spec, key.namespace, obj), self._demanding_objects(mismatches, key))
         in_others = [
             each
-            for other in islice(self._references(spec, key.namespace, obj), _MAX_REFERENCES)
+            for other in islice(references, _MAX_REFERENCES)
             for each in near_misses(_key(other), other, (), self._vocabulary)
         ]
         return [
             *(each for each in differences if not each.looks_meant and _replaces_values(each)),
             *(each for each in witnessed if not each.looks_meant),
+            *self._edits.corrections(mismatches, running),
             *near_misses(key, spec, (*template_path(key.kind), "spec"), self._vocabulary),
             *(replace(each, text=f"{each.text} in {each.evidence[0].owner}") for each in in_others),
+            *self._edits.adaptations(mismatches, key),
             *differences,
             *(each for each in witnessed if each.looks_meant),
         ]
+
+    def _with_runtime_class(self, spec: PodSpec) -> PodSpec:
+        runtime_class = self._cluster.find(RuntimeClass, spec.runtime_class_name or "")
+        if runtime_class is None or (scheduling := runtime_class.scheduling) is None:
+            return spec
+        selector = (spec.node_selector or {}) | scheduling.node_selector
+        return replace(spec, node_selector=selector, tolerations=(*spec.tolerations, *scheduling.tolerations))
+
+    def _demanding_objects(self, mismatches: Sequence[Mismatch], key: WorkloadKey) -> Iterator[TopLevel]:
+        """Yield the other objects that need something for a workload, such as its ClusterQueue."""
+        for owner in dict.fromkeys(mismatch.needs.object for mismatch in mismatches if mismatch.needs):
+            kind = find_kind(owner.kind) if owner and owner.kind != key.kind else None
+            if owner and kind and kind.type not in (*WORKLOAD_TYPES, *_PUBLISHED_BY_DRIVERS):
+                yield from filter(None, [self._find(kind.type, owner.name, owner.namespace or "")])
 
     def _live(self, key: WorkloadKey) -> TopLevel:
         kind = find_kind(key.kind)
@@ -248,6 +279,12 @@ def _fields(obj: TopLevel) -> Any:
     field = "annotations" if isinstance(obj, StorageClass) else "labels"
     values = document.get("metadata", {}).get(field, {}) if isinstance(obj, Namespace | Node | StorageClass) else {}
     return {**document, "metadata": {field: values}}
+
+
+def _is_about_count(mismatches: Sequence[Mismatch]) -> bool:
+    """Return whether a workload's number of pods has a say in its failure, or may."""
+    first = next(iter(mismatches), None)
+    return first is None or first.distance == Distance.TRANSIENT or REPLICAS in (first.needs, first.has, *first.via)
 
 
 def _rank(suspect: Suspect) -> tuple[bool, bool, bool]:

@@ -74,7 +74,7 @@ class NodeChanges:
         value = f"{taint.value}:{taint.effect}".lstrip(":")
         paths = (f"/spec/taints/{node.spec.taints.index(taint)}" for name in names if (node := store.find(Node, name)))
         yield Suspect(
-            f"Remove taint {taint} from {_nodes_text(names)}",
+            f"Remove taint {taint} from {nodes_text(names)}",
             tuple(
                 SuspectField(WorkloadKey("Node", "", name), path, f"taint {taint.key}", value, "", WITNESSES)
                 for name, path in zip(names, paths, strict=True)
@@ -105,7 +105,7 @@ def _shape(node: Node, key: str) -> object:
 
 def _label_suspect(key: str, value: str, hosts: Sequence[Node], others: Sequence[Node]) -> Suspect:
     names = sorted(node.name for node in hosts)
-    text = f"Restore label {key}={value} on {_nodes_text(names)}, where pods that select it still run"
+    text = f"Restore label {key}={value} on {nodes_text(names)}, where pods that select it still run"
     if others:
         text += f", and set it on {plural(len(others), 'similar node')} ({format_names([n.name for n in others], 2)})"
     nodes = [*sorted(hosts, key=lambda node: node.name), *others]
@@ -129,7 +129,7 @@ def _restore_taint(taint: Taint, field: str, value: str, nodes: Iterable[Node]) 
     names = sorted(operations)
     now = getattr(taint, field)
     return Suspect(
-        f"Set {label} back to {value_text(value)} on {_nodes_text(names)}",
+        f"Set {label} back to {value_text(value)} on {nodes_text(names)}",
         tuple(
             SuspectField(WorkloadKey("Node", "", name), operations[name]["path"], label, now, value, WITNESSES)
             for name in names
@@ -138,7 +138,8 @@ def _restore_taint(taint: Taint, field: str, value: str, nodes: Iterable[Node]) 
     )
 
 
-def _nodes_text(names: Sequence[str]) -> str:
+def nodes_text(names: Sequence[str]) -> str:
+    """Name one node, or count several."""
     return f"node {names[0]}" if len(names) == 1 else f"{len(names)} nodes ({format_names(names, 2)})"
 
 

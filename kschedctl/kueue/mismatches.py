@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from msgspec import UNSET, UnsetType
+
 from kschedctl.admission.refused_fields import resource_setting
 from kschedctl.kueue.manager import QueueManager
 from kschedctl.kueue.waiting import FlavorMismatch, Shortage, WaitCode
 from kschedctl.kueue.workload_info import WorkloadInfo
 from kschedctl.objects.core import Namespace
+from kschedctl.objects.json_patch import to_document, value_at
 from kschedctl.objects.kueue import QUEUE_LABEL, ClusterQueue, LocalQueue, ResourceFlavor
 from kschedctl.objects.mismatch import (
     REPLICAS,
@@ -21,6 +24,7 @@ from kschedctl.objects.mismatch import (
     total_distance,
 )
 from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.selectors import Requirement
 from kschedctl.objects.similar_names import is_similar
@@ -36,7 +40,7 @@ def wait_mismatches(manager: QueueManager, workload: WorkloadInfo, labels: Setti
     elif (local_queue := manager.local_queue(source)) is None:
         yield Mismatch(label, missing_object(LocalQueue, source.spec.queue_name, source.namespace))
     elif code is WaitCode.LOCAL_QUEUE_INACTIVE:
-        yield Mismatch(label, field_of(local_queue, "spec", "stopPolicy"))
+        yield Mismatch(label, field_of(local_queue, "spec", "stopPolicy"), required="None")
     elif (queue := manager.objects.find(ClusterQueue, workload.cluster_queue)) is None:
         yield Mismatch(
             field_of(local_queue, "spec", "clusterQueue"), missing_object(ClusterQueue, workload.cluster_queue)
@@ -58,7 +62,7 @@ def wait_mismatches(manager: QueueManager, workload: WorkloadInfo, labels: Setti
 
 def _inactive_queue(manager: QueueManager, queue: ClusterQueue) -> Iterator[Mismatch]:
     if queue.spec.stop_policy != "None":
-        yield Mismatch(None, field_of(queue, "spec", "stopPolicy"))
+        yield Mismatch(None, field_of(queue, "spec", "stopPolicy"), required="None")
     for index, group in enumerate(queue.spec.resource_groups):
         for position, flavor in enumerate(group.flavors):
             if flavor.name not in manager.flavors:
@@ -86,10 +90,21 @@ def _pod_set_mismatches(manager: QueueManager, workload: WorkloadInfo, queue: Cl
         fits_one_pod = pod_set.requests.get(shortage.resource, 1) <= shortage.available
         needs, *via = [REPLICAS, *fields] if fits_one_pod else [*fields, REPLICAS]
         has, *limits = _quota_fields(queue, shortage)
-        yield Mismatch(needs, has, shortage.resource, via=(*via, *limits))
+        required = _sufficient_quota(queue, has, shortage)
+        yield Mismatch(needs, has, shortage.resource, required=required, via=(*via, *limits))
     unfit = (manager.flavors[problem.flavor] for problem in waiting.problems if isinstance(problem, FlavorMismatch))
     for mismatches in sorted((_compare_flavor(spec, flavor) for flavor in unfit), key=total_distance):
         yield from mismatches
+
+
+def _sufficient_quota(queue: ClusterQueue, field: Setting, shortage: Shortage) -> str | UnsetType:
+    if not field.path.endswith("/nominalQuota"):
+        return UNSET
+    quota = parse_quantity(value_at(to_document(queue), field.path) or 0)
+    lacking = shortage.requested - shortage.available
+    if shortage.resource == "cpu":
+        return str(quota + parse_quantity(f"{lacking}m"))
+    return str(quota + parse_quantity(lacking) if quota == parse_quantity(quota.value()) else quota.value() + lacking)
 
 
 def _request(spec: PodSpec, resource: str) -> Setting:

@@ -14,6 +14,7 @@ from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.question import FailedPart, PodToFix, Review, TrialInputs, WholeQuestion
 from kschedctl.advice.search import FixSearch
 from kschedctl.advice.trials import MAX_CYCLES, Trials, trial_options
+from kschedctl.objects.mismatch import Mismatch
 from kschedctl.operations.blocked_pods import blocked_at_end
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.fix_reports import ReportedFix, reported_fix
@@ -85,7 +86,13 @@ def whole_question(
         ),
         closed_nodes=cluster.closed,
         restorations=cluster.restorations,
+        mismatches={pod.workload: _mismatches(pod) for pod in reversed(first.unscheduled)},
     )
+
+
+def _mismatches(pod: TrackedPod) -> Sequence[Mismatch]:
+    cause = cause_of_pod(pod) or pod.reason
+    return cause.mismatches if cause else ()
 
 
 def review_of_checks(caveats: Iterable[Caveat], *, is_blocked: bool = False) -> Review:

@@ -25,6 +25,7 @@ from kschedctl.causes.facts import index_workloads
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.blocked_pods import CandidateFinder
 from kschedctl.operations.cluster import Cluster
@@ -181,7 +182,7 @@ def advice_for_pod(
         if isinstance(request.pod, PodRecord) and (is_rejected or not request.pod.pod.source):
             return []
         blocked = candidates.for_pod(session, request.pod, decision, cause)
-        return [_confirmed(request, candidates, blocked, scale_up, blockers)]
+        return [_confirmed(request, candidates, blocked, scale_up, blockers, cause.mismatches if cause else ())]
 
 
 def _confirmed(
@@ -190,6 +191,7 @@ def _confirmed(
     blocked: PodToFix,
     scale_up: ScaleUpOutcome | None,
     blockers: Sequence[Caveat],
+    mismatches: Sequence[Mismatch] = (),
 ) -> PodAdvice:
     cluster, definitions = request.loaded_cluster, candidates.definitions
     asked = _Asked(cluster, [replace(request, equivalent_pods=())])
@@ -204,6 +206,7 @@ def _confirmed(
         applies=asked.applies,
         closed_nodes=cluster.closed,
         restorations=cluster.restorations,
+        mismatches={blocked.workload: mismatches},
     )
     trials = Trials(question, _pod_count(request, blocked))
     trials.allow(candidates.limits.max_scheduled_pods if cluster.session.scheduler.transport is None else 0)

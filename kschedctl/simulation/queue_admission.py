@@ -170,9 +170,10 @@ class QueueAdmission:
         if workload.preemptions and workload not in self.manager.endless:
             text = f"preempted by {owner_key(workload.preemptions[-1].by.source)}; {text}"
         labels = setting_of(owner_key(workload.source), "metadata", "labels")
-        settings = mismatch_settings(wait_mismatches(self.manager, workload, labels))
+        mismatches = tuple(wait_mismatches(self.manager, workload, labels))
+        settings = mismatch_settings(mismatches)
         code = _block_code(workload.waiting.code)
-        return BlockReason(Stage.HOLD, code, blocking_object(workload), text, settings=settings)
+        return BlockReason(Stage.HOLD, code, blocking_object(workload), text, settings=settings, mismatches=mismatches)
 
     def contradicting_record(self, workload: WorkloadInfo) -> str:
         """Return the status of a Workload that waits in the cluster, if nothing has changed that could admit it."""

@@ -8,6 +8,7 @@ from typing import ClassVar, Final
 from msgspec import Struct
 
 from kschedctl.admission.rejection import AdmissionRejection, RequiredValues, RuleViolation
+from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.report_object import Setting
 from kschedctl.workloads import WorkloadKey
 
@@ -88,6 +89,7 @@ class BlockReason(Struct, frozen=True):
         next_step: What to do, if the rule's usual advice does not apply.
         required_values: The fields of the pod that the rule demands, with their values.
         server_message: The API server's own words, if a dry run gave the refusal.
+        mismatches: The comparisons behind its `settings`, if the stage has them.
     """
 
     stage: Stage
@@ -100,6 +102,7 @@ class BlockReason(Struct, frozen=True):
     next_step: str = ""
     required_values: RequiredValues = ()
     server_message: str = ""
+    mismatches: tuple[Mismatch, ...] = ()
 
     @property
     def is_waiting(self) -> bool:

@@ -16,6 +16,7 @@ from kschedctl.advice.fix_step import FixStep, ObjectCreation
 from kschedctl.causes.lost_groups import failed_zones, retired_pools
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.dra import ResourceSlice
+from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
@@ -175,6 +176,8 @@ def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
         slice_specs = (s.spec for s in cluster.objects.all(ResourceSlice).values())
         gpu_node_names = {spec.node_name for spec in slice_specs if names_accelerator(spec.driver)}
         suitable_mask &= np.array([node.name not in gpu_node_names for node in nodes], bool)
+    if cluster.objects.has_any(NodePool):  # a trial with the autoscaler shows what those pools would create
+        suitable_mask &= np.array([NODE_POOL not in node.metadata.labels for node in nodes], bool)
     if retired := retired_pools(nodes):
         suitable_mask &= np.array([node_pool(node) not in retired for node in nodes], bool)
     if faults := shared_faults(nodes):

@@ -147,7 +147,8 @@ class _Claim:
         claim = self._claim
         if (class_name := volume_class_name(volume)) != self._class_name:
             has = field_of(volume, "spec", "storageClassName")
-            yield Mismatch(self._class_field, has, distance=name_distance(class_name, self._class_name))
+            distance = name_distance(class_name, self._class_name)
+            yield Mismatch(self._class_field, has, distance=distance, required=self._class_name)
         for _, field in unfit_fields(volume, claim):
             if field == "selector":
                 yield from Labels.of(volume).compare_selector(claim.spec.selector, field_of(self._spec, field))

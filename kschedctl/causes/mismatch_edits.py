@@ -1,0 +1,175 @@
+"""Derive edits from the two sides of a failed comparison: restore the side that changed, or adapt one to the other."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Final
+
+from msgspec import UNSET, Struct
+from msgspec.structs import replace
+
+from kschedctl.causes.near_misses import Vocabulary
+from kschedctl.causes.spellings import Spellings
+from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField, Tokens, field_label, naming_owner, value_text
+from kschedctl.causes.witnessed_changes import nodes_text
+from kschedctl.objects.json_patch import Operation, add_with_parents, pointer_tokens, remove_op, value_at
+from kschedctl.objects.mismatch import Distance, Mismatch
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.report_object import Setting
+from kschedctl.objects.similar_names import closest_name, is_similar
+from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.workloads import WorkloadKey
+
+_SET_BY_USERS: Final = ("Namespace", "Node", "NodePool", "PersistentVolume", "ResourceFlavor")
+"""The kinds whose names and labels a user may correct. A driver would overwrite an edit to what it publishes."""
+_ADAPTABLE: Final = {
+    ("NodePool", "labels"): ("setting", "Karpenter replaces the pool's nodes, which have then drifted"),
+    ("ClusterQueue", "stopPolicy"): ("setting", ""),
+    ("LocalQueue", "stopPolicy"): ("setting", ""),
+    ("ClusterQueue", "nominalQuota"): ("quota", ""),
+}
+"""The fields that may give way to a workload without any sign of a slip, with the kind of fix and its consequence."""
+_QUEUE_KINDS: Final = ("ClusterQueue", "LocalQueue")
+_CEL_STRING: Final = re.compile(r"""(?<=["'])[^"'\s]+(?=["'])""")
+_MAX_MISMATCHES: Final = 8
+
+
+class MismatchEdits(Struct, frozen=True):
+    """Finds suspects among the sides of mismatches. `document` returns what a patch of an object applies to."""
+
+    cluster: Store
+    document: Callable[[WorkloadKey], Any]
+    vocabulary: Vocabulary
+    spellings: Spellings
+
+    def corrections(self, mismatches: Sequence[Mismatch], running: Sequence[Pod]) -> Iterator[Suspect]:
+        """Yield the edits of what is compared with, where the `running` pods or the spelling show it at fault."""
+        for mismatch in _lasting(mismatches):
+            owner = _owner(mismatch.has)
+            if owner is None or owner.kind not in _SET_BY_USERS or mismatch.required in (UNSET, None):
+                continue
+            if self._has_changed(mismatch, owner, running):
+                yield from self._edit(mismatch, owner, WITNESSES)
+            elif mismatch.distance == Distance.NEAR and self.spellings.is_misspelled(*self._names(mismatch, owner)):
+                yield from self._edit(mismatch, owner)
+
+    def adaptations(self, mismatches: Sequence[Mismatch], workload: WorkloadKey) -> Iterator[Suspect]:
+        """Yield the edits that make one side match the other, where neither is known to be at fault."""
+        for mismatch in _lasting(mismatches):
+            if (owner := _owner(mismatch.has)) is None or mismatch.has is None:
+                continue
+            with_owner = naming_owner if _owner(mismatch.needs) != workload else lambda suspect: suspect
+            if not mismatch.has.path:
+                yield from map(with_owner, self._other_name(mismatch, owner))
+            elif mismatch.needs and mismatch.needs.path.endswith("/cel/expression"):
+                yield from map(with_owner, self._other_literal(mismatch.needs, self._value(mismatch.has)))
+            elif "/labels/" in mismatch.has.path and self._value(mismatch.has) is not None:
+                continue  # other pods may select that value
+            elif mismatch.required not in (UNSET, None) and (rule := _adaptation(owner, mismatch.has)):
+                edits = self._edit(mismatch, owner)
+                yield from (replace(edit, looks_meant=True, kind=rule[0], note=rule[1]) for edit in edits)
+
+    def _value(self, setting: Setting) -> Any:
+        owner = _owner(setting)
+        value = owner and value_at(self.document(owner), setting.path)
+        return value["string"] if isinstance(value, dict) and "string" in value else value  # a device's attribute
+
+    def _has_changed(self, mismatch: Mismatch, owner: WorkloadKey, running: Sequence[Pod]) -> bool:
+        """A node has witnesses of its own. A namespace had a label if pods ran beside those in it by that label."""
+        if owner.kind != "Namespace" or mismatch.needs is None:
+            return owner.kind != "Node" and mismatch.distance == Distance.CHANGED
+        documents = (self.document(WorkloadKey("Pod", pod.namespace, pod.name)) for pod in running[:1])
+        was_selected = any(value_at(document, mismatch.needs.path) == mismatch.required for document in documents)
+        return was_selected and mismatch.required not in self.vocabulary.other_labels.get(mismatch.key, ())
+
+    def _names(self, mismatch: Mismatch, owner: WorkloadKey) -> tuple[str, str]:
+        """Return the name that an object has and the one that is needed: two keys, or else two values."""
+        assert mismatch.has is not None
+        if other_key := _other_key(mismatch):
+            return str(pointer_tokens(other_key.path)[-1]), mismatch.key
+        return str(self._value(mismatch.has) or ""), str(mismatch.required)
+
+    def _edit(self, mismatch: Mismatch, owner: WorkloadKey, source: str = "") -> Iterator[Suspect]:
+        """Set the required value, on a node also on the others that have the same fault."""
+        assert mismatch.has is not None
+        if (document := self.document(owner)) is None:
+            return
+        tokens = pointer_tokens(mismatch.has.path)
+        now = value_text(value_at(document, mismatch.has.path))
+        value = value_text(mismatch.required)
+        other_key = _other_key(mismatch)
+        label = _label(tokens)
+        text = f"Change {label} from {now} to {value}" if now else f"Set {label} to {value}"
+        operations: tuple[Operation, ...] = (add_with_parents(document, mismatch.required, *tokens),)
+        if other_key:
+            text = f"Change the key of label {self._names(mismatch, owner)[0]} to {mismatch.key}"
+            operations = (remove_op(*pointer_tokens(other_key.path)), *operations)
+        owners = self._alike(owner, (other_key or mismatch.has).path)
+        evidence = tuple(SuspectField(key, mismatch.has.path, label, now, value, source) for key in owners)
+        if owner.kind == "Node":
+            changes = tuple(JsonPatch(f"Node/{key.name}", operations) for key in owners)
+            yield Suspect(f"{text} on {nodes_text([key.name for key in owners])}", evidence, changes=changes)
+        else:
+            yield Suspect(f"{text} in {owner}", evidence, operations)
+
+    def _alike(self, owner: WorkloadKey, path: str) -> list[WorkloadKey]:
+        if owner.kind != "Node":
+            return [owner]
+        value = value_at(self.document(owner), path)
+        nodes = sorted(WorkloadKey("Node", "", node.name) for node in self.cluster.nodes)
+        return [key for key in nodes if value_at(self.document(key), path) == value]
+
+    def _other_name(self, mismatch: Mismatch, missing: WorkloadKey) -> Iterator[Suspect]:
+        """Name a similar object instead of a missing one, or the only queue that there is."""
+        names = self.vocabulary.names(f"{missing.kind}Name", missing.namespace) or set()
+        if mismatch.needs is None or self._value(mismatch.needs) != missing.name:
+            return
+        if name := closest_name(missing.name, names):
+            yield self._replacement(mismatch.needs, name, missing.name, name)
+        elif missing.kind in _QUEUE_KINDS and len(names) == 1:
+            suspect = self._replacement(mismatch.needs, min(names), missing.name, min(names))
+            yield replace(suspect, looks_meant=True, kind="setting", note="the pods use that queue's quota")
+
+    def _other_literal(self, needs: Setting, value: Any) -> Iterator[Suspect]:
+        expression = self._value(needs)
+        if not (isinstance(expression, str) and isinstance(value, str)) or re.search(r"""["'\\]""", value):
+            return
+        for literal in dict.fromkeys(_CEL_STRING.findall(expression)):
+            if is_similar(literal, value) and not self.spellings.is_misspelled(value, literal):
+                corrected = re.sub(rf"""(?<=["']){re.escape(literal)}(?=["'])""", value, expression)
+                yield self._replacement(needs, corrected, literal, value)
+
+    def _replacement(self, needs: Setting, value: str, old_name: str, name: str) -> Suspect:
+        owner = _owner(needs)
+        assert owner is not None
+        tokens = pointer_tokens(needs.path)
+        label = _label(tokens)
+        evidence = SuspectField(owner, needs.path, label, value_text(self._value(needs)), value)
+        operation = add_with_parents(self.document(owner), value, *tokens)
+        return Suspect(f"Change {old_name} to {name} in {label}", (evidence,), (operation,))
+
+
+def _lasting(mismatches: Sequence[Mismatch]) -> list[Mismatch]:
+    return [mismatch for mismatch in mismatches if mismatch.distance != Distance.TRANSIENT][:_MAX_MISMATCHES]
+
+
+def _owner(setting: Setting | None) -> WorkloadKey | None:
+    obj = setting.object if setting else None
+    return None if obj is None else WorkloadKey(obj.kind, obj.namespace or "", obj.name)
+
+
+def _label(tokens: Tokens) -> str:
+    return f"label {tokens[-1]}" if tokens[-2:-1] == ("labels",) else field_label(tokens)
+
+
+def _other_key(mismatch: Mismatch) -> Setting | None:
+    """Return the label whose key is nearly the one that is missing."""
+    if (has := mismatch.has) is None or "/labels/" not in has.path:
+        return None
+    return next((other for other in mismatch.via if other.object == has.object and "/labels/" in other.path), None)
+
+
+def _adaptation(owner: WorkloadKey, has: Setting) -> tuple[str, str] | None:
+    return next(filter(None, (_ADAPTABLE.get((owner.kind, str(token))) for token in pointer_tokens(has.path))), None)

@@ -1,0 +1,159 @@
+"""The first fix edits the side of a failed comparison that is at fault, and the question passes with it."""
+
+import pytest
+
+from tests.support import karpenter as k
+from tests.support import kueue
+from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support.cases import Case, labeled, patched
+from tests.support.causes import NODES
+from tests.support.check_clusters import app
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+DRA = "resource.k8s.io/v1"
+TERMS = "requiredDuringSchedulingIgnoredDuringExecution"
+NEW_IMAGE = {"image": "example.com/app:2"}
+
+
+def web(**fields):
+    return m.deployment("web", 1, m.pod_spec(100, **fields))
+
+
+def namespace(name, **labels):
+    return labeled(m.manifest("v1", "Namespace", name), labels)
+
+
+def nodes_with(**labels):
+    return [labeled(NODES[0], labels), *NODES[1:]]
+
+
+def devices(class_name="network", speed="gigabit", published="gigabit"):
+    selector = {"cel": {"expression": f'device.attributes["nic.example.com"].speed == "{speed}"'}}
+    request = {"name": "nic", "exactly": {"deviceClassName": class_name, "selectors": [selector]}}
+    pool = {"name": "b1", "generation": 1, "resourceSliceCount": 1}
+    device = {"name": "eth1", "attributes": {"speed": {"string": published}}}
+    fields = {"driver": "nic.example.com", "nodeName": "b1", "pool": pool, "devices": [device]}
+    return [
+        *NODES,
+        m.manifest(DRA, "DeviceClass", "network", spec={}),
+        m.manifest(DRA, "ResourceSlice", "nics", spec=fields),
+        m.manifest(
+            DRA, "ResourceClaimTemplate", "nic", m.NAMESPACE, spec={"spec": {"devices": {"requests": [request]}}}
+        ),
+    ]
+
+
+def queues(target="research", **spec):
+    return [*NODES, kueue.flavor(), kueue.cluster_queue("research", **spec), kueue.local_queue("training", target)]
+
+
+def beside_cache(team):
+    """A pod that runs beside one in the namespaces of a team."""
+    term = {
+        "labelSelector": m.selector("cache"),
+        "namespaceSelector": {"matchLabels": {"team": "payments"}},
+        "topologyKey": m.HOSTNAME,
+    }
+    affinity = {"affinity": {"podAffinity": {TERMS: [term]}}}
+    cache = labeled(m.pod("cache", m.pod_spec(100, nodeName="a1"), "data"), {"app": "cache"})
+    cluster = [*NODES, namespace("data", team=team), cache, *app("web", "a1", cpu=100, pod=affinity)]
+    return cluster, web(**affinity, **NEW_IMAGE)
+
+
+def sandboxed(label):
+    runtime_class = m.manifest("node.k8s.io/v1", "RuntimeClass", "kata", handler="kata")
+    *controllers, pod = app("web", "a1", cpu=100, pod={"runtimeClassName": "kata"})
+    selector = {"nodeSelector": {"isolation": "strong"}}
+    cluster = [*nodes_with(isolation=label), runtime_class | {"scheduling": selector}]
+    return [*cluster, *controllers, patched(pod, spec=selector)], web(runtimeClassName="kata", **NEW_IMAGE)
+
+
+WITH_NIC = web(resourceClaims=[{"name": "nic", "resourceClaimTemplateName": "nic"}])
+JOB = kueue.job(queue="training")
+SELECTS_ANALYTICS = web(nodeSelector={"workload": "analytics"})
+USE_THE_WORD = [namespace("analytics"), namespace("reports", team="analytics")]
+
+CASES = {
+    "class name": (devices(class_name="netwrk"), WITH_NIC, "ResourceClaimTemplate"),
+    "device selector": (devices(speed="gigbit"), WITH_NIC, "ResourceClaimTemplate"),
+    "queue label": (queues(), kueue.job(queue="traning"), "Job"),
+    "name of a ClusterQueue": (queues("reserch"), JOB, "LocalQueue"),
+    "stopped queue": (queues(stopPolicy="Hold"), JOB, "ClusterQueue"),
+    "quota of a queue": (queues(cpu="500m"), JOB, "ClusterQueue"),
+    "misspelled namespace label": (*beside_cache("paymnts"), "Namespace"),
+    "changed namespace label": (*beside_cache("legacy"), "Namespace"),
+    "label that a RuntimeClass selects": (*sandboxed("strng"), "Node"),
+    "only the nodes have this spelling": (
+        [*nodes_with(workload="analytcs"), *USE_THE_WORD],
+        SELECTS_ANALYTICS,
+        "Node",
+    ),
+    "another workload has it too": (
+        [
+            *nodes_with(workload="analytcs"),
+            *USE_THE_WORD,
+            *app("etl", "a1", pod={"nodeSelector": {"workload": "analytcs"}}),
+        ],
+        SELECTS_ANALYTICS,
+        "Deployment",
+    ),
+    "two selectors share a typo": (
+        [
+            *nodes_with(workload="analytics"),
+            m.deployment("etl", 0, m.pod_spec(1, nodeSelector={"workload": "analytcs"})),
+        ],
+        web(nodeSelector={"workload": "analytcs"}),
+        "Deployment",
+    ),
+    "nothing favors either spelling": (nodes_with(workload="analytcs"), SELECTS_ANALYTICS, "Deployment"),
+}
+
+
+def assert_first_fix_edits(case, kind):
+    fix = case.run("--save-fix", "fix.yaml").report["fixes"][0]
+
+    assert (fix["proof"], {change["object"]["kind"] for change in fix["changes"]}) == ("passes", {kind})
+    assert case.run("--changes", "fix.yaml").report["verdict"] != "no"
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_first_fix_edits_the_side_at_fault(name):
+    cluster, workload, kind = CASES[name]
+
+    assert_first_fix_edits(Case("gate", cluster, [workload]), kind)
+
+
+def test_node_pool_gets_the_label_that_its_node_has():
+    selector = {"nodeSelector": {"tier": "burst"}}
+    node = labeled(m.node("k1", cpu=600), {"karpenter.sh/nodepool": "burst", "tier": "burst"})
+    cluster = [
+        *NODES,
+        node,
+        k.pool(name="burst", labels={"tier": "brst"}),
+        k.node_class(),
+        *app("web", "k1", pod=selector),
+    ]
+    release = [m.deployment("web", 2, m.pod_spec(500, **selector))]
+    case = Case("gate --autoscale --instance-types types.json", cluster, release, types={"InstanceTypes": [k.ec2()]})
+
+    assert_first_fix_edits(case, "NodePool")
+    assert not [fix for fix in case.run().report["fixes"] if "add-node" in str(fix["changes"])]
+
+
+def test_what_a_driver_publishes_is_neither_edited_nor_copied():
+    cluster = [*devices(published="gigbit"), namespace("gigabit")]
+
+    assert Case("gate", cluster, [WITH_NIC]).run().report["fixes"] == []
+
+
+def test_fewer_replicas_do_not_fix_a_fault_that_any_new_pod_meets():
+    storage_class = m.storage_class()
+    live = m.stateful_set("db", 0, s.SPEC, zonal=True)
+    rule = {"matchLabelExpressions": [{"key": "example.com/rack", "values": ["r1"]}]}
+    cluster = [*NODES, storage_class | {"allowedTopologies": [rule]}, live]
+    report = Case("gate", cluster, [patched(live, spec={"replicas": 1})]).run().report
+
+    assert report["verdict"] == "no"
+    assert "/spec/replicas" not in str(report["fixes"])
