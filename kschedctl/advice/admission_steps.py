@@ -158,8 +158,8 @@ def _widening_step(target: Reference, violation: BrokenBound, amount: Quantity |
         f"Remove {kind}.{name} from {place}" if amount is None else text,
         (JsonPatch(target.path, (operation,)),),
         subject=f"{target.path} {kind}.{name}",
-        risk=None if amount else Risk.TRADE_OFF,
-        consequence="ask the LimitRange's owner",
+        risk=Risk.TRADE_OFF,
+        consequence="relaxes it for the whole namespace, so ask its owner",
     )
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import cache, cached_property
 from math import ceil
 from typing import Final
@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from kschedctl.advice.change_step import ChangeStep, Fix, Steps
 from kschedctl.advice.fix_kinds import HOST_PORT_MOVES, Risk
 from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference, pod_patches
+from kschedctl.advice.harms import placement_harms
 from kschedctl.advice.question import FailedPart, PodToFix
 from kschedctl.advice.screen import Suggestion
 from kschedctl.advice.trials import MIN_RUNS, Trials
@@ -208,6 +209,8 @@ class Confirmation:
         step = self.step(fix)
         failures = self._trials.attempt([self.part], (*self._earlier, step)) if step else None
         result, key = failures.results[0] if failures else None, self.blocked.workload
+        if result is not None and step is not None and not step.evidence:
+            fix = _with_harms(fix, placement_harms(self.blocked.pod, key, result))
         if result is None or not (own_pods := [pod for pod in result.tasks if pod.workload == key]):
             return self._unconfirmed(fix, evicts=any(each.kind in _EVICTING_KINDS for each in fix.changes))
         screened = fix.verification
@@ -223,6 +226,11 @@ class Confirmation:
         )
         risk = Risk.DISRUPTIVE if verification.stranded_victims > 1 else fix.risk
         return replace(fix, verification=verification, risk=risk)
+
+
+def _with_harms(fix: Suggestion, harms: Iterable[str]) -> Suggestion:
+    verification = replace(fix.verification, harms=tuple(dict.fromkeys(harms)))
+    return replace(fix, verification=verification, risk=max(fix.risk, Risk.TRADE_OFF)) if verification.harms else fix
 
 
 def _rollout_outcome(result: SimulationResult, key: WorkloadKey) -> tuple[int, bool]:

@@ -104,7 +104,9 @@ FIX_KINDS: Final[Mapping[str, FixKind]] = {
     "request": FixKind(4, Risk.TRADE_OFF, "check actual usage first", Trait.CAPACITY),
     "priority": FixKind(4, Risk.DISRUPTIVE, "outranks other workloads from now on", Trait.CAPACITY | Trait.DISPLACES),
     "storage-class": FixKind(4, Risk.TRADE_OFF, "performance and price may differ"),
-    "new-volume": FixKind(4, Risk.SAFE, "needs a disk on that node", Trait.MANUAL),
+    "new-volume": FixKind(
+        4, Risk.TRADE_OFF, "the PVC binds to an empty volume, which needs a disk on that node", Trait.MANUAL
+    ),
     "new-class": FixKind(4, Risk.SAFE, "needs a provisioner", Trait.ASSUMED | Trait.MANUAL),
     "devices": FixKind(4, Risk.DISRUPTIVE, "the pod gets fewer or different devices"),
     "undo": FixKind(4.5, Risk.TRADE_OFF, "undoes a change that may be meant"),

@@ -159,6 +159,7 @@ class Screen:
         ordered = sorted(fixes, key=_fix_rank)
         if self._cost_by_fix_kind == COSTS:  # a preemption never precedes a fix of equal risk that needs none
             ordered.sort(key=lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.changes[0].kind == "priority"))
+            ordered.sort(key=lambda fix: (fix.risk is Risk.DISRUPTIVE, bool(fix.verification.harms)))
             ordered.sort(key=lambda fix: any(change.kind == "data-loss" for change in fix.changes))
         if any(not fix.verification.unscheduled_replicas and fix.risk is not Risk.DISRUPTIVE for fix in ordered):
             ordered = [fix for fix in ordered if not fix.verification.unscheduled_replicas]

@@ -33,6 +33,7 @@ from kschedctl.advice.question_steps import (
     surge_steps,
     uncordon_steps,
 )
+from kschedctl.advice.reserved_nodes import reserved_node_step
 from kschedctl.advice.screen import Suggestion
 from kschedctl.advice.suspect_steps import culprit_candidates, slip_steps, undo_steps
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, RUNS_FOR_ORDERS, Trials
@@ -93,7 +94,16 @@ class FixSearch:
         if not fix.steps or (blocked and blocked <= fix.remaining):
             return []
         fixes = [fix, *self._alternatives(review, fix)] if fix.is_complete else [fix]
+        fixes[:0] = self._with_reserved_nodes(review, fix) if fix.is_complete else ()
         return [replace(each, helps=blocked - each.remaining) for each in fixes]
+
+    def _with_reserved_nodes(self, review: Review, ordinary: Fix) -> Iterator[Fix]:
+        if (step := reserved_node_step(ordinary, self.trials.failures(review.parts))) is None:
+            return
+        self.trials.allow(MAX_CYCLES)  # counting the ordinary nodes has used up most of it
+        fix = self._solve(review.parts, [lambda _, failures: iter([] if failures.steps else [(step,)])])
+        if fix.is_complete and not fix.depends_on_order:
+            yield fix
 
     def for_all_orders(self, comparison: OrderComparison) -> Fix | None:
         """Return a fix with which a question that passes in some orders passes in all that were compared."""

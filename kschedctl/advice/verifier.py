@@ -73,6 +73,7 @@ class Verification(Struct, frozen=True):
         stranded_victims: How many of the preempted pods get no replacement that is scheduled.
         rescheduled_victims: How many get one, as far as that was simulated.
         depends_on_order: Whether it schedules all replicas in some orders of events only.
+        harms: What the trial shows that it costs the workload, as clauses.
     """
 
     node: str
@@ -85,6 +86,7 @@ class Verification(Struct, frozen=True):
     stranded_victims: int = 0
     rescheduled_victims: int = 0
     depends_on_order: bool = False
+    harms: tuple[str, ...] = ()
 
 
 class FixVerifier:
@@ -185,7 +187,9 @@ class FixVerifier:
     def _place_pod(self, pod: Pod, *, allow_preemption: bool) -> Verification | None:
         """Assign the pod to a node. Return None if it is rejected, held or unschedulable."""
         session, cluster = self._simulator.session, self.session.cluster  # its admission knows what a fix created
-        (pod_record,) = [session.add_candidate(pod)] if self._is_pending(pod) else NewPods(session).enter([pod])
+        (pod_record,) = (
+            [session.add_candidate(pod)] if self._is_pending(pod) else NewPods(session).enter([_as_created(pod)])
+        )
         if not isinstance(pod_record, PodRecord) or self._adds_unknown_mutation(pod_record.pod):
             return None
         if pod_record.pod.spec.scheduler_name not in self._scheduler.frameworks:
@@ -261,6 +265,15 @@ class FixVerifier:
         return forked_simulator.api_state.evict_pod(
             pod, shutdown, PodOrigin.DISPLACED if eviction.is_recreated else None
         )
+
+
+def _as_created(pod: Pod) -> Pod:
+    """A handwritten pod may lack the uid of its owner, which a controller would set."""
+    owners = pod.metadata.owner_references
+    if all(owner.uid for owner in owners):
+        return pod
+    owners = tuple(replace(owner, uid=owner.uid or owner.name) for owner in owners)
+    return replace(pod, metadata=replace(pod.metadata, owner_references=owners))
 
 
 def _replacement_nodes(

@@ -218,6 +218,7 @@ def consequences(fix: Suggestion, target: PatchTarget, changes: Sequence[Change]
     """Return what to expect from a fix for one workload, as clauses. `changes` are its public changes."""
     result = fix.verification
     clauses = [*(step.note or FIX_KINDS[step.kind].consequence for step in fix.changes), *_displacements(fix)]
+    clauses[:0] = result.harms
     clauses.append(deletion_clause(changes))
     if result.restarts and target.file is None:
         clauses.append(f"the rollout restarts {plural(result.restarts, 'pod')}")

@@ -36,7 +36,7 @@ def workload_repairs(trials: Trials, failures: Failures) -> Iterator[Steps]:
                     break
                 if kind == "toleration" and trials.question.what_changed.has_new_taint(key):
                     break  # a new taint is meant to keep pods off those nodes
-                if step := _confirmed_step(fix, confirmation):
+                if step := _confirmed_step(fix, confirmation, may_harm=False):
                     yield from for_cause(step, key, keys, failures, alone=are_few)
                     break
 
@@ -49,7 +49,7 @@ def workload_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         for fix, confirmation in sorted(
             candidates, key=lambda pair: has_trait(pair[0].changes[0].kind, Trait.DISPLACES)
         ):
-            if fix.changes[0].kind != "new-node" and (step := _confirmed_step(fix, confirmation)):
+            if fix.changes[0].kind != "new-node" and (step := _confirmed_step(fix, confirmation, may_harm=True)):
                 yield from for_cause(
                     step, key, [] if has_trait(step.kind, Trait.CAPACITY) else keys, failures, alone=True
                 )
@@ -74,11 +74,12 @@ def _candidates(trials: Trials, failures: Failures, key: WorkloadKey) -> list[tu
     return [(fix, confirmation) for fix in (blocked.screen.run(known=own) if blocked.screen else own)]
 
 
-def _confirmed_step(candidate: Suggestion, confirmation: Confirmation) -> ChangeStep | None:
+def _confirmed_step(candidate: Suggestion, confirmation: Confirmation, *, may_harm: bool) -> ChangeStep | None:
     fix = confirmation.confirm(candidate) if confirmation.step(candidate) else None
     if (
         fix is None
         or fix.verification.unscheduled_replicas
+        or (fix.verification.harms and not may_harm)
         or max(fix.risk, highest_risk(fix.changes)) is Risk.DISRUPTIVE
     ):
         return None

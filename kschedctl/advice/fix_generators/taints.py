@@ -119,7 +119,7 @@ def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -
 
 
 def _is_own_pool(context: FixContext, taint: Taint) -> bool:
-    """Return whether the pod asks for the tainted nodes by label or device, or the cluster has no others."""
+    """Return whether the pod asks for the tainted nodes by label, device or volume, or the cluster has no others."""
     is_device = any(taint.key in node.status.allocatable for node in context.cluster.nodes.objects)
     if taint.key in _SYSTEM_TAINTS or (is_device and taint.key not in context.requests):
         return False
@@ -129,6 +129,8 @@ def _is_own_pool(context: FixContext, taint: Taint) -> bool:
         selected_mask &= required_node_mask(context.spec, cluster)
     for node_name in device_resources:
         selected_mask &= context.allocatable(node_name) > 0
+    if (unreachable := context.rejected_by_plugin.get("VolumeBinding")) is not None and not unreachable.all():
+        selected_mask &= ~unreachable
     has_taint_per_node = (
         str(taint) in map(str, cluster.nodes.objects[node_row].spec.taints)
         for node_row in np.flatnonzero(selected_mask)

@@ -102,6 +102,8 @@ def _verified_text(remedy: RemedyReport) -> str:
         return proof_text("assumed")
     if remedy.may_be_refused:
         return IF_ADMITTED
+    if remedy.proof == "partial" and remedy.complete:  # the check still fails for another cause
+        return f"{proof_text('passes')} for this cause"
     if remedy.proof:
         return proof_text(remedy.proof)
     if remedy.remaining:

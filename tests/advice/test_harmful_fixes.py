@@ -1,0 +1,105 @@
+"""A fix that can hurt a workload says so, and is not the first if a harmless one works."""
+
+import pytest
+
+from tests.support import manifests as m
+from tests.support import recorded_states as s
+from tests.support.cases import Case, labeled, patched
+from tests.support.check_clusters import app
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+ARCH = "kubernetes.io/arch"
+
+
+def entry_kinds(fix):
+    return {kind for change in fix["changes"] for kind in change["entry"]}
+
+
+def node(name, architecture="amd64", taint=None):
+    labels = {ARCH: architecture, "pool": name[0]}
+    return patched(labeled(m.node(name), labels), spec={"taints": [taint | {"effect": "NoSchedule"}] if taint else []})
+
+
+@pytest.mark.parametrize(
+    ("other_node", "harm"),
+    [
+        (node("b1", "arm64", {"key": ARCH, "value": "arm64"}), "must support arm64"),
+        (node("b1", taint={"key": "team", "value": "data"}), "reserved for other workloads"),
+    ],
+    ids=["architecture", "reserved"],
+)
+def test_new_node_comes_before_a_move_to_other_nodes(other_node, harm):
+    report = Case("check", [node("a1"), other_node, *app("web", "a1")]).run().report
+    remedies = report["groups"][0]["remedies"]
+    tolerating = [remedy for remedy in remedies if remedy["changes"][0]["kind"] == "toleration"]
+
+    assert entry_kinds(report["fixes"][0]) == {"add-node"}
+    assert [harm in remedy["changes"][0]["consequence"] for remedy in tolerating] == [True]
+
+
+def local_storage(*volumes):
+    common = {"accessModes": ["ReadWriteOnce"], "storageClassName": "local"}
+    terms = [{"matchExpressions": [{"key": m.HOSTNAME, "operator": "In", "values": ["c1"]}]}]
+    spec = common | {"capacity": {"storage": "9Gi"}, "nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}
+    return [
+        m.storage_class() | {"provisioner": "kubernetes.io/no-provisioner", "metadata": {"name": "local"}},
+        s.pvc("data", **common, resources={"requests": {"storage": "5Gi"}}),
+        *(m.manifest("v1", "PersistentVolume", name, spec=spec) for name in volumes),
+    ]
+
+
+@pytest.mark.parametrize(("volumes", "kind"), [(["disk"], "toleration"), ([], "new-volume")])
+def test_empty_volume_is_neither_safe_nor_ahead_of_the_pods_own(volumes, kind):
+    cluster = [m.node("a1"), m.node("c1", tainted=True), *local_storage(*volumes)]
+    report = Case("gate", cluster, [m.deployment("web", 1, s.with_pvc("data"))]).run().report
+
+    assert (report["scenarios"][0]["remedies"][0]["changes"][0]["kind"], report["fixes"][0]["risk"]) == (
+        kind,
+        "trade-off",
+    )
+
+
+def test_wider_limit_range_is_not_safe():
+    limits = [{"type": "Container", "max": {"cpu": "1"}}]
+    spec = m.pod_spec(2000)
+    spec["containers"][0]["resources"]["limits"] = {"cpu": "2"}
+    cluster = [m.node("a1"), m.manifest("v1", "LimitRange", "bounds", m.NAMESPACE, spec={"limits": limits})]
+    (fix,) = Case("gate", cluster, [m.deployment("web", 1, spec)]).run().report["fixes"]
+
+    assert (fix["changes"][0]["object"]["kind"], fix["risk"]) == ("LimitRange", "trade-off")
+
+
+def test_large_pod_gets_one_reserved_node_where_others_would_take_several():
+    names = [f"a{index}" for index in range(8)]
+    cluster = [*map(m.node, names), *app("api", *names, cpu=1500)]
+    release = [m.deployment("batch", 3, m.pod_spec(500)), m.deployment("large", 1, m.pod_spec(3900))]
+    case = Case("gate", cluster, release)
+    reserved, ordinary = case.run("--save-fix", "fix.yaml").report["fixes"][:2]
+
+    def node_count(fix):
+        return sum(change["entry"].get("add-node", {}).get("count", 0) for change in fix["changes"])
+
+    assert (entry_kinds(reserved), node_count(reserved), reserved["proof"]) == ({"add-node", "taint"}, 1, "passes")
+    assert node_count(ordinary) > 2
+    assert case.run("--changes", "fix.yaml").report["verdict"] != "no"
+
+
+@pytest.mark.parametrize(("volume_count", "is_hopeless"), [(3, True), (2, False)])
+def test_no_equal_node_is_advised_for_more_volumes_than_one_attaches(volume_count, is_hopeless):
+    def stateful_set(name, count):
+        claims = [{"metadata": {"name": f"d{index}"}, "spec": m.CLAIM_SPEC} for index in range(count)]
+        return m.stateful_set(name, 2, m.pod_spec(100), volumeClaimTemplates=claims)
+
+    storage_class = m.storage_class()
+    driver = {
+        "name": storage_class["provisioner"],
+        "nodeID": "a1",
+        "allocatable": {"count": 2},
+        "topologyKeys": [m.ZONE],
+    }
+    csi_node = m.manifest("storage.k8s.io/v1", "CSINode", "a1", spec={"drivers": [driver]})
+    case = Case("simulate", [m.node("a1"), csi_node, storage_class], [stateful_set("db", volume_count)])
+    cause = case.report()["pending"][0]["cause"]
+
+    assert (cause["code"], cause["nextStep"].startswith("Add nodes")) == ("VolumeAttachLimit", not is_hopeless)
