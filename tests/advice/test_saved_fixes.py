@@ -220,7 +220,13 @@ def test_existing_file_stays_unless_there_is_a_fix_to_save(ask, options, code):
 def test_complete_fixes_of_generated_questions_pass_when_read_back(in_tmp_path):
     counts = Counter()
     assert [problem for seed in range(12) for problem in saved_fixes.check(seed, counts)] == []
-    assert {command for command, proof in counts if proof == "passes"} == {"simulate", "drain", "gate", "explain"}
+    assert {command for command, proof in counts if proof == "passes"} == {
+        "simulate",
+        "drain",
+        "gate",
+        "explain",
+        "preempt",
+    }
 
 
 def test_changes_file_is_something_to_compare(ask):
