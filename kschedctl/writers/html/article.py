@@ -73,8 +73,14 @@ def _fact_panels(facts: Sequence[Fact]) -> Iterator[Markup]:
     causes = [fact for fact in facts if fact.label == CAUSE_LABEL]
     steps = [fact for fact in facts if fact.label in _STEP_LABELS]
     later_causes = causes[_MAX_LEADING_CAUSES:] if steps else []
+    settings = [fact for fact in steps if fact.label == SETTING_LABEL]
+    later_settings = settings[1:] if later_causes else []
+    if later_causes and settings:  # the first cause with its settings takes as many lines
+        later_causes = causes[1:]
+        steps = [fact for fact in steps if fact not in later_settings]
     later_facts = [
         *(replace(fact, label="more causes") for fact in later_causes),
+        *later_settings,
         *(fact for fact in facts if fact.label == CAVEAT_LABEL),
         *(fact for fact in facts if fact.label not in (CAUSE_LABEL, *_STEP_LABELS, CAVEAT_LABEL)),
     ]
