@@ -148,7 +148,8 @@ class MismatchEdits(Struct, frozen=True):
         label = _label(tokens)
         evidence = SuspectField(owner, needs.path, label, value_text(self._value(needs)), value)
         operation = add_with_parents(self.document(owner), value, *tokens)
-        return Suspect(f"Change {old_name} to {name} in {label}", (evidence,), (operation,))
+        subject = label if value == name else f"a string in {label}"
+        return Suspect(f"Change {subject} from {old_name} to {name}", (evidence,), (operation,))
 
 
 def _lasting(mismatches: Sequence[Mismatch]) -> list[Mismatch]:

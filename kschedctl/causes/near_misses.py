@@ -176,7 +176,8 @@ class _Walk(Struct, frozen=True):
                 return
             if right := _closest_value(value, known):
                 yield self._suspect(f"Change {_section(path)} {key} from {value} to {right}", path, value, right)
-            elif known and self.owner.kind == "StorageClass" and path[-1] == 0:  # as it is, no node can use the class
+            elif known and key != HOSTNAME and self.owner.kind == "StorageClass" and path[-1] == 0:
+                # As it is, no node can use the class.
                 evidence, values = SuspectField(self.owner, pointer(*path[:-1])), sorted(known)
                 text = f"Set {key} in {_section(path)} to that of the nodes ({format_names(values)})"
                 yield Suspect(text, (evidence,), (replace_op(values, *path[:-1]),))
