@@ -218,9 +218,13 @@ class PodFacts(Struct, frozen=True, dict=True):
     @cached_property
     def own_nodes(self) -> set[str]:
         """The nodes that run pods of the same workload."""
-        objects = self.session.cluster.objects
-        near = (pods for pods in self.bound_pods if pods[0].namespace == self.pod.namespace)
-        own = (pods for pods in near if root_owner(pods[0].pod, objects) == self.workload)
+        cluster = self.session.cluster
+        table = cluster.pods
+        groups = table.classes.groups.in_namespaces(self.pod.namespace.__eq__)
+        is_near = groups[table.classes.group[table.pod_class]] & (table.node >= 0)
+        records = map(table.records.__getitem__, is_near.nonzero()[0])
+        by_class = group_pairs((record.pod_class.index, record) for record in records)
+        own = (pods for pods in by_class.values() if root_owner(pods[0].pod, cluster.objects) == self.workload)
         return {self.node_of(record).name for pods in own for record in pods}
 
     @cached_property

@@ -44,11 +44,16 @@ class Witnesses:
     def __init__(self, store: Store, *, with_handwritten: bool = False) -> None:
         self.store = store
         self._with_handwritten = with_handwritten
+        self._overcommitted: dict[tuple[str, str, object], bool] = {}
 
     @staticmethod
     def of(session: Session, *, with_handwritten: bool = False) -> Witnesses:
         """Return those of a session's input."""
-        return Witnesses(loaded_records(session.autoscaling.loaded).store, with_handwritten=with_handwritten)
+        loaded = session.autoscaling.loaded
+        store = loaded_records(loaded).store
+        return loaded.cached(
+            (Witnesses, with_handwritten), lambda: Witnesses(store, with_handwritten=with_handwritten)
+        )
 
     def _counts(self, pod: Pod) -> bool:
         """Return whether admission and a scheduler have checked a pod."""
@@ -62,7 +67,10 @@ class Witnesses:
             return None
         pods = self.store.pods_on([node.name])
         if has.path.startswith("/status/allocatable/"):
-            return mismatch if _is_overcommitted(filter(self._counts, pods), node, mismatch.key) else None
+            key = node.name, mismatch.key, node.status.allocatable.get(mismatch.key)
+            if key not in self._overcommitted:  # every workload that lacks capacity asks about the same nodes
+                self._overcommitted[key] = _is_overcommitted(filter(self._counts, pods), node, mismatch.key)
+            return mismatch if self._overcommitted[key] else None
         if has.path.startswith("/metadata/labels/"):
             pods = [pod for pod in pods if mismatch.key in _selected_keys(pod.spec)]
         elif _is_needed(mismatch, node, pods):
