@@ -209,7 +209,8 @@ class Confirmation:
         step = self.step(fix)
         failures = self._trials.attempt([self.part], (*self._earlier, step)) if step else None
         result, key = failures.results[0] if failures else None, self.blocked.workload
-        if result is not None and step is not None and not step.evidence:
+        # Finding all its pods is costly, and the new nodes that a pod may use anyway do it no harm.
+        if result is not None and step is not None and not step.evidence and step.kind != "new-node":
             fix = _with_harms(fix, placement_harms(self.blocked.pod, key, result))
         if result is None or not (own_pods := [pod for pod in result.tasks if pod.workload == key]):
             return self._unconfirmed(fix, evicts=any(each.kind in _EVICTING_KINDS for each in fix.changes))
