@@ -7,11 +7,11 @@ import shlex
 from collections.abc import Iterator
 
 from kschedctl.advice import kubectl
-from kschedctl.advice.fix_context import FixContext
-from kschedctl.advice.fix_generators.pvc_helpers import claim_name_patch, volume_index
-from kschedctl.advice.fix_step import FixStep, PodPatch
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.screen import Suggestion
+from kschedctl.causes.steps.context import FixContext
+from kschedctl.causes.steps.edits import FixStep, PodPatch
+from kschedctl.causes.volumes.pvc_helpers import claim_name_patch, volume_index
 from kschedctl.objects.json_patch import apply_patch, remove_op, replace_op, to_document
 from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.scheduler.volumes.catalog import StorageCatalog

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 OLD_MEMBERS: Final = {
     "admission.chain": {"AdmissionChain.admit_candidate": "validation:admit_candidate"},
-    "advice.fix_generators.claim_sources": {"ClaimSource.told": "label"},
+    "causes.volumes.claim_sources": {"ClaimSource.told": "label"},
     "advice.patch_target": {"PatchTarget.commands": "advice:pod_commands"},
     "scheduler.cache.pod_table": {"PodRecord.klass": "pod_class", "PodTable.klass": "pod_class"},
     "scheduler.framework.configuration.plugin_args": {"PluginArgs.plugin": "framework:plugin_of_args"},

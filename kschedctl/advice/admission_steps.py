@@ -8,11 +8,11 @@ from typing import Final
 
 from kschedctl.admission.limit_range import BrokenBound, apply_limit_ranges, limit_range_violations
 from kschedctl.advice.change_step import ChangeStep, Steps
-from kschedctl.advice.fix_kinds import Risk
-from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
+from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.kinds import Risk
 from kschedctl.causes.suspect import SuspectField, Tokens
 from kschedctl.objects.core import LimitRange, ResourceQuota
 from kschedctl.objects.json_patch import (

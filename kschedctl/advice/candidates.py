@@ -8,23 +8,23 @@ from typing import Final
 
 import numpy as np
 
-from kschedctl.advice.costs import COSTS, cheapest_first
-from kschedctl.advice.fix_context import FixContext
-from kschedctl.advice.fix_generators.attach_limits import attach_limit_fixes
-from kschedctl.advice.fix_generators.devices import device_fixes
-from kschedctl.advice.fix_generators.evictions import eviction_fixes
-from kschedctl.advice.fix_generators.host_ports import host_port_fixes
-from kschedctl.advice.fix_generators.idle_nodes import idle_node_fixes
-from kschedctl.advice.fix_generators.new_nodes import new_node_fixes
-from kschedctl.advice.fix_generators.node_affinity import node_affinity_fixes
-from kschedctl.advice.fix_generators.pod_affinity import pod_affinity_fixes
-from kschedctl.advice.fix_generators.pod_settings import priority_fixes, profile_fixes, scheduling_gate_fixes
-from kschedctl.advice.fix_generators.pvcs import pvc_fixes
-from kschedctl.advice.fix_generators.resources import resource_fixes
-from kschedctl.advice.fix_generators.taints import node_name_fixes, taint_fixes, uncordon_fixes
-from kschedctl.advice.fix_generators.topology_spread import spread_fixes
-from kschedctl.advice.fix_kinds import Risk
-from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodPatch, highest_risk
+from kschedctl.causes.nodes.idle_node_fixes import idle_node_fixes
+from kschedctl.causes.nodes.node_affinity_fixes import node_affinity_fixes
+from kschedctl.causes.nodes.taint_fixes import node_name_fixes, taint_fixes, uncordon_fixes
+from kschedctl.causes.pods.host_port_fixes import host_port_fixes
+from kschedctl.causes.pods.pod_affinity_fixes import pod_affinity_fixes
+from kschedctl.causes.pods.pod_setting_fixes import priority_fixes, profile_fixes, scheduling_gate_fixes
+from kschedctl.causes.pods.spread_fixes import spread_fixes
+from kschedctl.causes.pools.new_node_fixes import new_node_fixes
+from kschedctl.causes.resources.device_fixes import device_fixes
+from kschedctl.causes.resources.eviction_fixes import eviction_fixes
+from kschedctl.causes.resources.request_fixes import resource_fixes
+from kschedctl.causes.steps.context import FixContext
+from kschedctl.causes.steps.costs import COSTS, cheapest_first
+from kschedctl.causes.steps.edits import FixStep, FixSteps, ObjectPatch, PodPatch, highest_risk
+from kschedctl.causes.steps.kinds import Risk
+from kschedctl.causes.volumes.attach_limit_fixes import attach_limit_fixes
+from kschedctl.causes.volumes.pvc_fixes import pvc_fixes
 from kschedctl.scheduler.cache.arrays import Ints
 
 _FixGenerator = Callable[[FixContext, Ints], Iterator[FixSteps]]

@@ -11,13 +11,13 @@ from typing import Final
 from kschedctl.admission.rejection import AdmissionRejection, RequiredValues
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.change_step import ChangeStep, Steps
-from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.question import Failures, WholeQuestion
 from kschedctl.advice.suspect_steps import passing_suspects, suspect_step
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.registry import cause_of_reason
+from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.suspect import Suspect
 from kschedctl.errors import UsageError
 from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch, pointer_tokens

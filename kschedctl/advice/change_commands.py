@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from kschedctl.advice import kubectl
 from kschedctl.advice.fix_admission import FixAdmission
-from kschedctl.advice.fix_step import Reference
 from kschedctl.apiserver.request import AdmissionResponse, Admitted, Refused
+from kschedctl.causes.steps.edits import Reference
 from kschedctl.objects.json_patch import Operation, add_op, remove_op, value_at
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import is_upstream_group

@@ -5,8 +5,8 @@ from __future__ import annotations
 from msgspec import Struct
 
 from kschedctl.advice.change_commands import Definitions
-from kschedctl.advice.fix_kinds import Proof, Risk, Trait, has_trait
-from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference
+from kschedctl.causes.steps.edits import FixStep, ObjectPatch, Reference
+from kschedctl.causes.steps.kinds import Proof, Risk, Trait, has_trait
 from kschedctl.causes.suspect import SuspectField
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key

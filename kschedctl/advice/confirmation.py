@@ -11,14 +11,14 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.change_step import ChangeStep, Fix, Steps
-from kschedctl.advice.fix_kinds import HOST_PORT_MOVES, Risk
-from kschedctl.advice.fix_step import FixStep, ObjectPatch, Reference, pod_patches
 from kschedctl.advice.harms import placement_harms
 from kschedctl.advice.question import FailedPart, PodToFix
 from kschedctl.advice.screen import Suggestion
 from kschedctl.advice.trials import MIN_RUNS, Trials
 from kschedctl.advice.verifier import Verification
 from kschedctl.advice.workload_changes import change_step
+from kschedctl.causes.steps.edits import FixStep, ObjectPatch, Reference, pod_patches
+from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, Risk
 from kschedctl.objects.apps import Deployment, Job
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.pod_requests import host_ports

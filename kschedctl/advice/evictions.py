@@ -7,8 +7,8 @@ from collections.abc import Collection
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.verifier import FixVerifier, Verification
+from kschedctl.causes.steps.kinds import Risk
 from kschedctl.objects.core import PodDisruptionBudget, PodDisruptionBudgetStatus
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.state import ClusterState

@@ -12,9 +12,10 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.candidates import CandidateGenerator
-from kschedctl.advice.costs import COSTS
-from kschedctl.advice.fix_context import FixContext, as_unbound_pod
-from kschedctl.advice.fix_generators.pod_groups import (
+from kschedctl.advice.group_verifier import GroupVerifier
+from kschedctl.advice.screen import Screen, Suggestion
+from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
+from kschedctl.causes.pods.pod_group_fixes import (
     best_domains,
     evictions_in_domain,
     lower_min_count,
@@ -22,10 +23,9 @@ from kschedctl.advice.fix_generators.pod_groups import (
     smaller_requests,
     topology_key_fixes,
 )
-from kschedctl.advice.fix_step import FixStep, FixSteps, PodPatch
-from kschedctl.advice.group_verifier import GroupVerifier
-from kschedctl.advice.screen import Screen, Suggestion
-from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
+from kschedctl.causes.steps.context import FixContext, as_unbound_pod
+from kschedctl.causes.steps.costs import COSTS
+from kschedctl.causes.steps.edits import FixStep, FixSteps, PodPatch
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord

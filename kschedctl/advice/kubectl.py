@@ -8,7 +8,7 @@ import shlex
 from collections.abc import Sequence
 from urllib.parse import quote
 
-from kschedctl.advice.fix_step import Reference
+from kschedctl.causes.steps.edits import Reference
 from kschedctl.objects.json_patch import Operation
 
 

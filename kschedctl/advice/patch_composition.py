@@ -9,7 +9,7 @@ from typing import Any
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.advice.fix_step import ControllerEffect, Edit, FixStep, FixSteps, ObjectPatch, PodPatch, Reference
+from kschedctl.causes.steps.edits import ControllerEffect, Edit, FixStep, FixSteps, ObjectPatch, PodPatch, Reference
 from kschedctl.objects.json_patch import Operation, apply_operation, merge_add, removed_index
 
 DocumentGetter = Callable[[Reference | None], Any]

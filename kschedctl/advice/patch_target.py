@@ -8,8 +8,9 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.advice.fix_context import as_unbound_pod
-from kschedctl.advice.fix_step import (
+from kschedctl.advice.template_patches import template_document, translate_patches
+from kschedctl.causes.steps.context import as_unbound_pod
+from kschedctl.causes.steps.edits import (
     ControllerEffect,
     FixStep,
     FixSteps,
@@ -17,7 +18,6 @@ from kschedctl.advice.fix_step import (
     Reference,
     pod_patches,
 )
-from kschedctl.advice.template_patches import template_document, translate_patches
 from kschedctl.objects.json_patch import Operation, pointer, to_document
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod

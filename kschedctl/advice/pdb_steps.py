@@ -10,11 +10,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.advice.change_step import ChangeStep, Steps
-from kschedctl.advice.fix_kinds import FIX_KINDS
-from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.patch_target import deployment_source
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
+from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.kinds import FIX_KINDS
 from kschedctl.causes.suspect import SuspectField
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import PodDisruptionBudget

@@ -11,7 +11,7 @@ from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.screen import Screen, Suggestion
-from kschedctl.causes.lost_groups import failed_zones
+from kschedctl.causes.pools.lost_groups import failed_zones
 from kschedctl.causes.suspect import Suspect
 from kschedctl.causes.what_changed import WhatChanged
 from kschedctl.objects.grouping import group_pairs

@@ -13,13 +13,13 @@ from msgspec.structs import replace
 
 from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.confirmation import without_surge
-from kschedctl.advice.fix_kinds import HOST_PORT_MOVES, Risk
-from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
 from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.autoscaling.settings import AutoscalingSettings
-from kschedctl.causes.lost_groups import retired_pools
+from kschedctl.causes.pools.lost_groups import retired_pools
+from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, Risk
 from kschedctl.objects.apps import DaemonSet, Deployment
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.karpenter_labels import NODE_POOL

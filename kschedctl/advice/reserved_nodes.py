@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from kschedctl.advice.change_step import ChangeStep, Fix
-from kschedctl.advice.fix_generators.new_nodes import add_nodes_text
 from kschedctl.advice.question import Failures
+from kschedctl.causes.pools.new_node_fixes import add_nodes_text
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.well_known import ZONE
 from kschedctl.simulation.tracked_pod import pod_count

@@ -10,14 +10,14 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.candidates import CandidateGenerator
-from kschedctl.advice.costs import COSTS, fix_cost
 from kschedctl.advice.evictions import eviction_risk
-from kschedctl.advice.fix_context import FixContext, as_unbound_pod, typo_steps
-from kschedctl.advice.fix_generators.pod_settings import preference_fixes
-from kschedctl.advice.fix_kinds import Risk
-from kschedctl.advice.fix_step import FixStep, FixSteps, highest_risk
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.advice.verifier import FixVerifier, Verification
+from kschedctl.causes.pods.pod_setting_fixes import preference_fixes
+from kschedctl.causes.steps.context import FixContext, as_unbound_pod, typo_steps
+from kschedctl.causes.steps.costs import COSTS, fix_cost
+from kschedctl.causes.steps.edits import FixStep, FixSteps, highest_risk
+from kschedctl.causes.steps.kinds import Risk
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.pod import Pod

@@ -17,8 +17,6 @@ from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.advice.cause_steps import cause_steps, refused_workloads
 from kschedctl.advice.change_step import ChangeStep, Fix, Steps
 from kschedctl.advice.confirmation import Confirmation
-from kschedctl.advice.costs import fix_cost
-from kschedctl.advice.fix_step import highest_risk
 from kschedctl.advice.pdb_steps import PdbFix, overlap_steps, pdb_fixes, pdb_steps
 from kschedctl.advice.question import FailedPart, Failures, PodToFix, Review
 from kschedctl.advice.question_steps import (
@@ -39,6 +37,8 @@ from kschedctl.advice.suspect_steps import culprit_candidates, slip_steps, undo_
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, RUNS_FOR_ORDERS, Trials
 from kschedctl.advice.verifier import Verification
 from kschedctl.advice.workload_steps import nodes_may_help, workload_repairs, workload_steps
+from kschedctl.causes.steps.costs import fix_cost
+from kschedctl.causes.steps.edits import highest_risk
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch

@@ -11,9 +11,6 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.change_step import ChangeStep, Steps
-from kschedctl.advice.costs import fix_cost
-from kschedctl.advice.fix_kinds import FIX_KINDS
-from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.patch_target import deployment_source
 from kschedctl.advice.question import FailedPart, Failures, WholeQuestion
 from kschedctl.advice.screen import Suggestion
@@ -23,6 +20,9 @@ from kschedctl.advice.workload_changes import deletion_clause, patch_changes, po
 from kschedctl.advice.workload_steps import for_cause
 from kschedctl.causes.bisection import smallest_set
 from kschedctl.causes.differences import in_one_patch
+from kschedctl.causes.steps.costs import fix_cost
+from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.kinds import FIX_KINDS
 from kschedctl.causes.suspect import WITNESSES, Suspect, naming_owner, together
 from kschedctl.errors import UsageError
 from kschedctl.objects.grouping import group_pairs

@@ -11,7 +11,8 @@ from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.fix_step import (
+from kschedctl.advice.patch_composition import compose_patches
+from kschedctl.causes.steps.edits import (
     ControllerEffect,
     FixStep,
     FixSteps,
@@ -20,7 +21,6 @@ from kschedctl.advice.fix_step import (
     PodEviction,
     Reference,
 )
-from kschedctl.advice.patch_composition import compose_patches
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.kinds import KIND_BY_TYPE

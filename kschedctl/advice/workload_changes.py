@@ -9,8 +9,9 @@ import msgspec
 
 from kschedctl.advice.change_commands import Definitions, change_target
 from kschedctl.advice.change_step import ChangeStep
-from kschedctl.advice.fix_kinds import FIX_KINDS, Trait, has_trait
-from kschedctl.advice.fix_step import (
+from kschedctl.advice.patch_target import PatchTarget
+from kschedctl.advice.screen import Suggestion
+from kschedctl.causes.steps.edits import (
     Edit,
     ObjectCreation,
     ObjectPatch,
@@ -20,8 +21,7 @@ from kschedctl.advice.fix_step import (
     Reference,
     pod_patches,
 )
-from kschedctl.advice.patch_target import PatchTarget
-from kschedctl.advice.screen import Suggestion
+from kschedctl.causes.steps.kinds import FIX_KINDS, Trait, has_trait
 from kschedctl.objects.apps import CronJob, DaemonSet
 from kschedctl.objects.json_patch import Operation, add_op, apply_patch, to_document
 from kschedctl.objects.meta import TopLevel

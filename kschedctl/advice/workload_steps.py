@@ -10,14 +10,14 @@ from msgspec.structs import replace
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.confirmation import Confirmation
-from kschedctl.advice.fix_kinds import FIX_KINDS, Risk, Trait, has_trait
-from kschedctl.advice.fix_step import Reference, highest_risk
 from kschedctl.advice.patch_target import deployment_source
 from kschedctl.advice.question import Failures
 from kschedctl.advice.question_steps import MAX_WORKLOADS
 from kschedctl.advice.screen import Suggestion
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
+from kschedctl.causes.steps.edits import Reference, highest_risk
+from kschedctl.causes.steps.kinds import FIX_KINDS, Risk, Trait, has_trait
 from kschedctl.objects.json_patch import Operation, to_document, value_at
 from kschedctl.objects.phrases import format_names
 from kschedctl.whatif.changes.changes import Delete

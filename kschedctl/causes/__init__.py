@@ -1,1 +1,1 @@
-"""What has changed: differences from a state that worked, and values that are nearly right."""
+"""Why a workload is blocked, and the steps that might unblock it."""

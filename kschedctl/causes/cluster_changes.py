@@ -8,7 +8,7 @@ from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.causes.base import ComparisonCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin, pods_by_owner
 from kschedctl.causes.reasons import SELECTING_CAUSES
-from kschedctl.causes.volumes import bound_volume_affinity
+from kschedctl.causes.volumes.claims import bound_volume_affinity
 from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node

@@ -11,7 +11,7 @@ from kschedctl.causes import registry
 from kschedctl.causes.base import BlockCause
 from kschedctl.causes.comparisons.closest import compare_with_closest
 from kschedctl.causes.facts import FailedAttempt, Origin, Origins, PodFacts
-from kschedctl.causes.node_selection import with_mislabeled_nodes
+from kschedctl.causes.nodes.node_selection import with_mislabeled_nodes
 from kschedctl.causes.omissions import InputOmission, input_omission
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.reasons import narrow

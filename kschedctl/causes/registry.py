@@ -6,24 +6,14 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.causes import (
-    autoscalers,
-    awaited_pods,
-    cluster_changes,
-    cordons,
-    jobs,
-    node_agents,
-    node_selection,
-    other_pods,
-    pools,
-    preemptors,
-    provisioning,
-    resources,
-    rollouts,
-    volumes,
-)
+from kschedctl.causes import cluster_changes, rollouts
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import FailedAttempt, Origin, PodFacts
+from kschedctl.causes.nodes import cordons, node_agents, node_selection
+from kschedctl.causes.pods import awaited_pods, jobs, other_pods, preemptors
+from kschedctl.causes.pools import autoscalers, scale_up
+from kschedctl.causes.resources import shortages
+from kschedctl.causes.volumes import claims, provisioning
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
 
@@ -43,7 +33,7 @@ DETECTORS: Final[list[Callable[[PodFacts], BlockCause | None]]] = [
 REFINERS: Final[list[Callable[[BlockCause, PodFacts], BlockCause]]] = [
     awaited_pods.with_awaited_pods,
     rollouts.with_old_pods,
-    pools.with_scale_up,
+    scale_up.with_scale_up,
     autoscalers.with_outage,
     preemptors.with_recorded_preemptor,
 ]
@@ -58,31 +48,31 @@ ATTEMPT_DETECTORS: Final[list[Callable[[FailedAttempt], BlockCause | None]]] = [
 """Find a cause that the reasons of a pod that could move would misstate. They run for every attempt that fails."""
 
 TRACERS: Final[Mapping[str, Callable[[Cause, AdmittedPod, ObjectStore], Iterator[Origin]]]] = {
-    CauseCode.INSUFFICIENT_RESOURCE: resources.request_origin,
+    CauseCode.INSUFFICIENT_RESOURCE: shortages.request_origin,
     CauseCode.NODE_SELECTOR: node_selection.selector_origin,
     CauseCode.NODE_AFFINITY: node_selection.affinity_origin,
     CauseCode.UNTOLERATED_TAINT: node_selection.taint_origin,
     CauseCode.HOST_PORT: other_pods.host_port_origin,
-    CauseCode.NO_MATCHING_VOLUME: volumes.unmatched_claim_origin,
-    CauseCode.PVC_UNUSABLE: volumes.unusable_claim_origin,
-    CauseCode.VOLUME_TOPOLOGY: volumes.topology_origin,
+    CauseCode.NO_MATCHING_VOLUME: claims.unmatched_claim_origin,
+    CauseCode.PVC_UNUSABLE: claims.unusable_claim_origin,
+    CauseCode.VOLUME_TOPOLOGY: claims.topology_origin,
 }
 """Trace a reason to the object that sets it. The first result counts, and the work does not grow with the cluster."""
 
 ORIGIN_REFINERS: Final[list[Callable[[Origin, FailedAttempt], Origin]]] = [
-    volumes.with_lost_location,
+    claims.with_lost_location,
     node_selection.with_open_zones,
     cordons.with_cordon_purpose,
 ]
 """Add what the nodes show to the origin of the main reason."""
 
 REMARKERS: Final[list[Callable[[FailedAttempt], Iterator[Remark]]]] = [
-    resources.daemon_overhead,
+    shortages.daemon_overhead,
     node_selection.shared_fault,
     other_pods.emptiest_domains,
     cluster_changes.zone_share,
     cluster_changes.growth,
-    resources.largest_consumer,
+    shortages.largest_consumer,
     other_pods.repelling_workloads,
     other_pods.port_daemon_set,
     other_pods.matches_in_other_namespaces,

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, TypeVar
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.fix_context import as_unbound_pod
 from kschedctl.causes.base import BlockCause, BlockedWorkload
 from kschedctl.causes.blocked import blocked_workloads
 from kschedctl.causes.blocked_cluster import BlockedCluster
@@ -19,6 +18,7 @@ from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.controllers import RolloutStuck
 from kschedctl.causes.stages.evictions import blocked_evictions
 from kschedctl.causes.stages.registry import cause_of_reason
+from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod

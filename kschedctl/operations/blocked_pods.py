@@ -10,10 +10,6 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.change_commands import Definitions
-from kschedctl.advice.costs import COSTS
-from kschedctl.advice.fix_context import as_unbound_pod
-from kschedctl.advice.fix_kinds import FIX_KINDS, Risk
-from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectCreation, ObjectPatch, PodEviction, Reference
 from kschedctl.advice.patch_target import PatchTarget, patch_target_for_pods
 from kschedctl.advice.question import PodToFix
 from kschedctl.advice.screen import Allows, Suggestion, any_steps, pod_screen
@@ -21,6 +17,10 @@ from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.advice.verifier import Verification
 from kschedctl.causes.base import BlockCause, FixCandidate
 from kschedctl.causes.facts import index_workloads
+from kschedctl.causes.steps.context import as_unbound_pod
+from kschedctl.causes.steps.costs import COSTS
+from kschedctl.causes.steps.edits import FixStep, FixSteps, ObjectCreation, ObjectPatch, PodEviction, Reference
+from kschedctl.causes.steps.kinds import FIX_KINDS, Risk
 from kschedctl.findings.checks.cluster_input import uncollected_claims
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool

@@ -22,9 +22,9 @@ from typing import TYPE_CHECKING, BinaryIO
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
-from kschedctl.advice.costs import COSTS
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, FULL_LIMITS, SearchLimits
 from kschedctl.causes.base import BlockCause
+from kschedctl.causes.steps.costs import COSTS
 from kschedctl.errors import Place
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer

@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from kschedctl.advice.change_commands import Definitions, change_target
 from kschedctl.advice.change_step import ChangeStep, Fix
-from kschedctl.advice.fix_generators.new_nodes import add_nodes_text
-from kschedctl.advice.fix_kinds import FIX_KINDS, Risk, Trait, has_trait
-from kschedctl.advice.fix_step import Reference
+from kschedctl.causes.pools.new_node_fixes import add_nodes_text
+from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.kinds import FIX_KINDS, Risk, Trait, has_trait
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import ObjectMeta

@@ -11,8 +11,8 @@ from kschedctl.causes.base import BlockCause
 from kschedctl.causes.diagnose import diagnose
 from kschedctl.causes.facts import PodFacts, index_workloads
 from kschedctl.causes.other_schedulers import scheduler_refusal
-from kschedctl.causes.pools import with_pool_reasons
-from kschedctl.causes.preemptors import with_preemptor
+from kschedctl.causes.pods.preemptors import with_preemptor
+from kschedctl.causes.pools.scale_up import with_pool_reasons
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.storage import StorageClass
 from kschedctl.operations.cluster import Cluster

@@ -84,9 +84,9 @@ def _fixes_for_node(
         return []
     if node_name == decision.selected_node or decision.pod.pod.source is None or decision.extender_result is not None:
         return []
-    from kschedctl.advice.fix_context import as_unbound_pod
     from kschedctl.advice.screen import preferences_for_node, suggestions_for_node
     from kschedctl.causes.facts import index_workloads
+    from kschedctl.causes.steps.context import as_unbound_pod
     from kschedctl.operations.pod_fixes import candidates_for
     from kschedctl.reports.suggest.build import suggestion_reports
 

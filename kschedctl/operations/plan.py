@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
 from kschedctl.autoscaling.settings import read_instance_types
-from kschedctl.causes.lost_groups import lasting_node_types
+from kschedctl.causes.pools.lost_groups import lasting_node_types
 from kschedctl.errors import InputError, Place, UsageError
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import Disruptions, PlannedNodes, RepeatedQuestion

@@ -14,14 +14,14 @@ from kschedctl.advice.best_effort import best_effort, candidate_errors
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.confirmation import Confirmation
 from kschedctl.advice.fix_admission import FixAdmission
-from kschedctl.advice.fix_context import as_unbound_pod
-from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.question import FailedPart, PodToFix, Review, TrialInputs, WholeQuestion
 from kschedctl.advice.search import FixSearch
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.trials import MIN_RUNS, Trials, trial_options
 from kschedctl.causes.base import BlockCause
 from kschedctl.causes.facts import index_workloads
+from kschedctl.causes.steps.context import as_unbound_pod
+from kschedctl.causes.steps.edits import Reference
 from kschedctl.findings.subjects import SettledCluster
 from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.meta import TopLevel

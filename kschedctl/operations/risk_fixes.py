@@ -13,10 +13,10 @@ from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.change_step import ChangeStep, Fix
 from kschedctl.advice.fix_admission import FixAdmission
-from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.question import FailedPart, Review, TrialInputs
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS
 from kschedctl.causes.stages.controllers import ReplicasTogether
+from kschedctl.causes.steps.edits import Reference
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.node import Node
 from kschedctl.operations.apply_changes import with_changes_applied

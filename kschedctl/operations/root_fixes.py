@@ -8,8 +8,8 @@ from kschedctl.advice.best_effort import best_effort, candidate_errors
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.change_step import ChangeStep, Fix
 from kschedctl.advice.fix_admission import FixAdmission
-from kschedctl.advice.fix_kinds import Risk
 from kschedctl.advice.trials import trial_options
+from kschedctl.causes.steps.kinds import Risk
 from kschedctl.operations.cluster import Cluster
 from kschedctl.operations.fix_reports import ReportedFix, reported_fix
 from kschedctl.operations.pod_fixes import fixes_for_all

@@ -8,8 +8,8 @@ from typing import Final, get_args
 
 from msgspec.structs import replace
 
-from kschedctl.advice.fix_kinds import Proof
 from kschedctl.advice.question import FailedPart, Review, TrialInputs
+from kschedctl.causes.steps.kinds import Proof
 from kschedctl.objects.node import Node
 from kschedctl.operations.fixes import Advice, review_of_checks
 from kschedctl.operations.gate_baseline import Baseline

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from kschedctl.advice.fix_context import as_unbound_pod
 from kschedctl.causes.base import BlockedWorkload
+from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.findings.checks.recorded_failures import WORKLOAD_WAITING
 from kschedctl.objects.apps import CronJob, Job
 from kschedctl.objects.core import LimitRange

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import best_effort, candidate_errors
-from kschedctl.advice.fix_step import Reference
+from kschedctl.causes.steps.edits import Reference
 from kschedctl.objects.apps import Deployment, ReplicaSet, StatefulSet
 from kschedctl.operations.fix_reports import ReportedFix
 from kschedctl.operations.fixes import Advice

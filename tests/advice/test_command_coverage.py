@@ -3,7 +3,7 @@
 import ast
 from pathlib import Path
 
-from kschedctl.advice.fix_kinds import FIX_KINDS, Trait, has_trait
+from kschedctl.causes.steps.kinds import FIX_KINDS, Trait, has_trait
 
 ROOT = Path(__file__).parents[2]
 WITHOUT_COMMAND = {

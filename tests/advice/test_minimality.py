@@ -10,11 +10,11 @@ import pytest
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice import screen
-from kschedctl.advice.costs import COSTS, fix_cost
-from kschedctl.advice.fix_kinds import Risk
-from kschedctl.advice.fix_step import FixStep, FixSteps, ObjectPatch, PodEviction, PodPatch, Reference, pod_patches
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.verifier import FixVerifier
+from kschedctl.causes.steps.costs import COSTS, fix_cost
+from kschedctl.causes.steps.edits import FixStep, FixSteps, ObjectPatch, PodEviction, PodPatch, Reference, pod_patches
+from kschedctl.causes.steps.kinds import Risk
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.json_patch import add_op, add_with_parents, apply_patch, remove_op, to_document
 from kschedctl.objects.pod import Pod

@@ -6,9 +6,9 @@ from copy import deepcopy
 
 import pytest
 
-from kschedctl.advice.costs import COSTS, cheapest_first, fix_cost
-from kschedctl.advice.fix_step import FixStep, ObjectPatch, PodPatch, Reference
 from kschedctl.advice.patch_composition import compose_patches
+from kschedctl.causes.steps.costs import COSTS, cheapest_first, fix_cost
+from kschedctl.causes.steps.edits import FixStep, ObjectPatch, PodPatch, Reference
 from kschedctl.objects.json_patch import add_op, apply_patch, remove_op
 
 _NODE = Reference("Node", "", "n1")

@@ -6,7 +6,7 @@ from typing import get_args
 import pytest
 
 from kschedctl.advice.change_step import ChangeStep, Fix
-from kschedctl.advice.fix_kinds import Proof
+from kschedctl.causes.steps.kinds import Proof
 from tests.support import manifests as m
 from tests.support.cases import Case, container, patched, web
 from tests.support.check_clusters import app

@@ -8,7 +8,7 @@ import pytest
 
 from kschedctl import Cluster, explain
 from kschedctl.advice import kubectl
-from kschedctl.advice.fix_step import Reference
+from kschedctl.causes.steps.edits import Reference
 from kschedctl.objects.similar_names import closest_name
 from tests.support import cli
 from tests.support import manifests as m

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from kschedctl.advice.costs import parse_costs
-from kschedctl.advice.fix_step import Reference
 from kschedctl.advice.patch_target import PatchTarget
 from kschedctl.advice.search_limits import FULL_LIMITS
+from kschedctl.causes.steps.costs import parse_costs
+from kschedctl.causes.steps.edits import Reference
 from kschedctl.errors import UnsupportedError, UsageError
 from kschedctl.scheduler.cycle.options import TieBreak
 from kschedctl.scheduler.cycle.schedule_one import Scheduler

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 import kschedctl
-from kschedctl.advice.fix_context import FixContext
+from kschedctl.causes.steps.context import FixContext
 from kschedctl.errors import InputError, UsageError
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.json_patch import apply_patch

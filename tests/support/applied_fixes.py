@@ -10,7 +10,9 @@ import msgspec
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.change_commands import Definitions
-from kschedctl.advice.fix_step import (
+from kschedctl.advice.group_screen import GroupAdvice
+from kschedctl.advice.screen import Suggestion, pod_screen
+from kschedctl.causes.steps.edits import (
     ControllerEffect,
     ObjectCreation,
     ObjectPatch,
@@ -19,8 +21,6 @@ from kschedctl.advice.fix_step import (
     PodPatch,
     Reference,
 )
-from kschedctl.advice.group_screen import GroupAdvice
-from kschedctl.advice.screen import Suggestion, pod_screen
 from kschedctl.errors import Place
 from kschedctl.objects.json_patch import apply_patch
 from kschedctl.objects.kinds import KIND_BY_GVK

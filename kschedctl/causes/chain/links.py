@@ -12,11 +12,11 @@ from typing import Final, NamedTuple
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.admission.webhook_rules import WEBHOOK_CONFIGURATIONS
-from kschedctl.causes.autoscalers import AutoscalerDown
-from kschedctl.causes.awaited_pods import lasting_workloads
 from kschedctl.causes.base import BlockedWorkload
 from kschedctl.causes.chain.states import WorkloadStates
-from kschedctl.causes.node_agents import AgentFault, csi_agents, csi_provisioners, network_agents
+from kschedctl.causes.nodes.node_agents import AgentFault, csi_agents, csi_provisioners, network_agents
+from kschedctl.causes.pods.awaited_pods import lasting_workloads
+from kschedctl.causes.pools.autoscalers import AutoscalerDown
 from kschedctl.causes.reasons import main_reason, narrow
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.evictions import PdbBlocks

@@ -8,10 +8,10 @@ from shlex import join
 
 from msgspec.structs import replace
 
-from kschedctl.causes.awaited_pods import AwaitedPods, is_scaled_to_zero
 from kschedctl.causes.base import BlockCause, BlockedWorkload, named
 from kschedctl.causes.blocked_cluster import BlockedCluster
-from kschedctl.causes.node_agents import inspection_command
+from kschedctl.causes.nodes.node_agents import inspection_command
+from kschedctl.causes.pods.awaited_pods import AwaitedPods, is_scaled_to_zero
 from kschedctl.causes.refusals import with_recorded_rule
 from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.objects.grouping import group_pairs

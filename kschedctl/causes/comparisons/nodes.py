@@ -9,7 +9,7 @@ from kschedctl.admission.refused_fields import containers_by_path
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.inherited import written_spec
 from kschedctl.causes.reasons import ReasonGroup
-from kschedctl.causes.request_parts import contributing_containers, sum_requests
+from kschedctl.causes.resources.request_parts import contributing_containers, sum_requests
 from kschedctl.objects.mismatch import (
     POD_SPEC,
     REPLICAS,

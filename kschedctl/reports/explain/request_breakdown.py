@@ -6,7 +6,12 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.causes.request_parts import contributing_containers, quantity_text, request_parts, sum_requests
+from kschedctl.causes.resources.request_parts import (
+    contributing_containers,
+    quantity_text,
+    request_parts,
+    sum_requests,
+)
 from kschedctl.objects.pod_requests import pod_requests, to_resource_units
 from kschedctl.objects.quantity import ZERO
 from kschedctl.reports.explain.model import NodeReport

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
-from kschedctl.causes.request_parts import request_parts_text
+from kschedctl.causes.resources.request_parts import request_parts_text
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.grouping import group_pairs, sum_by_key
 from kschedctl.objects.phrases import format_devices, plural

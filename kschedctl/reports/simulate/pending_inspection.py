@@ -11,7 +11,7 @@ from msgspec import Struct
 from kschedctl.causes.base import BlockCause
 from kschedctl.causes.diagnose import find_symptom, trace_origins
 from kschedctl.causes.facts import Origins
-from kschedctl.causes.pools import with_pool_reasons
+from kschedctl.causes.pools.scale_up import with_pool_reasons
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import filter_rejection
 from kschedctl.reports.explain.model import Explanation, NodeReport

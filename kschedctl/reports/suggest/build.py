@@ -9,9 +9,13 @@ from msgspec.structs import replace
 
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.change_step import ChangeStep
-from kschedctl.advice.costs import fix_cost
-from kschedctl.advice.fix_kinds import Trait, has_trait
-from kschedctl.advice.fix_step import (
+from kschedctl.advice.patch_target import PatchTarget
+from kschedctl.advice.pdb_steps import PdbFix
+from kschedctl.advice.screen import Suggestion
+from kschedctl.advice.verifier import PodDisplacement, Verification
+from kschedctl.advice.workload_changes import ONE_POD_NOTE, change_in, change_step, consequences, is_for_one_pod
+from kschedctl.causes.steps.costs import fix_cost
+from kschedctl.causes.steps.edits import (
     ControllerEffect,
     Edit,
     ObjectCreation,
@@ -22,11 +26,7 @@ from kschedctl.advice.fix_step import (
     Reference,
     highest_risk,
 )
-from kschedctl.advice.patch_target import PatchTarget
-from kschedctl.advice.pdb_steps import PdbFix
-from kschedctl.advice.screen import Suggestion
-from kschedctl.advice.verifier import PodDisplacement, Verification
-from kschedctl.advice.workload_changes import ONE_POD_NOTE, change_in, change_step, consequences, is_for_one_pod
+from kschedctl.causes.steps.kinds import Trait, has_trait
 from kschedctl.objects.json_patch import describe_operation, to_document
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Annotated, Final
 
-from kschedctl.advice.fix_kinds import Proof, Trait, has_trait
+from kschedctl.causes.steps.kinds import Proof, Trait, has_trait
 from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.cause.model import RootCause

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from kschedctl.advice.fix_kinds import Trait, has_trait
+from kschedctl.causes.steps.kinds import Trait, has_trait
 from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.document import Block, FactList, Section, TextLines

@@ -3,7 +3,8 @@
 import pytest
 
 from kschedctl.advice import candidates
-from kschedctl.advice.fix_generators import new_nodes, pvcs
+from kschedctl.causes.pools import new_node_fixes
+from kschedctl.causes.volumes import pvc_fixes
 from kschedctl.scheduler.plugins.registry import IN_TREE
 
 
@@ -11,8 +12,8 @@ from kschedctl.scheduler.plugins.registry import IN_TREE
     "names",
     [
         pytest.param(candidates._GENERATOR_BY_PLUGIN, id="remedies"),
-        pytest.param(pvcs._PLUGINS, id="plugins that read claims"),
-        pytest.param(new_nodes._STORAGE_PLUGINS, id="plugins that keep pods where their storage is"),
+        pytest.param(pvc_fixes._PLUGINS, id="plugins that read claims"),
+        pytest.param(new_node_fixes._STORAGE_PLUGINS, id="plugins that keep pods where their storage is"),
     ],
 )
 def test_plugin_names_in_fix_tables_exist_in_the_registry(names):

@@ -1,1 +1,0 @@
-"""Generators of candidate fixes, one module per cause."""

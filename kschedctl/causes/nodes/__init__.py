@@ -1,0 +1,1 @@
+"""Labels, taints, cordons and node agents: their causes and candidate fixes."""

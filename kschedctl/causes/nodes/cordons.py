@@ -1,0 +1,171 @@
+"""Cordoned nodes: those that the question drains, a pool that is being replaced, and drains that wait forever."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.causes.base import BlockCause, Remark
+from kschedctl.causes.facts import FailedAttempt, Origin
+from kschedctl.causes.pools.lost_groups import retired_pools
+from kschedctl.causes.reasons import only_rejected_by
+from kschedctl.objects.core import PodDisruptionBudget
+from kschedctl.objects.int_or_percent import scaled_value
+from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.phrases import format_names, nodes_phrase
+from kschedctl.objects.selectors import lenient_selector
+from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.well_known import ZONE
+from kschedctl.products.node_upgrades import DrainController, drain_controller
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.decision import Decision
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.workloads.controllers import is_daemon_set_pod
+from kschedctl.workloads.readiness import is_ready
+
+
+class DrainDeadlock(BlockCause, frozen=True, kw_only=True):
+    """The drains of cordoned `nodes` wait, through `pdbs`, for pending pods that need those same nodes."""
+
+    code: str = "Deadlock"
+    is_decisive: bool = True
+    hint_first: bool = True
+    nodes: list[str]
+    pdbs: list[str]
+    controller: DrainController | None
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        by = f" by {self.controller.name}" if self.controller else ""
+        are = "are" if self.nodes[1:] else "is"
+        return f"deadlock: {nodes_phrase(self.nodes)} {are} cordoned{by}, and no drain can finish"
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        pdbs = f"PDBs {format_names(self.pdbs, 2)} allow" if self.pdbs[1:] else f"PDB {self.pdbs[0]} allows"
+        yield Remark("WaitingPdb", f"{pdbs} no eviction there until pending pods start, which need an uncordoned node")
+        yield Remark("Deadlock", "waiting for the drain does not help")
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        if not self.nodes[1:]:
+            later = "Before draining again, give those pods another node"
+        elif self.controller:
+            later = f"Resume with {self.controller.concurrency_field}: 1 in the {self.controller.kind}"
+        else:
+            later = "Then drain them one at a time"
+        stop = f"Pause the {self.controller.kind}, delete its Jobs" if self.controller else "Stop the drain"
+        return f"{stop} and uncordon {format_names(self.nodes, 3)}. {later}"
+
+
+def stuck_drain(attempt: FailedAttempt) -> DrainDeadlock | None:
+    """Detect a drain that was stuck before the question. A pool that is being replaced needs new nodes instead."""
+    if attempt.main.cause.code != CauseCode.CORDONED:
+        return None
+    if any(map(attempt.is_departing, attempt.nodes)) and not attempt.was_rejected:
+        return None
+    nodes = only_rejected_by(attempt.main, attempt.reasons)
+    retired = retired_pools(attempt.cluster.nodes.objects)
+    if not nodes or any(node_pool(attempt.node(node)) in retired for node in nodes):
+        return None
+    pods = list(attempt.pods_on(nodes))
+    waiting = _waiting_pdbs(attempt.decision, nodes, {record.namespace for record in pods})
+    pdb_by_pod = {record.id: pdb.full_name for pdb, records in waiting for record in records}
+    if not all(any(each.id in pdb_by_pod for each in attempt.pods_on([node])) for node in nodes):
+        return None
+    return DrainDeadlock(
+        nodes=nodes,
+        pdbs=sorted({pdb_by_pod[each.id] for each in pods if each.id in pdb_by_pod}),
+        controller=drain_controller({key for record in pods for key in record.pod.metadata.labels}),
+    )
+
+
+def _waiting_pdbs(
+    decision: Decision, nodes: Sequence[str], namespaces: set[str]
+) -> Iterator[tuple[PodDisruptionBudget, list[PodRecord]]]:
+    """Yield each PDB that allows no eviction until one of `nodes` is uncordoned, with the pods that it protects."""
+    cluster, own = decision.cluster, decision.pod
+    if not cluster.objects.has_any(PodDisruptionBudget):
+        return
+    unbound = [each for each in cluster.pods.records if cluster.pods.node[each.id] < 0 and not each.pod.node_name]
+    stuck_nodes = set(nodes)
+    other_nodes = [node for node in cluster.nodes.objects if node.name not in stuck_nodes]
+    for pdb in cluster.objects.all(PodDisruptionBudget).values():
+        if pdb.namespace not in namespaces or not (pending := _selected(pdb, unbound)):
+            continue
+        if not all(each.pod_class is own.pod_class or _is_kept_off(each, other_nodes) for each in pending):
+            continue
+        yield pdb, _protected_while_pending(pdb, len(pending), cluster)
+
+
+def _protected_while_pending(pdb: PodDisruptionBudget, pending_count: int, cluster: ClusterState) -> list[PodRecord]:
+    """Return the pods that cannot be evicted, if the pending pods make the difference."""
+    pods = cluster.pods
+    running = [
+        each for each in _selected(pdb, pods.records) if pods.node[each.id] >= 0 and not pods.terminating[each.id]
+    ]
+    expected = pdb.status.expected_pods or len(running) + pending_count
+    if pdb.spec.max_unavailable is not None:
+        needed = expected - scaled_value(pdb.spec.max_unavailable, expected, round_up=True)
+    else:
+        needed = scaled_value(pdb.spec.min_available or 0, expected, round_up=True)
+    # Unready pods count as healthy, because they may only be starting.
+    if not len(running) <= needed < len(running) + pending_count:
+        return []
+    return [
+        each for each in running if each.pod.source and is_ready(each.pod.source) and not is_daemon_set_pod(each.pod)
+    ]
+
+
+def _selected(pdb: PodDisruptionBudget, records: Sequence[PodRecord]) -> list[PodRecord]:
+    selector = lenient_selector(pdb.spec.selector)
+    return [each for each in records if each.namespace == pdb.namespace and selector.matches(each.pod.metadata.labels)]
+
+
+def _is_kept_off(record: PodRecord, nodes: Sequence[Node]) -> bool:
+    """Return whether taints or its nodeSelector keep a pod off all the nodes."""
+    spec = record.pod.spec
+    return all(
+        any(taint.is_hard and not is_tolerated(spec.tolerations, taint) for taint in node.spec.taints)
+        or any(node.metadata.labels.get(key) != value for key, value in (spec.node_selector or {}).items())
+        for node in nodes
+    )
+
+
+def with_cordon_purpose(origin: Origin, attempt: FailedAttempt) -> Origin:
+    """Tell the cordon of the question from that of the cluster, which the user can lift."""
+    first = attempt.nodes[0]
+    if attempt.is_drained:
+        fewer = "Drain fewer nodes at once, or add" if attempt.nodes[1:] else "Before draining, add"
+        clause = "every node that the pod can use is being drained or cordoned"
+        return replace(origin, clause=clause, hint=f"{fewer} a node like {first}")
+    if attempt.main.cause.code == CauseCode.CORDONED and _has_local_volume(attempt):
+        hint = f"Uncordon {first} once work on it is finished. The volume is there, so other nodes do not help"
+        return replace(origin, hint=hint)
+    return origin
+
+
+def _has_local_volume(attempt: FailedAttempt) -> bool:
+    return any(each.is_on_one_host for each in attempt.origins.by_cause.values())
+
+
+def retired_pool(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Point to the pool that replaces the cordoned nodes, if it only lacks a node near the pod's volume."""
+    if attempt.main.cause.code != CauseCode.CORDONED or attempt.is_drained or _has_local_volume(attempt):
+        return
+    nodes, cordoned = attempt.cluster.nodes.objects, list(map(attempt.node, attempt.nodes))
+    pool, zone = node_pool(cordoned[0]) or "", cordoned[0].metadata.labels.get(ZONE)
+    successor = retired_pools(nodes).get(pool)
+    if not (successor and zone) or any(node_pool(node) != pool for node in cordoned):
+        return
+    new_nodes = {node.name for node in nodes if node_pool(node) == successor}
+    codes = {each.cause.code for each in attempt.reasons if not new_nodes.isdisjoint(each.nodes)}
+    if codes == {CauseCode.VOLUME_TOPOLOGY}:
+        yield Remark(
+            "RetiredPool",
+            f"all of pool {pool} is cordoned, and {successor} has no node in {zone}",
+            f"Add a node to pool {successor} in {zone}",
+        )

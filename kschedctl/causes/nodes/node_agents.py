@@ -1,0 +1,325 @@
+"""Trace what nodes lack to the DaemonSet that should provide it: a resource, a label, a CSI driver or readiness."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Final, NamedTuple
+
+from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.facts import FailedAttempt, PodFacts
+from kschedctl.causes.pods.awaited_pods import lasting_workloads
+from kschedctl.causes.pools.scale_up import NODE_CHANGES
+from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.reasons import only_rejected_by
+from kschedctl.causes.rejection import filter_rejection
+from kschedctl.causes.volumes.claims import bound_volume_affinity
+from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
+from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import format_names, lower_first, nodes_phrase
+from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.selectors import required_node_affinity
+from kschedctl.objects.similar_names import closest_name
+from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.products.node_agents import NODE_LABELERS
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.workloads.daemon_set import daemon_pod_spec, matches_node, pinned_node, should_run_on
+
+_STARTUP_TAINT_SUFFIX: Final = "/agent-not-ready"
+_COMMON_WORDS: Final = frozenset({"com", "csi", "driver", "io", "k8s", "kubernetes", "node", "storage", "topology"})
+
+
+class _Need(NamedTuple):
+    text: str
+    agents: list[DaemonSet]
+
+
+class _Fault(NamedTuple):
+    """Why a DaemonSet does not serve some nodes. `agent` is the last one of the chain.
+
+    `node` is one that it should serve, if the fault is that its pod there is blocked.
+    """
+
+    facts: tuple[str, ...]
+    hint: str
+    agent: DaemonSet
+    field: str = ""
+    is_certain: bool = False
+    node: str = ""
+
+
+class AgentFault(BlockCause, frozen=True, kw_only=True):
+    """The nodes lack something, a `need`, because of a `fault` of the DaemonSet that should provide it.
+
+    Unless it is decisive, the nodes with the hardware may not exist yet, and the agent is right to skip these.
+    """
+
+    need: str
+    provider: str
+    fault: _Fault
+
+    def text(self) -> str:
+        """See `BlockCause.text`."""
+        return self.need
+
+    def details(self) -> Iterator[Remark]:
+        """See `BlockCause.details`."""
+        first, *others = self.fault.facts
+        yield Remark("NodeAgent", f"DaemonSet {self.provider} should take care of that, but {first}")
+        yield from (Remark("NodeAgent", each) for each in others)
+
+    def summary(self) -> str:
+        """See `BlockCause.summary`."""
+        return f"{self.need}: DaemonSet {self.fault.agent.full_name} has no ready pod on the pod's nodes"
+
+    def hint(self) -> str:
+        """See `BlockCause.hint`."""
+        if self.is_decisive:
+            return self.fault.hint
+        if self.fault.field:
+            return f"Add a node that has it. If an existing node should have it, {lower_first(self.fault.hint)}"
+        return f"{self.fault.hint}. Add a node only if the existing ones lack the hardware"
+
+
+def missing_agent(facts: PodFacts) -> AgentFault | None:
+    """Detect a faulty agent behind the main reason."""
+    nodes = facts.blocked_nodes
+    return _agent_fault(facts.session.cluster, facts.pod.pod.spec, facts.main, nodes) if nodes else None
+
+
+def unready_nodes(attempt: FailedAttempt) -> AgentFault | None:
+    """Detect other nodes that would take the pod if a faulty agent had removed its startup taint."""
+    for reason in (each for each in attempt.reasons if each.cause.code == CauseCode.UNTOLERATED_TAINT):
+        if reason is attempt.main or not reason.cause.key.endswith(_STARTUP_TAINT_SUFFIX):
+            continue
+        nodes = list(map(attempt.node, only_rejected_by(reason, attempt.reasons)))
+        if nodes and (cause := _agent_fault(attempt.cluster, attempt.decision.pod.pod.spec, reason, nodes)):
+            others = filter_rejection(attempt.reasons, attempt.origins).facts_after("without them")
+            return cause.with_remarks(Remark("IdleNodes", "the pod would fit there"), *others)
+    return None
+
+
+def _agent_fault(
+    cluster: ClusterState, spec: PodSpec, reason: ReasonGroup, nodes: Sequence[Node]
+) -> AgentFault | None:
+    """Return the fault of the agent behind `reason`, which rejects a pod on `nodes`, where it otherwise belongs."""
+    reserved = _reserved(spec, nodes)
+    nodes = reserved or nodes
+    is_meant = bool(reserved) or reason.cause.code in (CauseCode.UNTOLERATED_TAINT, CauseCode.CSI_DRIVER_MISSING)
+    for need in _needs(cluster, spec, reason, nodes):
+        # Products ship a DaemonSet for each platform, so one that selects the nodes goes first.
+        agents = [each for each in need.agents if _selected(each, nodes)] or need.agents
+        faults = [_fault(cluster, agent, nodes) for agent in agents]
+        if not faults or not all(faults) or (fault := faults[0]) is None:
+            continue
+        is_certain = is_meant or fault.is_certain
+        return AgentFault(
+            code="NodeAgent" if is_certain else reason.cause.code,
+            owner=named(fault.agent),
+            field=fault.field,
+            is_decisive=is_certain,
+            rules_out=frozenset({"device-plugin", *((*NODE_CHANGES, "toleration") if is_certain else ())}),
+            need=need.text,
+            provider=agents[0].full_name,
+            fault=fault,
+        )
+    return None
+
+
+def _reserved(spec: PodSpec, nodes: Sequence[Node]) -> list[Node]:
+    """Return the nodes that are meant for a pod, as a taint shows that it tolerates by name."""
+    own = [each for each in spec.tolerations if each.key and not each.key.startswith("node.kubernetes.io/")]
+    return [node for node in nodes if any(is_tolerated(own, taint) for taint in node.spec.taints)]
+
+
+def _needs(cluster: ClusterState, spec: PodSpec, reason: ReasonGroup, nodes: Sequence[Node]) -> Iterator[_Need]:
+    code, key = reason.cause.code, reason.cause.key
+    if code == CauseCode.INSUFFICIENT_RESOURCE and "/" in key and reason.max_allocatable == 0:
+        yield _Need(f"there is no {key} on any eligible node", _device_plugins(cluster, key))
+    elif code == CauseCode.UNTOLERATED_TAINT and key.endswith(_STARTUP_TAINT_SUFFIX):
+        yield _Need(f"startup taint {key} has not been removed", _agents(cluster, _maker(key)))
+    elif code == CauseCode.CSI_DRIVER_MISSING:
+        yield _Need(f"CSI driver {key} is not registered", csi_agents(cluster, key))
+    elif code in (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY):
+        for label in _missing_labels(spec, nodes):
+            yield _Need(f"no eligible node has label {label}", _labelers(cluster, label))
+    elif code == CauseCode.VOLUME_TOPOLOGY:
+        required = bound_volume_affinity(reason.cause, cluster.objects)
+        for term in required.node_selector_terms if required else ():
+            for label in (each.key for each in term.match_expressions if _is_missing(each.key, nodes)):
+                text = f"no eligible node has label {label}, which the pod's volume needs"
+                yield _Need(text, csi_agents(cluster, label))
+
+
+def _fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Node], *, follow: bool = True) -> _Fault | None:
+    spec = daemon_pod_spec(agent)
+    if not (selected := _selected(agent, nodes)):
+        return _selector_fault(cluster, agent, nodes, follow=follow)
+    if served := {node.name for node in selected if should_run_on(spec, node)}:
+        return _pod_fault(cluster, agent, served)
+    taint = next(
+        each
+        for each in selected[0].spec.taints
+        if each.effect != "PreferNoSchedule" and not is_tolerated(spec.tolerations, each)
+    )
+    values = [each.value for each in spec.tolerations if each.key == taint.key and each.value not in ("", taint.value)]
+    tainted = _names([node for node in selected if taint in node.spec.taints])
+    return _Fault(
+        (f"it does not tolerate taint {taint} of {tainted}" + (f" (only the value {values[0]})" if values else ""),),
+        f"Let DaemonSet {agent.full_name} tolerate {taint.key} with operator: Exists and effect: {taint.effect}",
+        agent,
+        "spec.template.spec.tolerations",
+    )
+
+
+def _selector_fault(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Node], *, follow: bool) -> _Fault:
+    """Follow a label that the agent selects to the DaemonSet that sets it."""
+    spec = agent.spec.template.spec
+    labels = _missing_labels(spec, nodes)
+    text = f"its {'node affinity' if spec.affinity else 'nodeSelector'} does not match {_names(nodes)}"
+    for label in labels if follow else ():
+        for labeler in _labelers(cluster, label):
+            if fault := _fault(cluster, labeler, nodes, follow=False):
+                source = f"label {label} comes from DaemonSet {labeler.full_name}, and {fault.facts[0]}"
+                return fault._replace(facts=(text, source))
+    text += f" (no label {format_names(labels, 2)})" if labels else ""
+    hint = f"Give the nodes the label that DaemonSet {agent.full_name} selects, or correct its selector"
+    if spec.affinity and not labels:  # the nodes have another value, such as the name of their pool
+        hint = f"Extend the node affinity of DaemonSet {agent.full_name} to those nodes"
+    for key, value in (spec.node_selector or {}).items():
+        if similar := closest_name(value, {node.metadata.labels.get(key, "") for node in nodes}):
+            # Other pods select the value that the nodes have.
+            hint = f"Change the nodeSelector of DaemonSet {agent.full_name} from {key}={value} to {key}={similar}"
+            return _Fault((text,), hint, agent, "spec.template.spec.nodeSelector", is_certain=True)
+    facts = (text, *islice(_possible_labelers(cluster, agent, nodes), int(follow and bool(labels))))
+    return _Fault(facts, hint, agent, f"spec.template.spec.{'affinity' if spec.affinity else 'nodeSelector'}")
+
+
+def _possible_labelers(cluster: ClusterState, agent: DaemonSet, nodes: Sequence[Node]) -> Iterator[str]:
+    for other in cluster.objects.all(DaemonSet).values():
+        if other.namespace == agent.namespace and _selected(other, nodes):
+            other_spec = daemon_pod_spec(other)
+            skipped = {node.name for node in cluster.nodes.objects if not should_run_on(other_spec, node)}
+            if skipped == {node.name for node in nodes} and (fault := _fault(cluster, other, nodes, follow=False)):
+                yield f"DaemonSet {other.full_name} may set it, and skips only these nodes: {fault.facts[0]}"
+
+
+def _pod_fault(cluster: ClusterState, agent: DaemonSet, node_names: set[str]) -> _Fault | None:
+    are_new = []
+    for record in cluster.pods.records:
+        pod, owner = record.pod.source, record.pod.metadata.controller
+        if pod is None or owner is None or pod.is_terminating or record.namespace != agent.namespace:
+            continue
+        node = pod.spec.node_name or pinned_node(pod)
+        if (owner.kind, owner.name) == ("DaemonSet", agent.name) and node in node_names:
+            are_new.append(not (pod.metadata.creation_timestamp or pod.status.phase))
+            if problem := _pod_problem(pod, is_bound=cluster.pods.node[record.id] >= 0):
+                return _Fault((f"its pod {pod.name} for {node} is {problem[0]}",), problem[1], agent, node=node)
+    # Only the status shows that pods are missing from the cluster, and not just from the input.
+    was_short = agent.status.current_number_scheduled < agent.status.desired_number_scheduled
+    if are_new and all(are_new):
+        hint = "Apply the change, and check again once that DaemonSet's pods are ready"
+        return _Fault(("its pods are new, and their effect is not simulated",), hint, agent, is_certain=was_short)
+    hint = f"Get the DaemonSet's pods created (kschedctl explain daemonset/{agent.name} -n {agent.namespace})"
+    fault = _Fault(("it has no pod there",), hint, agent, is_certain=True, node=min(node_names))
+    return fault if was_short and not are_new else None
+
+
+def _pod_problem(pod: Pod, *, is_bound: bool) -> tuple[str, str] | None:
+    """Return the state of a pod that does not work, and what to do about it."""
+    target = f"{pod.name} -n {pod.namespace}"
+    if not (is_bound or pod.spec.node_name):
+        return "pending", f"Get that pod scheduled (kschedctl explain pod/{target})"
+    statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
+    state = next((each.waiting_reason for each in statuses if each.waiting_reason), "")
+    if not (state or any((each.type, each.status) == ("Ready", "False") for each in pod.status.conditions)):
+        return None
+    return "not ready" + f" ({state})" * bool(state), f"Repair that pod ({inspection_command(pod, state)})"
+
+
+def inspection_command(pod: Pod, state: str) -> str:
+    """Return the command that shows why a bound pod is in some waiting state."""
+    target = f"{pod.name} -n {pod.namespace}"
+    return (
+        f"kubectl logs {target} --previous --all-containers"
+        if state == "CrashLoopBackOff"
+        else f"kubectl describe pod {target}"
+    )
+
+
+def csi_agents(cluster: ClusterState, driver: str) -> list[DaemonSet]:
+    """Return the node plugins that are named for a CSI driver, or for one of its topology labels."""
+    return _agents(cluster, "csi", _maker(driver))
+
+
+def csi_provisioners(cluster: ClusterState, driver: str) -> list[Deployment | StatefulSet | DaemonSet]:
+    """Return the workloads that run a provisioner, and are named for a CSI driver."""
+    return [
+        workload
+        for workload in lasting_workloads(cluster.objects)
+        if _mentions(workload, "provisioner", _maker(driver))
+    ]
+
+
+def network_agents(cluster: ClusterState) -> list[DaemonSet]:
+    """Return the CNI plugins. Each runs on the host's network, and mounts a directory to install itself."""
+    return [
+        agent
+        for agent in cluster.objects.all(DaemonSet).values()
+        if (spec := agent.spec.template.spec).host_network
+        and (_mentions(agent, "cni") or any("cni" in volume.name for volume in spec.volumes))
+    ]
+
+
+def _mentions(workload: Deployment | StatefulSet | DaemonSet, *words: str) -> bool:
+    text = " ".join([workload.name, *(container.image for container in workload.spec.template.spec.containers)])
+    return all(word and re.search(rf"\b{re.escape(word)}", text) for word in words)
+
+
+def _device_plugins(cluster: ClusterState, resource: str) -> list[DaemonSet]:
+    """Return the device plugins that are named for a resource's domain. Each mounts the kubelet's socket directory."""
+    words = [word for word in resource.partition("/")[0].split(".") if word not in _COMMON_WORDS]
+    return _agents(cluster, "device-plugin", _maker(resource)) or [
+        agent
+        for agent in _agents(cluster, *words[-1:] or [""])
+        if any("device-plugin" in volume.name for volume in agent.spec.template.spec.volumes)
+    ]
+
+
+def _agents(cluster: ClusterState, *words: str) -> list[DaemonSet]:
+    """Return the DaemonSets with all of these words in their name and images, those named for them first."""
+    agents = [agent for agent in cluster.objects.all(DaemonSet).values() if _mentions(agent, *words)]
+    by_name = [agent for agent in agents if words[0] in agent.name]
+    return [agent for agent in by_name if agent.name == words[0]] or by_name or agents
+
+
+def _labelers(cluster: ClusterState, label: str) -> list[DaemonSet]:
+    names = (name for row in NODE_LABELERS if label.startswith(row.prefixes) for name in row.names)
+    return next(filter(None, (_agents(cluster, name) for name in names)), [])
+
+
+def _maker(key: str) -> str:
+    """Return the word that names a product in a key, such as `ebs` in topology.ebs.csi.aws.com/zone."""
+    return next((word for word in key.partition("/")[0].split(".") if word not in _COMMON_WORDS), "")
+
+
+def _missing_labels(spec: PodSpec, nodes: Sequence[Node]) -> list[str]:
+    required = required_node_affinity(spec)
+    terms = required.node_selector_terms if required else ()
+    keys = [each.key for term in terms for each in term.match_expressions if each.operator in ("In", "Exists", "Gt")]
+    return [key for key in dict.fromkeys([*(spec.node_selector or {}), *keys]) if _is_missing(key, nodes)]
+
+
+def _is_missing(label: str, nodes: Sequence[Node]) -> bool:
+    return all(label not in node.metadata.labels for node in nodes)
+
+
+def _selected(agent: DaemonSet, nodes: Sequence[Node]) -> list[Node]:
+    return [node for node in nodes if matches_node(agent.spec.template.spec, node)]
+
+
+def _names(nodes: Sequence[Node]) -> str:
+    phrase = nodes_phrase([node.name for node in nodes])
+    return f"the pod's {phrase}" if phrase == f"{len(nodes)} nodes" else phrase

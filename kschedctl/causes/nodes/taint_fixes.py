@@ -1,0 +1,162 @@
+"""Fixes for nodeName, cordons and taints."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+import numpy as np
+
+from kschedctl.causes.nodes.node_affinity_fixes import is_managed_label, selects_pool, selects_value
+from kschedctl.causes.pools.lost_groups import retired_pools
+from kschedctl.causes.steps.context import FixContext
+from kschedctl.causes.steps.edits import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
+from kschedctl.causes.steps.kinds import Risk
+from kschedctl.objects.constraints import Toleration
+from kschedctl.objects.json_patch import Operation, add_with_parents, remove_op
+from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.well_known import CORDON_TAINT, NOT_READY_TAINT, UNREACHABLE_TAINT
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.plugins.node_affinity import required_node_mask
+from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
+
+_MAX_NODES: Final = 3
+_MAX_TAINTS: Final = 8
+_FAULT_REPAIRS: Final = {
+    "node.cloudprovider.kubernetes.io/uninitialized": "Check that the cloud controller manager is running, "
+    "and read its logs to see why it has not initialized",
+    NOT_READY_TAINT: "Repair NotReady node",
+    UNREACHABLE_TAINT: "Restore unreachable node",
+    "node.kubernetes.io/memory-pressure": "Free memory on",
+    "node.kubernetes.io/disk-pressure": "Free disk space on",
+    "node.kubernetes.io/pid-pressure": "Reduce the number of processes on",
+    "node.kubernetes.io/network-unavailable": "Repair the network plugin on",
+    "node.cilium.io/agent-not-ready": "Get the Cilium agent ready on",
+    "ebs.csi.aws.com/agent-not-ready": "Get the EBS CSI driver ready on",
+    "efs.csi.aws.com/agent-not-ready": "Get the EFS CSI driver ready on",
+    "karpenter.sh/unregistered": "Have Karpenter register",
+}
+"""The fix for each taint that signals a fault. Such taints are never tolerated."""
+_NODE_REMOVAL_TAINTS: Final = (
+    "ToBeDeletedByClusterAutoscaler",
+    "karpenter.sh/disrupt",
+    "node.kubernetes.io/out-of-service",
+    CORDON_TAINT,
+)
+_SYSTEM_TAINTS: Final = CONTROL_PLANE_ROLES | {"CriticalAddonsOnly"}
+
+
+def is_reserving_taint(taint: Taint) -> bool:
+    """Return whether a taint is known to mark a faulty, departing or reserved node."""
+    is_known = taint.key in _FAULT_REPAIRS or taint.key in _SYSTEM_TAINTS or taint.key.startswith(_NODE_REMOVAL_TAINTS)
+    return is_known or is_managed_label(taint.key) or taint.key.endswith(("dedicated", "not-ready"))
+
+
+def node_name_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
+    """Remove `spec.nodeName`."""
+    node_name = context.document["spec"].get("nodeName")
+    if node_name:
+        patch = PodPatch((remove_op("spec", "nodeName"),))
+        yield FixStep("selector-drop", f"Remove nodeName: {node_name}", (patch,), risk=Risk.TRADE_OFF)
+
+
+def uncordon_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
+    """Uncordon one of the closest nodes. In a pool that is being replaced, that ranks below a new node."""
+    retired = retired_pools(context.cluster.nodes.objects)
+    for node_row in context.closest_rows(node_rows, _MAX_NODES).tolist():
+        node = context.cluster.nodes.objects[node_row]
+        operations = (remove_op("spec", "unschedulable"), *_taint_removals(node, CORDON_TAINT))
+        edit = ObjectPatch(_node_reference(node), operations)
+        step = FixStep("uncordon", f"Uncordon {node.name}", (edit,), node_row=node_row)
+        if (pool := node_pool(node)) in retired:
+            note = f"only a stopgap if pool {pool} is being retired"
+            step = msgspec.structs.replace(step, cost_factor=2, note=note)
+        yield (step,)
+
+
+def taint_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
+    """Tolerate or remove taints, or repair the faults that they signal."""
+    rows_by_taints: dict[tuple[Taint, ...], list[int]] = {}
+    for node_row in node_rows.tolist():
+        blocking_taints = untolerated_taints(context, context.cluster.nodes.objects[node_row])
+        if not any(taint.key.startswith(_NODE_REMOVAL_TAINTS) for taint in blocking_taints):
+            rows_by_taints.setdefault(blocking_taints, []).append(node_row)
+    for blocking_taints, tainted_rows in sorted(
+        rows_by_taints.items(), key=lambda item: (len(item[0]), -len(item[1]))
+    )[:_MAX_TAINTS]:
+        if not any(taint.key in _FAULT_REPAIRS for taint in blocking_taints):
+            yield tuple(_toleration_steps(context, blocking_taints))
+        for node_row in context.closest_rows(np.array(tainted_rows, np.int64), 2).tolist():
+            yield tuple(_taint_removal_steps(context.cluster.nodes.objects[node_row], blocking_taints, node_row))
+
+
+def untolerated_taints(context: FixContext, node: Node) -> tuple[Taint, ...]:
+    """Return the taints, other than a cordon, that keep the pod off a node."""
+    tolerations = context.spec.tolerations
+    return tuple(
+        taint
+        for taint in node.spec.taints
+        if taint.is_hard
+        and not (node.spec.unschedulable and taint.key == CORDON_TAINT)
+        and not is_tolerated(tolerations, taint, allow_comparison=context.allows_comparison_operators)
+    )
+
+
+def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -> Iterator[FixStep]:
+    for taint in blocking_taints:
+        toleration = Toleration(
+            key=taint.key, operator="Equal" if taint.value else "Exists", value=taint.value, effect=taint.effect
+        )
+        operation = add_with_parents(context.document, msgspec.to_builtins(toleration), "spec", "tolerations", "-")
+        step = FixStep("toleration", f"Tolerate {taint}", (PodPatch((operation,)),))
+        if not _is_own_pool(context, taint):
+            note = "uses nodes that are reserved for other workloads"
+            step = msgspec.structs.replace(step, risk=Risk.DISRUPTIVE, note=note)
+        yield step
+
+
+def _is_own_pool(context: FixContext, taint: Taint) -> bool:
+    """Return whether the pod asks for the tainted nodes by label, device or volume, or the cluster has no others."""
+    is_device = any(taint.key in node.status.allocatable for node in context.cluster.nodes.objects)
+    if taint.key in _SYSTEM_TAINTS or (is_device and taint.key not in context.requests):
+        return False
+    cluster, device_resources = (context.cluster, [node_name for node_name in context.requests if "/" in node_name])
+    selected_mask = cluster.present.mask.copy()
+    if selects_pool(context.spec) or selects_value(context.spec, taint.value):
+        selected_mask &= required_node_mask(context.spec, cluster)
+    for node_name in device_resources:
+        selected_mask &= context.allocatable(node_name) > 0
+    if (unreachable := context.rejected_by_plugin.get("VolumeBinding")) is not None and not unreachable.all():
+        selected_mask &= ~unreachable
+    has_taint_per_node = (
+        str(taint) in map(str, cluster.nodes.objects[node_row].spec.taints)
+        for node_row in np.flatnonzero(selected_mask)
+    )
+    return taint.key in device_resources or (bool(selected_mask.any()) and all(has_taint_per_node))
+
+
+def _taint_removal_steps(node: Node, blocking_taints: tuple[Taint, ...], node_row: int) -> Iterator[FixStep]:
+    for taint_key in dict.fromkeys(taint.key for taint in blocking_taints if taint.key in _FAULT_REPAIRS):
+        # A fault usually sets a NoSchedule and a NoExecute taint, and one repair removes both.
+        edit = ObjectPatch(_node_reference(node), _taint_removals(node, taint_key))
+        yield FixStep(
+            "node-repair", f"{_FAULT_REPAIRS[taint_key]} {node.name}", (edit,), node_row=node_row, dedup_key=taint_key
+        )
+    for taint_index, taint in reversed(list(enumerate(node.spec.taints))):
+        if taint not in blocking_taints or taint.key in _FAULT_REPAIRS:
+            continue
+        edit = ObjectPatch(_node_reference(node), (remove_op("spec", "taints", taint_index),))
+        yield FixStep("taint", f"Remove taint {taint} from {node.name}", (edit,), node_row=node_row)
+
+
+def _taint_removals(node: Node, taint_key: str) -> tuple[Operation, ...]:
+    """Remove all taints with a key, last first, so that the indexes stay valid."""
+    taint_indexes = [taint_index for taint_index, taint in enumerate(node.spec.taints) if taint.key == taint_key]
+    return tuple(remove_op("spec", "taints", taint_index) for taint_index in reversed(taint_indexes))
+
+
+def _node_reference(node: Node) -> Reference:
+    return Reference("Node", "", node.name)

@@ -1,0 +1,1 @@
+"""Rules between pods, priorities and pod groups: their causes and candidate fixes."""

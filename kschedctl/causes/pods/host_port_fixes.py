@@ -1,0 +1,51 @@
+"""Fixes for host port conflicts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from kschedctl.causes.steps.context import FixContext
+from kschedctl.causes.steps.edits import FixStep, PodPatch
+from kschedctl.objects.json_patch import Operation, remove_op
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.host_ports import HostPort
+
+_MAX_SETS: Final = 4
+
+
+def host_port_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
+    """Remove each set of ports that conflicts on some node."""
+    conflicts = {port: context.rows.port_conflicts(port)[node_rows] for port in context.record.pod_class.ports}
+    if not conflicts:
+        return
+    conflict_sets = dict.fromkeys(
+        tuple(port for port, in_use in conflicts.items() if in_use[index]) for index in range(len(node_rows))
+    )
+    for ports in sorted(conflict_sets, key=len)[:_MAX_SETS]:
+        yield _remove_ports_step(context, set(ports))
+
+
+def _remove_ports_step(context: FixContext, ports: set[HostPort]) -> FixStep:
+    """Remove hostPorts, or hostNetwork if it implies them."""
+    operations: list[Operation] = []
+    needs_host_network = False
+    for containers_field, container_index, port_index in _port_locations(context, ports):
+        has_host_port = "hostPort" in context.document["spec"][containers_field][container_index]["ports"][port_index]
+        needs_host_network |= not has_host_port
+        if has_host_port:
+            operations.append(remove_op("spec", containers_field, container_index, "ports", port_index, "hostPort"))
+    if needs_host_network:
+        operations.append(remove_op("spec", "hostNetwork"))
+    ports_text = " and ".join(f"{number}/{protocol}" for _, protocol, number in sorted(ports))
+    fix_text = f"Remove hostNetwork (port {ports_text})" if needs_host_network else f"Remove hostPort {ports_text}"
+    return FixStep("host-port", fix_text, (PodPatch(tuple(operations)),), cost_factor=len(ports))
+
+
+def _port_locations(context: FixContext, ports: set[HostPort]) -> Iterator[tuple[str, int, int]]:
+    """Yield the container list, container index and port index of each host port."""
+    for containers_field, container_index, container in context.spec.indexed_containers():
+        for port_index, port in enumerate(container.ports):
+            host_port = (port.host_ip or "0.0.0.0", port.protocol or "TCP", port.host_port)
+            if port.host_port and host_port in ports:
+                yield containers_field, container_index, port_index

@@ -1,0 +1,89 @@
+"""Fixes for the pod's own inter-pod affinity and anti-affinity."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import combinations, islice
+from typing import Final
+
+from kschedctl.causes.steps.context import FixContext
+from kschedctl.causes.steps.costs import COSTS, cheapest_first
+from kschedctl.causes.steps.edits import FixStep, FixSteps, PodPatch
+from kschedctl.objects.constraints import PodAffinityTerm
+from kschedctl.objects.json_patch import add_op, add_with_parents, remove_op
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.selectors import SelectorError, lenient_selector, parse_label_selector
+from kschedctl.objects.well_known import HOSTNAME, REGION, ZONE
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.plugins.explanations.formatting import selector_text
+
+_REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
+_PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
+_KINDS: Final = (("podAffinity", "pod affinity"), ("podAntiAffinity", "pod anti-affinity"))
+_MAX_COMBINATIONS: Final = 12
+
+
+def pod_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
+    """Make required terms preferred or change their topology key, fewest terms first."""
+    term_fixes = list(_fixes_per_term(context))
+    for term_count in range(1, len(term_fixes) + 1):
+        for chosen_term_fixes in combinations(term_fixes, term_count):
+            yield from islice(cheapest_first(chosen_term_fixes, COSTS), _MAX_COMBINATIONS)
+
+
+def _fixes_per_term(context: FixContext) -> Iterator[list[FixSteps]]:
+    """Yield the candidates for each required term."""
+    affinity = context.spec.affinity
+    if affinity is None:
+        return
+    for (affinity_field, rule_name), affinity_rules in zip(
+        _KINDS, (affinity.pod_affinity, affinity.pod_anti_affinity), strict=True
+    ):
+        for term_index, term in enumerate(affinity_rules.required if affinity_rules else ()):
+            term_path = ("spec", "affinity", affinity_field, _REQUIRED, term_index)
+            rule_text, current_key = f"{rule_name} {_selector_phrase(term)}", term.topology_key
+            fix_text = f"Make the {rule_text} over {current_key} preferred"
+            preferred_term = {
+                "weight": 100,
+                "podAffinityTerm": context.document["spec"]["affinity"][affinity_field][_REQUIRED][term_index],
+            }
+            add_preferred = add_with_parents(context.document, preferred_term, *term_path[:3], _PREFERRED, "-")
+            make_preferred = FixStep("affinity-drop", fix_text, (PodPatch((remove_op(*term_path), add_preferred)),))
+            term_fixes: list[FixSteps] = [(make_preferred,)]
+            if affinity_field == "podAffinity" and (namespaces := _namespaces_with_matches(context, term)):
+                patch = PodPatch((add_op([*term.namespaces, *namespaces], *term_path, "namespaces"),))
+                fix_text = f"Add {format_names(namespaces)} to the namespaces of the {rule_text}"
+                term_fixes.append((FixStep("typo", fix_text, (patch,), note="the pod follows the pods there"),))
+            for other_key in _other_topology_keys(term.topology_key, wider=affinity_field == "podAffinity"):
+                patch = PodPatch((add_op(other_key, *term_path, "topologyKey"),))
+                fix_text = f"Change the {rule_text} from {current_key} to {other_key}"
+                term_fixes.append((FixStep("affinity-relax", fix_text, (patch,)),))
+            yield term_fixes
+
+
+def _namespaces_with_matches(context: FixContext, term: PodAffinityTerm) -> list[str]:
+    """Return the only namespace whose pods a term's selector matches, if the term does not search it."""
+    classes = context.cluster.pods.classes
+    selector = lenient_selector(term.label_selector)
+    pods = (classes[index].pod for index in range(len(classes)))
+    namespaces = {pod.namespace for pod in pods if selector.matches(pod.labels)}
+    is_searched = term.namespace_selector is not None or not namespaces.isdisjoint(
+        term.namespaces or [context.pod.namespace]
+    )
+    return [] if is_searched or len(namespaces) > 1 else list(namespaces)
+
+
+def _other_topology_keys(topology_key: str, *, wider: bool) -> tuple[str, ...]:
+    """Return wider topology keys for affinity, or narrower ones for anti-affinity."""
+    narrow_to_wide_keys = (HOSTNAME, ZONE, REGION)
+    if topology_key not in narrow_to_wide_keys:
+        return ()
+    index = narrow_to_wide_keys.index(topology_key)
+    return narrow_to_wide_keys[index + 1 :] if wider else narrow_to_wide_keys[:index][::-1]
+
+
+def _selector_phrase(term: PodAffinityTerm) -> str:
+    try:
+        return f"to {selector_text(parse_label_selector(term.label_selector))}"
+    except SelectorError:
+        return "with a bad selector"

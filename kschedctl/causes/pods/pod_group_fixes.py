@@ -1,0 +1,145 @@
+"""Fixes for a pod group as a whole."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+import numpy as np
+
+from kschedctl.causes.pools.new_node_fixes import add_nodes_like
+from kschedctl.causes.resources.eviction_fixes import single_evictions_per_node
+from kschedctl.causes.resources.request_fixes import lower_request_step
+from kschedctl.causes.steps.context import FixContext
+from kschedctl.causes.steps.edits import FixStep, ObjectPatch, Reference
+from kschedctl.causes.steps.kinds import risk_of_reduction
+from kschedctl.objects.json_patch import remove_op, replace_op
+from kschedctl.objects.pod_groups import PodGroup, Workload
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.cycle.group_summary import GroupSummary
+
+_NODE_TYPE_LABELS: Final = ("kubernetes.io/os", "kubernetes.io/arch", "node.kubernetes.io/instance-type", "beta.")
+"""Labels that describe a node's type, not its location."""
+_MAX_KEYS: Final = 4
+_MAX_DOMAINS: Final = 3
+_MAX_EVICTIONS: Final = 6
+
+
+def lower_min_count(cluster: ClusterState, group_summary: GroupSummary, min_count: int) -> FixStep | None:
+    """Lower the group's minCount. Return None if its object is not in the input."""
+    namespace, group_name, *subgroup_names = group_summary.name.split("/")
+    kind, count_field = group_summary.kind, "minCount"
+    path: tuple[str | int, ...] = ("spec", "schedulingPolicy", "gang")
+    if kind == "CompositePodGroup":
+        count_field = "minGroupCount"
+    elif kind == "Workload":
+        workload = cluster.objects.find(Workload, group_name, namespace)
+        pod_group_names = [workload_group.name for workload_group in workload.spec.pod_groups] if workload else []
+        if not pod_group_names or subgroup_names[0] not in pod_group_names:
+            return None
+        path = ("spec", "podGroups", pod_group_names.index(subgroup_names[0]), "policy", "gang")
+    assert group_summary.minimum is not None
+    group_reference, operation = (Reference(kind, namespace, group_name), replace_op(min_count, *path, count_field))
+    # The minimum of a PodGroup is mutable from the API versions of Kubernetes 1.37 on.
+    pod_group = cluster.objects.find(PodGroup, group_name, namespace) if kind == "PodGroup" else None
+    is_mutable = pod_group is not None and not pod_group.api_version.endswith("/v1alpha2")
+    return FixStep(
+        "min-count",
+        f"Lower {count_field} to {min_count}",
+        (ObjectPatch(group_reference, (operation,)),),
+        cost_factor=round(0.5 + 1.5 * (1 - min_count / group_summary.minimum), 2),
+        is_manual=not is_mutable,
+        note="" if is_mutable else f"the group can start with fewer pods; an existing {kind} may have to be recreated",
+        risk=risk_of_reduction(group_summary.minimum, min_count),
+        dedup_key="minimum",
+    )
+
+
+def topology_key_fixes(cluster: ClusterState, group_summary: GroupSummary) -> Iterator[FixStep]:
+    """Widen the topology key, narrowest first, and then remove the constraint."""
+    topology_key = group_summary.topology_key
+    if topology_key is None or group_summary.kind == "Workload":
+        return
+    namespace, group_name, *_ = group_summary.name.split("/")
+    group_reference = Reference(group_summary.kind, namespace, group_name)
+    path = ("spec", "schedulingConstraints", "topology")
+    for wider_key in wider_keys(cluster, topology_key):
+        operation = replace_op(wider_key, *path, 0, "key")
+        fix_text = f"Widen the topology key from {topology_key} to {wider_key}"
+        yield FixStep("topology-key", fix_text, (ObjectPatch(group_reference, (operation,)),), dedup_key="topology")
+    fix_text = f"Remove the topology constraint ({topology_key})"
+    edit = ObjectPatch(group_reference, (remove_op("spec", "schedulingConstraints"),))
+    yield FixStep("topology-key", fix_text, (edit,), cost_factor=1.3, dedup_key="topology")
+
+
+def wider_keys(cluster: ClusterState, topology_key: str) -> list[str]:
+    """Return the labels whose domains are unions of the domains of `topology_key`, narrowest first."""
+    nodes = cluster.nodes.objects
+    key_values = [node.metadata.labels.get(topology_key) for node in nodes]
+    ranked_keys = []
+    for other_key in sorted({name for node in nodes for name in node.metadata.labels} - {topology_key}):
+        if other_key.startswith(_NODE_TYPE_LABELS):
+            continue
+        other_key_values = [node.metadata.labels.get(other_key) for node in nodes]
+        value_pairs = {
+            (key_value, value)
+            for key_value, value in zip(key_values, other_key_values, strict=True)
+            if key_value is not None
+        }
+        domains = {value for _, value in value_pairs}
+        if None not in domains and len(value_pairs) == len({key_value for key_value, _ in value_pairs}) > len(domains):
+            ranked_keys.append((-len(domains), other_key))
+    return [other_key for _, other_key in sorted(ranked_keys)][:_MAX_KEYS]
+
+
+def best_domains(context: FixContext, group_summary: GroupSummary) -> list[tuple[str, Ints]]:
+    """Return the label and rows of the domains with the most feasible nodes.
+
+    Without a topology constraint, the cluster is one domain.
+    """
+    node_count, topology_key = context.cluster.nodes.count, group_summary.topology_key
+    if topology_key is None:
+        return [("", np.arange(node_count))]
+    rows_by_domain: dict[str, list[int]] = {}
+    for row, node in enumerate(context.cluster.nodes.objects):
+        domain_value = node.metadata.labels.get(topology_key)
+        if domain_value is not None:
+            rows_by_domain.setdefault(domain_value, []).append(row)
+    feasible_mask = np.ones(node_count, bool)
+    for mask in context.rejected_by_plugin.values():
+        feasible_mask &= ~mask
+    ranked = sorted((-int(feasible_mask[rows].sum()), -len(rows), value) for value, rows in rows_by_domain.items())
+    return [
+        (f"{topology_key}={value}", np.array(rows_by_domain[value], np.int64)) for *_, value in ranked[:_MAX_DOMAINS]
+    ]
+
+
+def new_nodes_in_domain(context: FixContext, node_rows: Ints, domain: str, max_nodes: int) -> list[FixStep]:
+    """Return changes that add 1 to `max_nodes` nodes to a domain."""
+    domain_suffix = f" with {domain}" if domain else ""
+    steps = (add_nodes_like(context, node_rows, node_count, domain_suffix) for node_count in range(1, max_nodes + 1))
+    return [step for step in steps if step is not None]
+
+
+def evictions_in_domain(context: FixContext, node_rows: Ints) -> list[FixStep]:
+    """Return evictions that each free capacity for one more pod, least important first."""
+    plugins = {plugin_name for plugin_name, mask in context.rejected_by_plugin.items() if mask[node_rows].any()}
+    return list(single_evictions_per_node(context, node_rows, plugins))[:_MAX_EVICTIONS]
+
+
+def smaller_requests(context: FixContext, node_rows: Ints, member_count: int) -> list[FixStep]:
+    """Lower the only insufficient request to values that divide a node's free capacity, largest first."""
+    requests = context.requests
+    short_resources = [name for name, request in requests.items() if (context.free(name)[node_rows] < request).any()]
+    if len(short_resources) != 1:
+        return []
+    (resource_name,) = short_resources
+    free_amounts = context.free_without_protected(resource_name)[node_rows].tolist()
+    free_shares = {free // pods_per_node for free in free_amounts for pods_per_node in range(1, member_count + 1)}
+    candidate_amounts = sorted((share for share in free_shares if 0 < share < requests[resource_name]), reverse=True)
+    return [
+        step
+        for max_request in candidate_amounts
+        if (step := lower_request_step(context, resource_name, max_request)) is not None
+    ]

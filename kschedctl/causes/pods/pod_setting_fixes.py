@@ -1,0 +1,99 @@
+"""Fixes that are not tied to one filter: classes, profiles, gates and preferences."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from kschedctl.causes.steps.context import FixContext
+from kschedctl.causes.steps.edits import FixStep, FixSteps, ObjectCreation, ObjectPatch, PodPatch, Reference
+from kschedctl.causes.steps.kinds import Risk
+from kschedctl.objects.core import PriorityClass
+from kschedctl.objects.json_patch import add_op, add_with_parents, remove_op
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.node import Node
+from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.workloads.controllers import is_daemon_set_pod
+
+_MAX_CLASSES = 4
+_DAEMON_PRIORITY = 1_000_000
+_MAX_USER_PRIORITY = 1_000_000_000
+
+
+def priority_fixes(context: FixContext) -> Iterator[FixStep]:
+    """Use a higher PriorityClass, lowest first. System classes are never suggested.
+
+    A DaemonSet pod cannot move, so for it this is the usual fix, with a new class if none exists.
+    """
+    record = context.record
+    is_daemon = is_daemon_set_pod(record.pod)
+    priority_floor = record.priority - 1 if record.pod.preemption_policy == "Never" else record.priority
+    classes = context.cluster.objects.all(PriorityClass).values()
+    higher_classes = [
+        c for c in classes if priority_floor < c.value <= _MAX_USER_PRIORITY and c.preemption_policy != "Never"
+    ]
+    new_class = None
+    if is_daemon and not higher_classes and priority_floor < _DAEMON_PRIORITY:
+        metadata = ObjectMeta(name=f"{context.ownership.root_owner(context.pod).name}-priority")
+        new_class = PriorityClass(
+            api_version="scheduling.k8s.io/v1", kind="PriorityClass", metadata=metadata, value=_DAEMON_PRIORITY
+        )
+        higher_classes = [new_class]
+    for priority_class in sorted(higher_classes, key=lambda c: (c.value, c.name))[:_MAX_CLASSES]:
+        operations = [add_with_parents(context.document, priority_class.name, "spec", "priorityClassName")]
+        operations += [
+            remove_op("spec", key) for key in ("priority", "preemptionPolicy") if key in context.document["spec"]
+        ]
+        fix_text = f"Use PriorityClass {priority_class.name} ({priority_class.value})"
+        step = FixStep("priority", fix_text, (PodPatch(tuple(operations)),), dedup_key="class")
+        if new_class is not None:
+            step = replace(
+                step,
+                text=f"Give the DaemonSet a new PriorityClass with value {new_class.value}",
+                edits=(ObjectCreation((new_class,)), *step.edits),
+            )
+        yield replace(step, cost_factor=0.5, risk=Risk.TRADE_OFF) if is_daemon else step
+
+
+def profile_fixes(context: FixContext) -> Iterator[FixStep]:
+    """Use another profile of the same scheduler."""
+    for scheduler_name in context.session.scheduler.frameworks:
+        if scheduler_name != context.record.pod.spec.scheduler_name:
+            operation = add_with_parents(context.document, scheduler_name, "spec", "schedulerName")
+            yield FixStep("profile", f"Set schedulerName: {scheduler_name}", (PodPatch((operation,)),))
+
+
+def scheduling_gate_fixes(context: FixContext) -> Iterator[FixStep]:
+    """Remove the pod's scheduling gates."""
+    gates = context.spec.scheduling_gates
+    if gates:
+        fix_text = f"Wait for a controller to remove scheduling gate {' and '.join(gate.name for gate in gates)}"
+        gate_domains = " and ".join(dict.fromkeys(gate.name.partition("/")[0] for gate in gates))
+        note = (
+            "this is normal for a queued pod, and it then fits. If it stays gated, check the logs of the "
+            f"controller for {gate_domains}; do not remove the gate by hand"
+        )
+        yield FixStep("gate", fix_text, (PodPatch((remove_op("spec", "schedulingGates"),)),), note=note)
+
+
+def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node]) -> Iterator[FixSteps]:
+    """Yield changes that might make a feasible node score highest."""
+    preferred_path = ("spec", "affinity", "nodeAffinity", "preferredDuringSchedulingIgnoredDuringExecution", "-")
+    hostname = node.metadata.labels.get(HOSTNAME)
+    if hostname is not None:
+        term = {"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": [hostname]}]}
+        operation = add_with_parents(document, {"weight": 100, "preference": term}, *preferred_path)
+        fix_text = f"Add a preferred node affinity for {node.name} (weight 100)"
+        edits = (PodPatch((operation,)),)
+        yield (FixStep("affinity-relax", fix_text, edits, note="favors one node by name", risk=Risk.TRADE_OFF),)
+    if competing_nodes:
+        yield tuple(
+            FixStep(
+                "cordon",
+                f"Cordon {competing_node.name}",
+                (ObjectPatch(Reference("Node", "", competing_node.name), (add_op(True, "spec", "unschedulable"),)),),
+            )
+            for competing_node in competing_nodes
+        )

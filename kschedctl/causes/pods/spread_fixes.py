@@ -1,0 +1,145 @@
+"""Fixes for topology spread constraints."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+import numpy as np
+from msgspec.structs import replace
+
+from kschedctl.causes.nodes.node_affinity_fixes import is_managed_label, label_node_step
+from kschedctl.causes.steps.context import FixContext
+from kschedctl.causes.steps.edits import FixStep, PodPatch
+from kschedctl.objects.constraints import TopologySpreadConstraint
+from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, remove_op
+from kschedctl.objects.meta import LabelSelector
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE, SCHEDULE_ANYWAY
+from kschedctl.scheduler.plugins.spread_counts import PLUGIN_NAME, HardConstraintCounts
+from kschedctl.workloads.replica_sets import HASH_LABEL
+
+_CONSTRAINTS_FIELD: Final = "topologySpreadConstraints"
+
+
+def spread_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
+    """Relax each DoNotSchedule constraint that rejects some of the nodes."""
+    hard_constraint_counts: tuple[HardConstraintCounts, ...] | None = context.pre_filter_phase.states.get(PLUGIN_NAME)
+    if not hard_constraint_counts:
+        return
+    constraints = context.spec.topology_spread_constraints
+    if not constraints:
+        yield from _override_defaults(context)
+        return
+    hard_indexes = [index for index, each in enumerate(constraints) if each.when_unsatisfiable == DO_NOT_SCHEDULE]
+    rejecting_counts = {
+        index: counts
+        for index, counts in zip(hard_indexes, hard_constraint_counts, strict=True)
+        if _constraint_rejects_any(counts, context, node_rows)
+    }
+    for index, counts in rejecting_counts.items():
+        yield from _relax_constraint(context, constraints[index], index, counts, node_rows)
+    if len(rejecting_counts) > 1:
+        yield _schedule_anyway(context, list(rejecting_counts))
+    yield from _label_fixes(context, list(rejecting_counts.values()), node_rows)
+
+
+def _constraint_rejects_any(constraint_counts: HardConstraintCounts, context: FixContext, node_rows: Ints) -> bool:
+    domain_codes = constraint_counts.constraint.column.codes[node_rows]
+    skew = constraint_counts.skew(context.rows, None)[node_rows]
+    return bool(((domain_codes < 0) | (skew > constraint_counts.constraint.max_skew)).any())
+
+
+def _relax_constraint(
+    context: FixContext,
+    constraint: TopologySpreadConstraint,
+    constraint_index: int,
+    constraint_counts: HardConstraintCounts,
+    node_rows: Ints,
+) -> Iterator[FixStep]:
+    spread_description = f"the spread over {constraint.topology_key}"
+    constraint_path = ("spec", _CONSTRAINTS_FIELD, constraint_index)
+    domain_codes = constraint_counts.constraint.column.codes[node_rows]
+    skews = constraint_counts.skew(context.rows, None)[node_rows][domain_codes >= 0]
+    excess_skews = skews[skews > constraint.max_skew]
+    for skew in np.unique(excess_skews)[:2].tolist():
+        fix_text = f"Raise maxSkew to {skew} for {spread_description}"
+        cost_factor = 1 + 0.1 * (skew - constraint.max_skew)
+        yield FixStep(
+            "spread-relax",
+            fix_text,
+            (PodPatch((add_op(skew, *constraint_path, "maxSkew"),)),),
+            cost_factor=round(cost_factor, 2),
+            dedup_key=spread_description,
+        )
+    domain_count = int(constraint_counts.eligible_domains.sum())
+    if constraint.min_domains and constraint.min_domains > max(domain_count, 1):
+        fix_text = f"Lower minDomains to {max(domain_count, 1)} for {spread_description}"
+        note = f"replicas may run in fewer than {constraint.min_domains} domains; to keep that rule, add a domain"
+        patch = PodPatch((add_op(max(domain_count, 1), *constraint_path, "minDomains"),))
+        yield FixStep("spread-relax", fix_text, (patch,), note=note)
+    for policy_field, current_policy in (
+        ("nodeTaintsPolicy", constraint.node_taints_policy),
+        ("nodeAffinityPolicy", constraint.node_affinity_policy or "Honor"),
+    ):
+        if current_policy != "Honor":
+            fix_text = f"Set {policy_field}: Honor for {spread_description}"
+            patch = PodPatch((add_op("Honor", *constraint_path, policy_field),))
+            # It also holds in the next outage, so it ranks above the repair of a node.
+            yield FixStep("spread-relax", fix_text, (patch,), cost_factor=0.7)
+    needs_hash_key = HASH_LABEL in context.record.pod.labels and HASH_LABEL not in constraint.match_label_keys
+    if needs_hash_key:
+        fix_text = f"Set matchLabelKeys: [{HASH_LABEL}] for {spread_description}"
+        operation = add_with_parents(context.document, HASH_LABEL, *constraint_path, "matchLabelKeys", "-")
+        yield FixStep("spread-relax", fix_text, (PodPatch((operation,)),))
+    yield _schedule_anyway(context, [constraint_index])
+
+
+def _schedule_anyway(context: FixContext, constraint_indexes: list[int]) -> FixStep:
+    constraints = context.spec.topology_spread_constraints
+    operations: list[Operation] = []
+    for constraint_index in constraint_indexes:
+        if constraints[constraint_index].min_domains is not None:
+            operations.append(remove_op("spec", _CONSTRAINTS_FIELD, constraint_index, "minDomains"))
+        operations.append(add_op(SCHEDULE_ANYWAY, "spec", _CONSTRAINTS_FIELD, constraint_index, "whenUnsatisfiable"))
+    topology_keys_text = " and over ".join(
+        constraints[constraint_index].topology_key for constraint_index in constraint_indexes
+    )
+    fix_text = f"Set whenUnsatisfiable: {SCHEDULE_ANYWAY} for the spread over {topology_keys_text}"
+    return FixStep("spread-drop", fix_text, (PodPatch(tuple(operations)),), cost_factor=len(constraint_indexes))
+
+
+def _override_defaults(context: FixContext) -> Iterator[FixStep]:
+    """Override the scheduler's default constraints, which apply only to pods that have none."""
+    default_constraints = getattr(context.framework.profile.args(PLUGIN_NAME), "default_constraints", ())
+    selector = LabelSelector(match_labels=dict(context.record.pod.labels))
+    constraints = [
+        msgspec.to_builtins(replace(c, when_unsatisfiable=SCHEDULE_ANYWAY, label_selector=selector))
+        for c in default_constraints
+    ]
+    if constraints:
+        operation = add_with_parents(context.document, constraints, "spec", _CONSTRAINTS_FIELD)
+        fix_text = "Override the scheduler's default spread constraints with ScheduleAnyway"
+        yield FixStep("spread-drop", fix_text, (PodPatch((operation,)),))
+
+
+def _label_fixes(
+    context: FixContext, rejecting_constraints: list[HardConstraintCounts], node_rows: Ints
+) -> Iterator[FixStep]:
+    """Label a node that lacks the topology key."""
+    for constraint_counts in rejecting_constraints:
+        constraint = constraint_counts.constraint
+        if is_managed_label(constraint.topology_key):
+            continue
+        unlabeled_rows = node_rows[constraint.column.codes[node_rows] < 0]
+        for row in context.closest_rows(unlabeled_rows, 2).tolist():
+            node = context.cluster.nodes.objects[row]
+            domain_values = constraint.column.values
+            domain_value = domain_values[int(constraint_counts.counts.argmin())] if len(domain_values) else node.name
+            # Only the user knows the node's real domain, so there is no command.
+            others_text = ", and the other unlabeled nodes with theirs" if len(unlabeled_rows) > 1 else ""
+            fix_text = f"If {constraint.topology_key} is the right key, label {node.name} with its value{others_text}"
+            note = f"simulated with {domain_value}" if len(domain_values) else f"simulated for {node.name} only"
+            step = label_node_step(node, row, {constraint.topology_key: domain_value})
+            yield replace(step, text=fix_text, is_manual=True, note=f"spreading will rely on these labels; {note}")

@@ -1,0 +1,1 @@
+"""Node pools and autoscalers: their causes and candidate fixes."""

@@ -1,0 +1,263 @@
+"""Fixes that add copies of existing nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from typing import Final
+
+import numpy as np
+from msgspec.structs import replace
+
+from kschedctl.causes.nodes.taint_fixes import untolerated_taints
+from kschedctl.causes.pools.lost_groups import failed_zones, retired_pools
+from kschedctl.causes.steps.context import FixContext
+from kschedctl.causes.steps.edits import FixStep, ObjectCreation
+from kschedctl.causes.steps.kinds import Risk
+from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.dra import ResourceSlice
+from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.node import Node
+from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.phrases import plural
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import CsiNode
+from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, TOPOLOGY_LABELS, UNREACHABLE_TAINT, ZONE
+from kschedctl.products.accelerators import names_accelerator
+from kschedctl.scheduler.cache.arrays import Ints, Mask
+from kschedctl.scheduler.plugins.node_affinity import required_node_mask
+from kschedctl.scheduler.volumes.claims import claim_uses
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.scheduler.volumes.topology import affinity_terms
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.nodes import add_nodes
+from kschedctl.whatif.changes.changes import AddNode
+from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
+from kschedctl.whatif.node_planning.shared_faults import shared_faults
+from kschedctl.workloads.controllers import is_daemon_set_pod
+
+_MAX_NODE_TYPES: Final = 4
+_STORAGE_PLUGINS: Final = ("VolumeBinding", "VolumeZone")
+
+
+def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> Iterator[FixStep]:
+    """Add one node of each suitable type. Verification raises the count to cover all replicas.
+
+    None is added in a zone that has failed or is being evacuated: it has all the `closed_nodes` nodes, and no other
+    suitable one.
+    """
+    if is_daemon_set_pod(context.record.pod):
+        return
+    nodes, spec = context.cluster.nodes.objects, context.spec
+    node_rows = _suitable_rows(context, np.arange(len(nodes)))
+    evacuated_zones = _evacuated_zones(nodes, node_rows, closed_nodes) | failed_zones(nodes)
+    type_rows = _distinct_node_types(context, [row for row in node_rows if _zone(nodes[row]) not in evacuated_zones])
+    topology, volume_conflict = _volume_topology(context), _rejected_mask(context, *_STORAGE_PLUGINS)
+    spreads_over_zones = _spreads_over_zones(context)
+    is_zonal = (
+        spreads_over_zones or bool(topology or evacuated_zones) or ZONE in str((spec.node_selector, spec.affinity))
+    )
+    for row in type_rows[:_MAX_NODE_TYPES]:
+        source_node, needs_other_zone = nodes[row], volume_conflict[row] and topology
+        template = _with_topology(source_node, topology) if needs_other_zone else source_node
+        templates = {_zone(template): (template, source_node)}
+        for node in (nodes[other_row] for other_row in type_rows if spreads_over_zones and not needs_other_zone):
+            if len({(node_pool(n), n.status.allocatable.get("cpu")) for n in (node, source_node)}) == 1:
+                templates.setdefault(_zone(node), (node, node))
+        if _zone(template) not in evacuated_zones:
+            yield _add_nodes_step(context, list(templates.values()), is_zonal, 1)
+
+
+def _evacuated_zones(nodes: Sequence[Node], suitable: Iterable[int], closed: Collection[str]) -> set[str | None]:
+    closed_zones = {_zone(node) for node in nodes if node.name in closed}
+    open_zones = {_zone(nodes[row]) for row in suitable if nodes[row].name not in closed}
+    return closed_zones - open_zones if open_zones and len(closed_zones) == 1 < len(closed) else set()
+
+
+def _zone(node: Node) -> str | None:
+    return node.metadata.labels.get(ZONE)
+
+
+def _spreads_over_zones(context: FixContext) -> bool:
+    """Return whether the replicas may need new nodes in several zones."""
+    spec, owner = context.spec, context.pod.metadata.controller
+    anti_affinity = spec.affinity.pod_anti_affinity if spec.affinity else None
+    topology_keys = [
+        c.topology_key for c in spec.topology_spread_constraints if c.when_unsatisfiable == "DoNotSchedule"
+    ]
+    topology_keys += [term.topology_key for term in (anti_affinity.required if anti_affinity else ())]
+    return ZONE in topology_keys or bool(owner and owner.kind == "StatefulSet" and _volume_topology(context))
+
+
+def add_nodes_text(source_node: Node, new_node_count: int, *, continues: bool = False) -> str:
+    """Word the instruction to add copies of a node. It `continues` a sentence that adds others."""
+    add, check = ("", "check") if continues else ("Add ", "Check")
+    pool, instance_type = node_pool(source_node), source_node.metadata.labels.get(INSTANCE_TYPE)
+    if pool is None:
+        return f"{add}{plural(new_node_count, 'node')} like {source_node.name}"
+    nodes_text = plural(new_node_count, f"{instance_type} node" if instance_type else "node")
+    if karpenter_pool := source_node.metadata.labels.get(NODE_POOL):  # a NodePool has no size to raise by hand
+        return f"{check} that the limits and requirements of NodePool {karpenter_pool} let Karpenter add {nodes_text}"
+    return f"{add}{nodes_text} to pool {pool}"
+
+
+def _add_nodes_step(
+    context: FixContext, templates: list[tuple[Node, Node]], is_zonal: bool, new_node_count: int
+) -> FixStep:
+    """Add nodes round-robin from `templates`, each a new node and the existing node that it copies."""
+    edits, additions, locations = [], [], []
+    for index, (template, source_node) in enumerate(templates[:new_node_count]):
+        node_count, labels = len(range(index, new_node_count, len(templates))), template.metadata.labels
+        edits.append(ObjectCreation(_new_node_objects(context, template, source_node, node_count)))
+        changed_labels = {key: value for key, value in labels.items() if source_node.metadata.labels.get(key) != value}
+        additions.append(AddNode(node_count, source_node.name, labels=changed_labels, first=True))
+        labels_text = " and ".join(f"{label_key}={label_value}" for label_key, label_value in changed_labels.items())
+        location = labels.get(ZONE) if ZONE in changed_labels or not changed_labels else labels_text
+        if location:
+            locations.append(location if node_count == new_node_count else f"{location} ({node_count})")
+    fix_text = add_nodes_text(templates[0][1], new_node_count)
+    if is_zonal and locations:
+        fix_text += f" in {', '.join(locations)}"
+    step = FixStep(
+        "new-node",
+        fix_text,
+        tuple(edits),
+        changes=tuple(additions),
+        dedup_key="shape",
+        with_node_count=partial(_add_nodes_step, context, templates, is_zonal),
+    )
+    healthy_zones = _healthy_zones(context)
+    zones = [_zone(template) for template, _ in templates[:new_node_count]]
+    if doubtful_zones := [zone for zone in zones if zone and zone not in healthy_zones]:
+        return replace(step, cost_factor=2, risk=Risk.TRADE_OFF, note=f"only if zone {doubtful_zones[0]} is available")
+    if _needs_devices(context):
+        return replace(step, cost_factor=2, risk=Risk.TRADE_OFF, note="nodes with these devices can be expensive")
+    if locations and _volume_topology(context):
+        return replace(step, note="adds cost; the pod's volumes require that location")
+    return step
+
+
+def _healthy_zones(context: FixContext) -> set[str | None]:
+    nodes = (context.cluster.nodes.objects[row] for row in np.flatnonzero(context.cluster.present.mask))
+    return {_zone(node) for node in nodes if all(taint.key != UNREACHABLE_TAINT for taint in node.spec.taints)}
+
+
+def _needs_devices(context: FixContext) -> bool:
+    return bool(context.spec.resource_claims) or any(map(names_accelerator, context.requests))
+
+
+def add_nodes_like(context: FixContext, node_rows: Ints, new_node_count: int, text_suffix: str) -> FixStep | None:
+    """Add nodes of the smallest suitable type among `node_rows`. `text_suffix` is appended to the text."""
+    type_rows = _distinct_node_types(context, _suitable_rows(context, node_rows))
+    if not type_rows:
+        return None
+    source_node = context.cluster.nodes.objects[type_rows[0]]
+    node_creation = ObjectCreation(_new_node_objects(context, source_node, source_node, new_node_count))
+    return FixStep(
+        "new-node",
+        add_nodes_text(source_node, new_node_count) + text_suffix,
+        (node_creation,),
+        cost_factor=new_node_count,
+        changes=(AddNode(new_node_count, source_node.name, first=True),),
+        dedup_key="shape",
+    )
+
+
+def _suitable_rows(context: FixContext, node_rows: Ints) -> list[int]:
+    """Return the worker nodes whose copies the pod could use without wasting a GPU, closest first."""
+    cluster, nodes = context.cluster, context.cluster.nodes.objects
+    suitable_mask = required_node_mask(context.spec, cluster) & cluster.present.mask
+    for name, requested_amount in context.requests.items():
+        suitable_mask &= context.allocatable(name) >= requested_amount
+    if not _needs_devices(context):
+        for name in filter(names_accelerator, {name for node in nodes for name in node.status.allocatable}):
+            suitable_mask &= context.allocatable(name) == 0
+        slice_specs = (s.spec for s in cluster.objects.all(ResourceSlice).values())
+        gpu_node_names = {spec.node_name for spec in slice_specs if names_accelerator(spec.driver)}
+        suitable_mask &= np.array([node.name not in gpu_node_names for node in nodes], bool)
+    if cluster.objects.has_any(NodePool):  # a trial with the autoscaler shows what those pools would create
+        suitable_mask &= np.array([NODE_POOL not in node.metadata.labels for node in nodes], bool)
+    if retired := retired_pools(nodes):
+        suitable_mask &= np.array([node_pool(node) not in retired for node in nodes], bool)
+    if faults := shared_faults(nodes):
+        suitable_mask &= np.array([node.name not in faults for node in nodes], bool)
+    constraint_masks = [mask for name, mask in context.rejected_by_plugin.items() if name != "NodeResourcesFit"]
+    node_rows = node_rows[suitable_mask[node_rows]]
+    distance_from_fit = sum(constraint_masks) + context.shortfall() / 2
+    return [
+        row
+        for row in node_rows[distance_from_fit[node_rows].argsort(kind="stable")].tolist()
+        if all(t.key.startswith("node.kubernetes.io/") for t in untolerated_taints(context, nodes[row]))
+        and CONTROL_PLANE_ROLES.isdisjoint(nodes[row].metadata.labels)
+    ]
+
+
+def _distinct_node_types(context: FixContext, node_rows: list[int]) -> list[int]:
+    """Return one row per node type: first those in a suitable location, then the smallest."""
+    volume_conflict = _rejected_mask(context, *_STORAGE_PLUGINS)
+    affinity_mismatch = _rejected_mask(context, "NodeAffinity")
+    spread_conflict = _rejected_mask(context, "PodTopologySpread", "InterPodAffinity")
+    spreads_over_zones, type_rows = _spreads_over_zones(context), dict[object, int]()
+    for row in node_rows:
+        node = context.cluster.nodes.objects[row]
+        allocatable_amounts = tuple(sorted(node.status.allocatable.items(), key=str))
+        conflicts = (affinity_mismatch[row], volume_conflict[row], spread_conflict[row])
+        type_rows.setdefault((allocatable_amounts, spreads_over_zones and _zone(node), conflicts), row)
+    allocatable_cpu = context.allocatable("cpu")
+    ordered_rows = sorted(
+        type_rows.values(), key=lambda row: (volume_conflict[row], spread_conflict[row], allocatable_cpu[row])
+    )
+    # DaemonSet pods may leave too little on the small types, so the largest is always among those tried.
+    largest_type_row = sorted(ordered_rows, key=lambda row: -allocatable_cpu[row])[:1]
+    return list(dict.fromkeys([*ordered_rows[: _MAX_NODE_TYPES - 1], *largest_type_row, *ordered_rows]))
+
+
+def _rejected_mask(context: FixContext, *plugins: str) -> Mask:
+    """Return the mask of nodes that any of the plugins rejects."""
+    empty_mask = np.zeros(context.cluster.nodes.count, bool)
+    return np.asarray(np.any([context.rejected_by_plugin.get(plugin, empty_mask) for plugin in plugins], axis=0))
+
+
+def _volume_topology(context: FixContext) -> Mapping[str, str]:
+    """Return the node labels that the pod's bound volumes require, if a new node can have them."""
+    catalog = ClusterStorage.of(context.cluster).catalog
+    labels: dict[str, str] = {}
+    for claim_use in claim_uses(context.pod):
+        claim = catalog.claims.get(claim_use.key)
+        volume = catalog.volumes.get(claim.spec.volume_name) if claim is not None else None
+        affinity = volume.spec.node_affinity if volume is not None else None
+        terms = affinity_terms(affinity.required) if affinity is not None else ()
+        for requirement in terms[0] if terms else ():
+            if requirement.operator != "In" or requirement.key == HOSTNAME:
+                return {}
+            if labels.setdefault(requirement.key, requirement.values[0]) not in requirement.values:
+                return {}
+    return labels
+
+
+def _with_topology(node: Node, topology: Mapping[str, str]) -> Node:
+    """Copy a node to another location, keeping its zone and region consistent with the driver's labels."""
+    old_labels = node.metadata.labels
+    new_value_by_old = {old_labels[key]: value for key, value in topology.items() if key in old_labels}
+    labels = {
+        key: new_value_by_old.get(value, value) if key in TOPOLOGY_LABELS else value
+        for key, value in old_labels.items()
+    }
+    return replace(node, metadata=replace(node.metadata, labels=labels | dict(topology)))
+
+
+def _new_node_objects(
+    context: FixContext, template: Node, source_node: Node, new_node_count: int
+) -> tuple[Node | Pod | CsiNode | ResourceSlice, ...]:
+    """Build new nodes with the DaemonSet pods, CSI drivers and devices of `source_node`."""
+    cluster = context.cluster
+    row = cluster.nodes.row_of[source_node.name]
+    node_pods = [cluster.pods.records[p].pod.source for p in cluster.usage.pods[row]]
+    nodes = list(cluster.nodes.objects)
+    related_objects = [*cluster.objects.all(DaemonSet).values(), *cluster.objects.all(ResourceSlice).values()]
+    csi_node = cluster.objects.find(CsiNode, source_node.name)
+    api_state = ApiState([*nodes, *filter(None, node_pods), *related_objects, *filter(None, [csi_node])])
+    existing_ids = {id(obj) for obj in api_state.objects}
+    add_nodes(api_state, template, new_node_count, source_node)
+    return tuple(obj for obj in api_state.objects if id(obj) not in existing_ids)  # type: ignore[misc]

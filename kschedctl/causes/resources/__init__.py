@@ -1,0 +1,1 @@
+"""Requests and devices: their causes and candidate fixes."""

@@ -1,0 +1,60 @@
+"""Fixes for ResourceClaims that cannot be allocated."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from kschedctl.causes.steps.context import FixContext
+from kschedctl.causes.steps.edits import FixStep
+from kschedctl.causes.volumes.claim_sources import ClaimSource, resource_claim_source
+from kschedctl.objects.dra import ResourceClaim
+from kschedctl.objects.json_patch import add_op, remove_op
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.dra.requests import MAX_DEVICES
+
+_MAX_COUNTS: Final = 6
+
+
+def device_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
+    """Request fewer devices, or remove a condition."""
+    claim_name_by_entry = {s.name: s.resource_claim_name for s in context.record.pod.status.resource_claim_statuses}
+    for pod_claim in context.spec.resource_claims:
+        claim_name = pod_claim.resource_claim_name or claim_name_by_entry.get(pod_claim.name)
+        claim = context.cluster.objects.find(ResourceClaim, claim_name or "", context.record.namespace)
+        if claim is not None and claim.status.allocation is None:
+            yield from _relax_claim(claim, resource_claim_source(context, pod_claim, claim))
+
+
+def _relax_claim(claim: ResourceClaim, claim_source: ClaimSource) -> Iterator[FixStep]:
+    for request_index, request in enumerate(claim.spec.devices.requests):
+        request_path = ("spec", "devices", "requests", request_index, "exactly")
+        exact_request = request.exactly
+        if exact_request is None:
+            continue
+        request_label = f"request {request.name} of {claim_source.label}"
+        for device_count in _smaller_counts(exact_request.count):
+            cost_factor = round(0.5 + (exact_request.count - device_count) / exact_request.count, 2)
+            fix_text = f"Lower {request_label} from {exact_request.count} to {device_count}"
+            edits = claim_source.edits(add_op(device_count, *request_path, "count"))
+            yield FixStep("devices", fix_text, edits, cost_factor=cost_factor, dedup_key=f"count of {request_label}")
+        if exact_request.allocation_mode == "All":
+            edits = claim_source.edits(
+                add_op("ExactCount", *request_path, "allocationMode"), add_op(1, *request_path, "count")
+            )
+            yield FixStep("devices", f"Lower {request_label} from all devices to 1", edits)
+        if exact_request.selectors:
+            edits = claim_source.edits(remove_op(*request_path, "selectors"))
+            yield FixStep("devices", f"Remove the selectors from {request_label}", edits)
+        if exact_request.capacity is not None:
+            edits = claim_source.edits(remove_op(*request_path, "capacity"))
+            yield FixStep("devices", f"Remove the capacity from {request_label}", edits)
+    if claim.spec.devices.constraints:
+        edits = claim_source.edits(remove_op("spec", "devices", "constraints"))
+        yield FixStep("devices", f"Remove the constraints from {claim_source.label}", edits)
+
+
+def _smaller_counts(device_count: int) -> list[int]:
+    """Return the smaller device counts to try, largest first."""
+    upper_bound = min(device_count, MAX_DEVICES + 1)
+    return [n for n in range(upper_bound - 1, 0, -1) if n >= upper_bound - _MAX_COUNTS or n in (upper_bound // 2, 1)]

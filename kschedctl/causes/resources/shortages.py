@@ -1,0 +1,207 @@
+"""Shortages of a resource: where the request comes from, and the workloads that hold the resource."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.admission.refused_fields import resource_setting
+from kschedctl.causes.base import Remark, named
+from kschedctl.causes.facts import FailedAttempt, Origin, is_movable, pods_by_owner
+from kschedctl.causes.resources.request_parts import request_parts_text, request_setters
+from kschedctl.objects.core import LimitRange
+from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.limit_ranger_annotation import LIMIT_RANGER_ANNOTATION
+from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.pod_requests import parse_quantities, pod_requests, to_resource_units
+from kschedctl.objects.quantity import ZERO, Quantity
+from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.units import format_resource_amount
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.framework.rejection_cause import Cause, CauseCode
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.pod_template import template_path
+from kschedctl.workloads.replacement_pods import controller_template_spec
+
+_MIN_SHARE_OF_ONE_NODE: Final = 0.25
+_MIN_FRAGMENTED_SHARE: Final = 0.25
+"""Every full pool has leftovers. They are the cause only if this much of the pool is free."""
+
+
+def request_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
+    """Yield the default or the containers that set a request."""
+    resource, spec = cause.key, pod.spec
+    yield from _default_request(resource, pod, objects)
+    parts = request_parts_text(resource, spec)
+    origin = Origin(
+        remarks=(Remark("RequestParts", f"the {resource} request comes from {parts}"),) if parts else (),
+        setters=request_setters(resource, spec),
+        overhead=to_resource_units(resource, parse_quantities(spec.overhead).get(resource, ZERO)),
+    )
+    if spec.runtime_class_name and 2 * origin.overhead > to_resource_units(
+        resource, pod_requests(spec).get(resource, ZERO)
+    ):
+        owner = NamedObject(kind="RuntimeClass", name=spec.runtime_class_name)
+        path = ("overhead", "podFixed", resource)
+        origin = replace(origin, owner=owner, field=".".join(path), path=pointer(*path))
+    yield origin
+
+
+def _default_request(resource: str, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
+    """Yield the limit or LimitRange that supplies the largest request. A pod of the cluster already has it."""
+    if pod.source is None or pod.spec.resources or "/" in resource:
+        return
+    written: PodSpec = controller_template_spec(pod.source, objects.find) or pod.source.spec
+    name, amount = _largest_request(resource, pod.spec, written)
+    container = next((each for each in written.all_containers if each.name == name), None)
+    if container is None or resource in container.resources.requests:
+        return
+    if resource in container.resources.limits:
+        yield Origin(
+            remarks=(Remark("DefaultRequest", f"container {name} sets no request, so its limit applies"),),
+            hint=f"Set resources.requests.{resource} on container {name} to what it needs",
+        )
+    unset = (each for each in written.containers if resource not in (*each.resources.requests, *each.resources.limits))
+    names = list(dict.fromkeys([name, *(each.name for each in unset)]))
+    yield from _limit_range_default(resource, amount, names, pod, objects)
+
+
+def _largest_request(resource: str, spec: PodSpec, written: PodSpec) -> tuple[str, Quantity]:
+    """Return the container with the largest request. Defaulted requests count together, as sidecars add up."""
+    amounts = {
+        each.name: amount
+        for each in spec.all_containers
+        if (amount := parse_quantities(each.resources.requests).get(resource)) is not None
+    }
+    unset = (each.name for each in written.containers if resource not in each.resources.requests)
+    defaulted = {name: amounts[name] for name in unset if name in amounts}
+    if defaulted and sum(defaulted.values(), ZERO) > max(amounts.values()):
+        amounts = defaulted
+    return max(amounts.items(), key=lambda pair: pair[1], default=("", ZERO))
+
+
+def _limit_range_default(
+    resource: str, amount: Quantity, names: Sequence[str], pod: AdmittedPod, objects: ObjectStore
+) -> Iterator[Origin]:
+    subject, verb, need = ("containers", "set", "they need") if names[1:] else ("container", "sets", "it needs")
+    subject, exists = f"{subject} {format_names(names)}", bool(pod.metadata.creation_timestamp)
+    for limit_range, index, key, default in _default_requests(resource, pod.namespace, objects):
+        setting = f"{key}.{resource} of LimitRange {limit_range.full_name}"
+        if default == amount:
+            remark = f"{subject} {verb} no request, so {setting} applies"
+            hint = f"Set resources.requests.{resource} on {subject} to what {need}, or lower {setting}"
+            hint += " and delete the pending pods" * exists
+        elif default < amount and exists and LIMIT_RANGER_ANNOTATION in pod.metadata.annotations:
+            remark = f"the pod was created with a higher default request than {setting} gives now"
+            hint = "Delete the pending pods, so that their replacements get the current default"
+        else:
+            continue
+        yield Origin(
+            owner=named(limit_range),
+            field=f"spec.limits.{key}.{resource}",
+            path=pointer("spec", "limits", index, key, resource),
+            remarks=(Remark("DefaultRequest", remark),),
+            hint=hint,
+        )
+
+
+def _default_requests(
+    resource: str, namespace: str, objects: ObjectStore
+) -> Iterator[tuple[LimitRange, int, str, Quantity]]:
+    """Yield the field of each container limit that gives the default request. The others are only fallbacks."""
+    for limit_range in (each for each in objects.all(LimitRange).values() if each.namespace == namespace):
+        for index, item in enumerate(limit_range.spec.limits):
+            fields = {
+                "defaultRequest": item.default_request,
+                "default": item.default,
+                "max": item.max,
+                "min": item.min,
+            }
+            key = next((key for key, values in fields.items() if resource in values), None)
+            if item.type == "Container" and key is not None:
+                yield limit_range, index, key, parse_quantities(fields[key])[resource]
+
+
+def daemon_overhead(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Name the DaemonSet pods if they alone keep the pod off the largest node, and so off a copy of it."""
+    from kschedctl.autoscaling.cluster_autoscaler.node_groups import node_allocatable
+    from kschedctl.autoscaling.daemon_overhead import overhead_shortage
+
+    if not attempt.is_shortage or len(attempt.nodes) < len(attempt.eligible_nodes):
+        return
+    cluster, resource = attempt.cluster, attempt.main.cause.key
+    largest = max(map(attempt.node, attempt.nodes), key=lambda node: node_allocatable(node).get(resource, 0))
+    if NODE_POOL in largest.metadata.labels and cluster.objects.has_any(NodePool):
+        return  # the NodePool's own reason names them
+    request = attempt.decision.pod.pod_class.requests.get(resource, 0)
+    if text := overhead_shortage(cluster, largest.name, {resource: request}):
+        yield Remark(
+            "DaemonOverhead",
+            f"another node like {largest.name} does not help, because {text}",
+            f"Lower the {resource} request of the pod or of those DaemonSets, or add larger nodes",
+        )
+
+
+def largest_consumer(attempt: FailedAttempt) -> Iterator[Remark]:
+    """Yield the workload that fragments the resource or requests most of it, or much of it on the only node."""
+    main, nodes, cluster = attempt.main, attempt.nodes, attempt.cluster
+    is_sole_shortage = main.cause.code == CauseCode.INSUFFICIENT_RESOURCE and len(nodes) == len(attempt.eligible_nodes)
+    if not is_sole_shortage or main.too_large or attempt.remarks:
+        return
+    resource = main.cause.key
+    # Freeing a node does not help if it lacks another of the pod's resources altogether.
+    extended = [name for name in attempt.decision.pod.pod_class.requests if "/" in name]
+    nodes = [node for node in nodes if all(name in attempt.node(node).status.allocatable for name in extended)]
+    attempt = replace(attempt, nodes=nodes)
+    amounts, movable = _amounts_by_owner(attempt, resource), [_movable_amounts(attempt, n, resource) for n in nodes]
+    if not amounts:
+        return
+    owner, own_amounts = max(amounts.items(), key=lambda pair: sum(pair[1]))
+    rows, column = [cluster.nodes.row_of[node] for node in nodes], cluster.resources.names.index(resource)
+    total = sum(cluster.nodes.allocatable[rows, column].tolist())
+    free = (cluster.nodes.allocatable[rows, column] - cluster.usage.requested[rows, column]).clip(0).tolist()
+    text, pods = partial(format_resource_amount, resource), plural(len(own_amounts), "pod")
+    if nodes[1:] and own_amounts[1:] and _is_fragmented(main.needs or 0, total, free, movable):
+        yield Remark(
+            "Fragmented",
+            f"{resource} is fragmented: {text(sum(free))} of {text(total)} are free, but at most {text(max(free))} "
+            "on one node",
+        )
+        yield Remark("LargestConsumer", f"{owner} holds the most ({pods})")
+    elif sum(own_amounts) > total * (0.5 if nodes[1:] else _MIN_SHARE_OF_ONE_NODE):
+        is_scalable = own_amounts[1:] and owner.kind in ("Deployment", "StatefulSet")
+        spec = next(each for each in attempt.pods_on(nodes) if attempt.owner_of(each) == owner).pod.spec
+        paths = ["/spec/replicas"] if is_scalable else []
+        paths.append(pointer(*template_path(owner.kind)) + resource_setting(spec, "requests", resource).path)
+        yield Remark(
+            "LargestConsumer",
+            f"{owner} holds {text(sum(own_amounts))} of the {text(total)} there ({pods})",
+            settings=tuple(Setting(object=named(owner), path=path) for path in paths),
+        )
+
+
+def _amounts_by_owner(attempt: FailedAttempt, resource: str) -> dict[WorkloadKey, list[int]]:
+    pods = (each for each in attempt.pods_on(attempt.nodes) if each.pod_class.requests.get(resource))
+    by_owner = pods_by_owner(filter(is_movable, pods), attempt.cluster)
+    return {owner: [each.pod_class.requests[resource] for each in records] for owner, records in by_owner.items()}
+
+
+def _movable_amounts(attempt: FailedAttempt, node: str, resource: str) -> list[int]:
+    return [each.pod_class.requests.get(resource, 0) for each in attempt.pods_on([node]) if is_movable(each)]
+
+
+def _is_fragmented(request: int, total: int, free: Sequence[int], movable: Sequence[Sequence[int]]) -> bool:
+    """Return whether a node would fit the request without those of its pods that are small enough for another node."""
+    most, second_most, *_ = sorted([*free, 0], reverse=True)
+    return sum(free) >= max(request, total * _MIN_FRAGMENTED_SHARE) and any(
+        own_free + sum(amount for amount in amounts if amount <= (second_most if own_free == most else most))
+        >= request
+        for own_free, amounts in zip(free, movable, strict=True)
+    )

@@ -1,0 +1,1 @@
+"""PVCs, PVs and StorageClasses: their causes and candidate fixes."""

@@ -1,0 +1,51 @@
+"""Fixes for CSI volume attach limits."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from kschedctl.causes.steps.context import FixContext
+from kschedctl.causes.steps.edits import FixStep, FixSteps, ObjectPatch, Reference
+from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.storage import CsiNode
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.plugins.node_volume_limits import NodeVolumeLimits
+
+_MAX_NODES: Final = 3
+_INCREMENTS: Final = (1, 2, 4)
+_PLUGIN: Final = NodeVolumeLimits.spec.name
+
+
+def attach_limit_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
+    """Raise a node's limits to what the pod needs."""
+    plugin = context.framework.plugin(_PLUGIN)
+    assert isinstance(plugin, NodeVolumeLimits)
+    pre_filter_state = context.pre_filter_phase.states[_PLUGIN]
+    for node_row in context.closest_rows(node_rows, _MAX_NODES).tolist():
+        csi_node = context.cluster.objects.find(CsiNode, context.cluster.nodes.names[node_row])
+        needed_by_driver = {
+            shortage.driver: shortage.used + shortage.new_volumes
+            for shortage in plugin.shortages(pre_filter_state, context.rows, node_row)
+        }
+        # An unusable PVC hides how many volumes the pod would attach, so try some increments.
+        for increment in (0,) if needed_by_driver else _INCREMENTS:
+            if csi_node and (steps := tuple(_raise_limits(csi_node, node_row, needed_by_driver, increment))):
+                yield steps
+
+
+def _raise_limits(
+    csi_node: CsiNode, node_row: int, needed_by_driver: Mapping[str, int], increment: int
+) -> Iterator[FixStep]:
+    for driver_index, driver in enumerate(csi_node.spec.drivers):
+        current_limit = driver.allocatable.count if driver.allocatable else None
+        if current_limit is not None and (increment or driver.name in needed_by_driver):
+            new_limit = needed_by_driver.get(driver.name, current_limit + increment)
+            operation = add_op(new_limit, "spec", "drivers", driver_index, "allocatable", "count")
+            yield FixStep(
+                "volume-limit",
+                f"Raise the {driver.name} attach limit on {csi_node.name} from {current_limit} to {new_limit}",
+                (ObjectPatch(Reference("CSINode", "", csi_node.name), (operation,)),),
+                cost_factor=round(1 + 0.1 * (new_limit - current_limit), 2),
+                node_row=node_row,
+            )

@@ -1,0 +1,236 @@
+"""PVCs and PVs that tie a pod to some nodes, or that it cannot use."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.causes.base import Remark, named
+from kschedctl.causes.facts import FailedAttempt, Origin
+from kschedctl.causes.nodes.node_selection import terms_text
+from kschedctl.causes.volumes.static_binding import missing_default_texts, named_volume_texts, unbound_claim_origin
+from kschedctl.objects.apps import StatefulSet
+from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.meta import NodeSelector
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim, StorageClass
+from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.framework.rejection_cause import Cause
+from kschedctl.scheduler.volumes.claims import SELECTED_NODE_ANNOTATION, claim_class_name
+from kschedctl.scheduler.volumes.near_misses import static_volumes
+from kschedctl.whatif.changes.utilization import ZONE_KEYS
+
+NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"
+
+
+def unmatched_claim_origin(cause: Cause, _: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
+    """Yield why no existing PV binds a PVC."""
+    claim = objects.find(PersistentVolumeClaim, cause.name, cause.namespace)
+    if claim and (origin := unbound_claim_origin(claim, objects)):
+        yield origin
+    volumes = static_volumes(claim_class_name(claim), objects)[:1] if claim else ()
+    # One of them would match, so it is out of reach.
+    yield from (Origin("", named(each), "spec.nodeAffinity") for each in volumes if not each.spec.claim_ref)
+
+
+def unusable_claim_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
+    """Yield the state of a PVC that the scheduler does not accept."""
+    if (claim := objects.find(PersistentVolumeClaim, cause.name, cause.namespace)) is None:
+        yield from _missing_claim(cause)
+        return
+    origins = _deleted_claim(claim) if claim.metadata.deletion_timestamp else _unbound_claim(claim, objects)
+    remarks = tuple(_ignored_template(claim, pod, objects))
+    yield from (replace(origin, remarks=(*origin.remarks, *remarks)) for origin in origins)
+
+
+def topology_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:
+    """Yield the PV, selected node or StorageClass that ties a PVC to some nodes."""
+    if (claim := objects.find(PersistentVolumeClaim, cause.name, cause.namespace)) is None:
+        yield from _missing_claim(cause)
+        return
+    storage_class = objects.find(StorageClass, claim_class_name(claim))
+    if volume := objects.find(PersistentVolume, claim.spec.volume_name):
+        yield _bound_volume(claim, volume, storage_class, pod.spec, objects)
+    elif node := claim.metadata.annotations.get(SELECTED_NODE_ANNOTATION):
+        yield Origin(
+            f"the selected node of PVC {claim.name} ({node})",
+            named(claim),
+            "metadata.annotations",
+            f"If {node} is gone, remove the annotation {SELECTED_NODE_ANNOTATION} from PVC {claim.name}",
+            path=pointer("metadata", "annotations", SELECTED_NODE_ANNOTATION),
+            is_removable=True,
+        )
+    elif storage_class:
+        hint = f"Use a StorageClass whose allowedTopologies include the pod's nodes for PVC {claim.name}"
+        requirement = f"allowedTopologies of StorageClass {storage_class.name}"
+        yield Origin(requirement, named(storage_class), "allowedTopologies", hint)
+
+
+def _missing_claim(cause: Cause) -> Iterator[Origin]:
+    if cause.name:
+        yield Origin(
+            clause=f"PVC {cause.namespace}/{cause.name} is not in the input",
+            hint=f"Create PVC {cause.name}, or correct claimName. If it exists, add it to the input",
+        )
+
+
+def _deleted_claim(claim: PersistentVolumeClaim) -> Iterator[Origin]:
+    keep = (
+        f"To keep its data, set the reclaim policy of its PV to Retain now. Once PVC {claim.name} is gone, recreate "
+        "it with that PV as volumeName, and remove the PV's spec.claimRef"
+    )
+    yield Origin(hint=keep if claim.spec.volume_name else f"Recreate PVC {claim.name} once it is gone")
+
+
+def _unbound_claim(claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterator[Origin]:
+    if origin := unbound_claim_origin(claim, objects):
+        yield replace(origin, owner=named(claim), is_static_binding=True)
+    volume = objects.find(PersistentVolume, claim.spec.volume_name)
+    if volume and (texts := named_volume_texts(claim, volume)):
+        clause, hint, field = texts
+        is_removable = field == "spec.claimRef.uid" and volume.status.phase != "Failed"
+        yield Origin("", named(volume), field, hint, clause=clause, is_static_binding=True, is_removable=is_removable)
+    if claim.spec.volume_name and volume is None:
+        yield Origin(
+            clause=f"PVC {claim.name} names PV {claim.spec.volume_name}, which is not in the input",
+            hint=f"Create PV {claim.spec.volume_name}, or recreate the PVC with the volumeName of an existing PV",
+        )
+    if not claim.spec.volume_name:  # otherwise, the reason says what state it is in
+        yield from _unprovisioned_claim(claim, objects)
+
+
+def _unprovisioned_claim(claim: PersistentVolumeClaim, objects: ObjectStore) -> Iterator[Origin]:
+    name, class_name = f"PVC {claim.name}", claim_class_name(claim)
+    if (storage_class := objects.find(StorageClass, class_name)) is None:
+        problem = f"its StorageClass {class_name} is not in the input" if class_name else "it has no StorageClass"
+        hint = f"Recreate {name} with the storageClassName of an existing class, or create a PV that matches it"
+        if default := missing_default_texts(claim, objects):
+            problem, hint = f"it sets no storageClassName, and {default[0]}", default[1]
+        clause = f"{name} is not bound: {problem}"
+        yield Origin("", named(claim), "spec.storageClassName", hint, clause=clause, recurs=default is not None)
+    elif storage_class.volume_binding_mode != "WaitForFirstConsumer":
+        command = f"kubectl describe pvc {claim.name} -n {claim.namespace}"
+        yield Origin(
+            clause=f"{name} is not bound, and StorageClass {class_name} has volumeBindingMode: Immediate, so the pod "
+            "waits for it",
+            owner=named(storage_class),
+            field="volumeBindingMode",
+            hint=f"Create a PV that matches {name}, and recreate the class with WaitForFirstConsumer"
+            if storage_class.provisioner == NO_PROVISIONER
+            else f"Find out why {storage_class.provisioner} has not provisioned it ({command})",
+        )
+
+
+def _ignored_template(claim: PersistentVolumeClaim, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Remark]:
+    """Say that an unbound PVC keeps its class, if its StatefulSet's template names another."""
+    owner = pod.metadata.controller
+    if owner is None or owner.kind != "StatefulSet" or claim.spec.volume_name:
+        return
+    stateful_set = objects.find(StatefulSet, owner.name, pod.namespace)
+    for template in stateful_set.spec.volume_claim_templates if stateful_set else ():
+        class_name = claim_class_name(template)
+        if claim.name == f"{template.name}-{pod.name}" and class_name not in ("", claim_class_name(claim)):
+            yield Remark(
+                "ReusedClaim",
+                f"the StatefulSet reuses this existing PVC, so storageClassName: {class_name} in its "
+                "volumeClaimTemplates has no effect",
+            )
+
+
+def _bound_volume(
+    claim: PersistentVolumeClaim,
+    volume: PersistentVolume,
+    storage_class: StorageClass | None,
+    spec: PodSpec,
+    objects: ObjectStore,
+) -> Origin:
+    location, remarks, immediate_class = _location(volume), [], ""
+    if others := [name for name in _claims_in(location, spec, claim.namespace, objects) if name != claim.name]:
+        remarks.append(Remark("OtherClaims", f"PVC {' and '.join(others)} {'are' if others[1:] else 'is'} there too"))
+    is_provisioned = storage_class is not None and storage_class.provisioner != NO_PROVISIONER
+    if storage_class and is_provisioned and storage_class.volume_binding_mode != "WaitForFirstConsumer":
+        immediate_class = storage_class.name
+        text = (
+            f"StorageClass {immediate_class} has volumeBindingMode: Immediate, so it places volumes without regard "
+            "to their pods (WaitForFirstConsumer avoids that)"
+        )
+        remarks.append(Remark("ImmediateBinding", text))
+    return Origin(
+        f"PV {volume.name} of PVC {claim.name} ({location})",
+        named(volume),
+        "spec.nodeAffinity",
+        remarks=tuple(remarks),
+        is_on_one_host=len(_domains(_required(volume), HOSTNAME)) == 1,
+        bound_claim=" and ".join([claim.name, *others]),
+        immediate_class=immediate_class,
+    )
+
+
+def _required(volume: PersistentVolume | None) -> NodeSelector | None:
+    return volume.spec.node_affinity.required if volume and volume.spec.node_affinity else None
+
+
+def bound_volume_affinity(cause: Cause, objects: ObjectStore) -> NodeSelector | None:
+    """Return the node affinity of the PV that is bound to the PVC of a reason."""
+    claim = objects.find(PersistentVolumeClaim, cause.name, cause.namespace)
+    return _required(objects.find(PersistentVolume, claim.spec.volume_name)) if claim else None
+
+
+def _domains(required: NodeSelector | None, key_suffix: str) -> list[str]:
+    """Return the values that a node affinity allows for the labels with this suffix."""
+    terms = required.node_selector_terms if required else ()
+    expressions = (each for term in terms for each in term.match_expressions if each.operator == "In")
+    return sorted({value for each in expressions if each.key.endswith(key_suffix) for value in each.values})
+
+
+def _location(volume: PersistentVolume) -> str:
+    labels = ", ".join(f"zone {value}" for key, value in volume.metadata.labels.items() if key.endswith("/zone"))
+    return terms_text(_required(volume)) or labels
+
+
+def _claims_in(location: str, spec: PodSpec, namespace: str, objects: ObjectStore) -> Iterator[str]:
+    """Yield a pod's PVCs that are bound in one place. The scheduler stops at the first, but each pins the pod."""
+    sources = (each.persistent_volume_claim for each in spec.volumes)
+    for name in dict.fromkeys(source.claim_name for source in sources if source):
+        claim = objects.find(PersistentVolumeClaim, name, namespace)
+        volume = objects.find(PersistentVolume, claim.spec.volume_name) if claim else None
+        if volume and location and _location(volume) == location:
+            yield name
+
+
+def with_lost_location(origin: Origin, attempt: FailedAttempt) -> Origin:
+    """Say how to do without the node or zone of a bound volume, if it is gone."""
+    if not origin.bound_claim:
+        return origin
+    required = bound_volume_affinity(attempt.main.cause, attempt.cluster.objects)
+    if origin.is_on_one_host:
+        return _with_lost_node(origin, _domains(required, HOSTNAME)[0], attempt)
+    zones, nodes = _domains(required, "/zone"), attempt.cluster.nodes.objects
+    # A node without a zone label may be there.
+    if not zones or any(node.metadata.first_label(ZONE_KEYS) in (None, *zones) for node in nodes):
+        return origin
+    hint = f"If {format_names(zones)} stays down, restore PVC {origin.bound_claim} from a backup in another zone"
+    if (owner := attempt.decision.pod.pod.metadata.controller) and owner.kind == "StatefulSet":
+        hint += (
+            f". If another replica has the data, you can instead delete PVC {origin.bound_claim} and then the pod, "
+            "which loses this replica's data"
+        )
+    return replace(origin, hint=hint)
+
+
+def _with_lost_node(origin: Origin, host: str, attempt: FailedAttempt) -> Origin:
+    """Unless the cluster has rejected the pod too, the question removed the node, and its data can still be copied."""
+    exists = any(node.metadata.labels.get(HOSTNAME) == host for node in attempt.cluster.nodes.objects)
+    if exists or not attempt.was_rejected:
+        return origin
+    return replace(
+        origin,
+        remarks=(Remark("LostNode", f"node {host} no longer exists"),),
+        hint="Restore that node if its disk still exists. Otherwise, confirm that another replica or a backup "
+        f"has the data, then delete PVC {origin.bound_claim} and the pod, and rebuild the data on a new volume",
+    )

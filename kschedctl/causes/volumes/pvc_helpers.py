@@ -1,0 +1,104 @@
+"""Objects and changes that the PVC fixes share."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.admission.defaults import DEFAULT_CLASS_ANNOTATION
+from kschedctl.causes.steps.context import FixContext
+from kschedctl.causes.steps.edits import ControllerEffect, FixStep, ObjectCreation, PodPatch, Reference
+from kschedctl.objects.json_patch import add_op
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.storage import (
+    PersistentVolumeClaim,
+    PersistentVolumeClaimSpec,
+    PersistentVolumeClaimStatus,
+    StorageClass,
+    VolumeResourceRequirements,
+)
+from kschedctl.scheduler.volumes.catalog import StorageCatalog
+from kschedctl.scheduler.volumes.claims import ClaimUse
+from kschedctl.scheduler.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
+from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
+from kschedctl.simulation.pvc_binding import sync_unbound_claim
+from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.changes import Delete
+
+_MAX_CLASSES: Final = 3
+
+
+def provisioning_classes(catalog: StorageCatalog, preferred_class: str = "") -> list[StorageClass]:
+    """List dynamic StorageClasses, preferring WaitForFirstConsumer, then `preferred_class`, then the default."""
+    storage_classes = [c for c in catalog.classes.values() if c.provisioner and c.provisioner != NO_PROVISIONER]
+    return sorted(
+        storage_classes,
+        key=lambda c: (
+            c.volume_binding_mode != WAIT_FOR_FIRST_CONSUMER,
+            c.name != preferred_class,
+            c.metadata.annotations.get(DEFAULT_CLASS_ANNOTATION) != "true",
+            c.name,
+        ),
+    )[:_MAX_CLASSES]
+
+
+def volume_index(context: FixContext, claim_use: ClaimUse) -> int:
+    """Return the index of a volume in the pod as written; the admitted spec omits irrelevant volumes."""
+    return next(index for index, volume in enumerate(context.pod.spec.volumes) if volume.name == claim_use.volume)
+
+
+def new_claim(
+    namespace: str, claim_name: str, class_name: str, source_claim: PersistentVolumeClaim | None
+) -> PersistentVolumeClaim:
+    """Build an unbound PVC from `source_claim`, or else a 1Gi ReadWriteOnce one."""
+    if source_claim:
+        spec = source_claim.spec
+    else:
+        resources = VolumeResourceRequirements(requests={"storage": "1Gi"})
+        spec = PersistentVolumeClaimSpec(access_modes=("ReadWriteOnce",), resources=resources)
+    owners = source_claim.metadata.owner_references if source_claim and source_claim.name == claim_name else ()
+    return PersistentVolumeClaim(
+        api_version="v1",
+        kind="PersistentVolumeClaim",
+        metadata=ObjectMeta(name=claim_name, namespace=namespace, owner_references=owners),
+        spec=replace(spec, volume_name="", selector=None, storage_class_name=class_name),
+        status=PersistentVolumeClaimStatus(phase="Pending"),
+    )
+
+
+def delete_claim(claim: PersistentVolumeClaim) -> Delete:
+    """Return the deletion of a PVC that a controller creates again."""
+    return Delete(Reference("PersistentVolumeClaim", claim.namespace, claim.name).path)
+
+
+def claim_name_patch(context: FixContext, claim_use: ClaimUse, claim: str) -> PodPatch:
+    """Point a volume at another PVC."""
+    index = volume_index(context, claim_use)
+    return PodPatch((add_op(claim, "spec", "volumes", index, "persistentVolumeClaim", "claimName"),))
+
+
+def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> FixStep:
+    """Create a StorageClass. Only the user knows its provisioner, so there is no command."""
+    provisioner = next((c.provisioner for c in provisioning_classes(catalog)), "csi.example.com")
+    storage_class = StorageClass(
+        api_version="storage.k8s.io/v1",
+        kind="StorageClass",
+        metadata=ObjectMeta(name=class_name),
+        provisioner=provisioner,
+        volume_binding_mode=WAIT_FOR_FIRST_CONSUMER,
+    )
+    return FixStep(
+        "new-class",
+        f"Create StorageClass {class_name}",
+        (ObjectCreation((storage_class,)),),
+        cost_factor=1.1 if provisioning_classes(catalog) else 0.5,  # a class that exists is known to work
+        note="assumes a working provisioner and WaitForFirstConsumer",
+    )
+
+
+def provisioning_effects(claim: PersistentVolumeClaim, storage_class: StorageClass) -> tuple[ControllerEffect, ...]:
+    """Return the volume and binding that a new PVC gets at once if its class has volumeBindingMode Immediate."""
+    claim = replace(claim, spec=replace(claim.spec, storage_class_name=storage_class.name))
+    bound_claim, volume = sync_unbound_claim(Store([storage_class]), claim)
+    return () if volume is None else (ControllerEffect(ObjectCreation((bound_claim, volume))),)

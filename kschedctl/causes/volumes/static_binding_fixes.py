@@ -1,0 +1,176 @@
+"""Fixes that match an unbound PVC with a PersistentVolume."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from kschedctl.causes.steps.context import FixContext
+from kschedctl.causes.steps.edits import ControllerEffect, FixStep, ObjectCreation, ObjectPatch, Reference
+from kschedctl.causes.steps.kinds import Risk, risk_of_reduction
+from kschedctl.causes.suspect import value_text
+from kschedctl.causes.volumes.claim_sources import ClaimSource
+from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op, replace_op, to_document
+from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta, ResourceList
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.storage import (
+    CsiStorageCapacity,
+    LocalVolumeSource,
+    PersistentVolume,
+    PersistentVolumeClaim,
+    PersistentVolumeSpec,
+    PersistentVolumeStatus,
+    StorageClass,
+    VolumeNodeAffinity,
+)
+from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduler.cache.arrays import Ints
+from kschedctl.scheduler.volumes.claims import claim_class_name
+from kschedctl.scheduler.volumes.near_misses import near_misses
+from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
+
+_MAX_SIZES: Final = 2
+_MAX_NODES: Final = 2
+_MAX_VOLUMES: Final = 5
+
+
+def volume_match_fixes(
+    context: FixContext, claim: PersistentVolumeClaim, claim_source: ClaimSource, node_rows: Ints
+) -> Iterator[FixStep]:
+    """Yield fixes that keep the PVC's StorageClass."""
+    class_name = claim_class_name(claim)
+    class_volumes = [
+        volume
+        for volume in context.cluster.objects.all(PersistentVolume).values()
+        if volume.spec.storage_class_name == class_name
+    ]
+    labels = claim.spec.selector.match_labels if claim.spec.selector else {}
+    for volume in class_volumes:
+        if _is_released(context, volume):
+            yield _clear_claim_ref(volume, claim)
+        missing_labels = {k: v for k, v in labels.items() if volume.metadata.labels.get(k) != v}
+        if missing_labels and volume.spec.claim_ref is None:
+            yield _label_volume(volume, missing_labels)
+    yield from _match_volume(context, claim, claim_source)
+    yield from _shrink_claim(context, claim, claim_source, class_volumes)
+    storage_class = context.cluster.objects.find(StorageClass, class_name, "")
+    if storage_class is not None and storage_class.provisioner == NO_PROVISIONER:
+        yield from _create_local_volume(context, claim, labels, node_rows)
+
+
+def _match_volume(context: FixContext, claim: PersistentVolumeClaim, source: ClaimSource) -> Iterator[FixStep]:
+    """Give the PVC the mode of an available volume that differs from it in no other way."""
+    for miss in near_misses(claim, context.cluster.objects, _MAX_VOLUMES):
+        if miss.field in ("accessModes", "volumeMode") and miss.volume.spec.claim_ref is None:
+            value = to_document(miss.volume)["spec"].get(miss.field, "Filesystem")
+            yield FixStep(
+                "claim",
+                f"Set {miss.field}: {value_text(value)} in {source.label}, as PV {miss.volume.name} has",
+                source.edits((replace_op if miss.field == "accessModes" else add_op)(value, "spec", miss.field)),
+                note=source.note or "recreates the unbound PVC, which gets the data of that PV",
+                dedup_key=f"mode of {claim.name}",
+            )
+
+
+def _is_released(context: FixContext, volume: PersistentVolume) -> bool:
+    """Return whether the volume's PVC no longer exists."""
+    claim_ref = volume.spec.claim_ref
+    if claim_ref is None:
+        return False
+    pvc = context.cluster.objects.find(PersistentVolumeClaim, claim_ref.name, claim_ref.namespace)
+    return pvc is None or bool(claim_ref.uid and pvc.metadata.uid and claim_ref.uid != pvc.metadata.uid)
+
+
+def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> FixStep:
+    volume_reference, operation = (Reference("PersistentVolume", "", volume.name), remove_op("spec", "claimRef"))
+    mark_available_op = add_with_parents(to_document(volume), "Available", "status", "phase")
+    claim_ref = volume.spec.claim_ref
+    is_same_claim = claim_ref is not None and claim_ref.namespace == claim.namespace and claim_ref.name == claim.name
+    return FixStep(
+        "claim",
+        f"Clear the claimRef of released PersistentVolume {volume.name}",
+        (
+            ObjectPatch(volume_reference, (operation,)),
+            ControllerEffect(ObjectPatch(volume_reference, (mark_available_op,))),
+        ),
+        risk=None if is_same_claim else Risk.DISRUPTIVE,
+        note="the pod gets the data of the previous PVC",
+    )
+
+
+def _label_volume(volume: PersistentVolume, missing_labels: Mapping[str, str]) -> FixStep:
+    edit = ObjectPatch(Reference("PersistentVolume", "", volume.name), add_labels(volume, missing_labels))
+    label_pairs = [f"{key}={value}" for key, value in missing_labels.items()]
+    fix_text = f"Label PersistentVolume {volume.name} with {' and '.join(label_pairs)}"
+    note = "the pod gets a volume that may be meant for another workload"
+    return FixStep("claim", fix_text, (edit,), cost_factor=0.9, risk=Risk.DISRUPTIVE, note=note)
+
+
+def _shrink_claim(
+    context: FixContext,
+    claim: PersistentVolumeClaim,
+    claim_source: ClaimSource,
+    class_volumes: Sequence[PersistentVolume],
+) -> Iterator[FixStep]:
+    """Shrink the PVC to an available volume or to the provisioner's capacity."""
+    requested_bytes, class_name = storage_bytes(claim.spec.resources.requests), claim_class_name(claim)
+    size_text_by_bytes = {
+        storage_bytes(volume.spec.capacity): str(volume.spec.capacity.get("storage")) for volume in class_volumes
+    }
+    for capacity in context.cluster.objects.all(CsiStorageCapacity).values():
+        for raw_quantity in (capacity.maximum_volume_size, capacity.capacity):
+            if capacity.storage_class_name == class_name and raw_quantity is not None:
+                size_text_by_bytes[storage_bytes({"storage": raw_quantity})] = str(raw_quantity)
+    smaller_sizes = sorted((size for size in size_text_by_bytes if 0 < size < requested_bytes), reverse=True)
+    for size_bytes in smaller_sizes[:_MAX_SIZES]:
+        operation = add_op(size_text_by_bytes[size_bytes], "spec", "resources", "requests", "storage")
+        yield FixStep(
+            "claim",
+            f"Lower the size of {claim_source.label} to {size_text_by_bytes[size_bytes]}",
+            claim_source.edits(operation),
+            note=claim_source.note or "recreates the unbound PVC with less storage",
+            risk=risk_of_reduction(requested_bytes, size_bytes),
+            dedup_key=f"size of {claim.name}",
+        )
+
+
+def _create_local_volume(
+    context: FixContext, claim: PersistentVolumeClaim, labels: dict[str, str], node_rows: Ints
+) -> Iterator[FixStep]:
+    """Create a local PersistentVolume on one of the closest nodes."""
+    for node_row in context.closest_rows(node_rows, _MAX_NODES).tolist():
+        node = context.cluster.nodes.objects[node_row]
+        hostname = node.metadata.labels.get(HOSTNAME)
+        requested_storage = claim.spec.resources.requests.get("storage")
+        if hostname is None or requested_storage is None:
+            continue
+        term = NodeSelectorTerm((NodeSelectorRequirement(HOSTNAME, "In", (hostname,)),))
+        volume = PersistentVolume(
+            api_version="v1",
+            kind="PersistentVolume",
+            metadata=ObjectMeta(name=f"{claim.name}-{node.name}", labels=labels),
+            spec=PersistentVolumeSpec(
+                capacity={"storage": requested_storage},
+                access_modes=claim.spec.access_modes,
+                storage_class_name=claim_class_name(claim),
+                volume_mode=claim.spec.volume_mode,
+                node_affinity=VolumeNodeAffinity(NodeSelector((term,))),
+                local=LocalVolumeSource(path=f"/mnt/{claim.name}"),
+            ),
+            status=PersistentVolumeStatus(phase="Available"),
+        )
+        labels_suffix = "".join(f" and label {key}={value}" for key, value in labels.items())
+        yield FixStep(
+            "new-volume",
+            f"Create a {requested_storage} local PersistentVolume on {node.name} "
+            f"with StorageClass {claim_class_name(claim)}" + labels_suffix,
+            (ObjectCreation((volume,)),),
+            node_row=node_row,
+            dedup_key=f"volume for {claim.name}",
+        )
+
+
+def storage_bytes(resources: ResourceList) -> int:
+    """Return the `storage` amount in bytes, or 0."""
+    raw_quantity = resources.get("storage")
+    return 0 if raw_quantity is None else parse_quantity(raw_quantity).value()
