@@ -81,7 +81,7 @@ class NodeOptions(Struct, frozen=True):
 
 
 class SuggestionOptions(Struct, frozen=True):
-    """Suggestion options."""
+    """Fix options."""
 
     suggest: Annotated[
         bool, typer.Option("--suggest", help="Search longer for fixes, include disruptive ones, and print commands.")
@@ -209,4 +209,4 @@ def _shorten(selection: SelectedPods, reports: list[Explanation]) -> Explanation
         return selection.stuck.overview_document(explain_headline, reports, has_details=False)
     has_failure = any(report.verdict == "no" for report in reports)
     fixes = fixes_for_selection(selection.requests, selection.stuck) if has_failure else []
-    return summary_document(reports, [each.remedy for each in fixes])
+    return summary_document(reports, fixes)

@@ -82,7 +82,7 @@ class SelectedPods(Struct, frozen=True):
         """Search for the fixes with which all of them pass."""
         from kschedctl.operations.shortfalls import fixes_for_selection
 
-        return [each.fix for each in fixes_for_selection(self.requests, self.stuck)]
+        return fixes_for_selection(self.requests, self.stuck)
 
     def evaluate(self, evaluate_pod: Callable[[PodEvaluationRequest], A]) -> Iterable[A]:
         """Evaluate the pods. Pending pods can number thousands, so they are evaluated lazily."""

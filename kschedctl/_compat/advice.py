@@ -7,10 +7,12 @@ import shlex
 from collections.abc import Iterator
 
 from kschedctl.advice import kubectl
+from kschedctl.advice.fix import Fix
 from kschedctl.advice.patch_target import PatchTarget
-from kschedctl.advice.screen import Suggestion
 from kschedctl.causes.steps.context import FixContext
-from kschedctl.causes.steps.edits import FixStep, PodPatch
+from kschedctl.causes.steps.edits import PodPatch
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.volumes.pvc_helpers import claim_name_patch, volume_index
 from kschedctl.objects.json_patch import apply_patch, remove_op, replace_op, to_document
 from kschedctl.objects.storage import PersistentVolumeClaim
@@ -19,17 +21,17 @@ from kschedctl.scheduler.volumes.claims import ClaimUse, claim_uses
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 
 
-def as_empty_dir(situation: FixContext, use: ClaimUse) -> Iterator[FixStep]:
+def as_empty_dir(situation: FixContext, use: ClaimUse) -> Iterator[ChangeStep]:
     """Replace one volume with an emptyDir."""
     yield as_empty_dirs((volume_index(situation, use),), situation)
 
 
-def as_empty_dirs(places: tuple[int, ...], situation: FixContext) -> FixStep:
+def as_empty_dirs(places: tuple[int, ...], situation: FixContext) -> ChangeStep:
     """Replace the volumes at the given indexes with emptyDirs."""
     names = {index: situation.pod.spec.volumes[index].name for index in places}
     patch = PodPatch(tuple(replace_op({"name": names[i], "emptyDir": {}}, "spec", "volumes", i) for i in places))
     text = f"Use an emptyDir for volume {' and '.join(names.values())}"
-    return FixStep("new-claim", text, (patch,), cost_factor=1.5 * len(names), dedup_key="emptyDir")
+    return ChangeStep(FixKind.NEW_CLAIM, text, (patch,), cost_factor=1.5 * len(names), dedup_key="emptyDir")
 
 
 def echoing(made: PersistentVolumeClaim) -> str:
@@ -37,7 +39,7 @@ def echoing(made: PersistentVolumeClaim) -> str:
     return f"echo {shlex.quote(json.dumps(apply_patch(to_document(made), [remove_op('status')])))}"
 
 
-def free_claims(situation: FixContext, use: ClaimUse, catalog: StorageCatalog) -> Iterator[FixStep]:
+def free_claims(situation: FixContext, use: ClaimUse, catalog: StorageCatalog) -> Iterator[ChangeStep]:
     """Yield up to two fixes that mount an unused PVC from the same namespace."""
     mounted = {other.key for other in claim_uses(situation.pod)}
     users = ClusterStorage.of(situation.cluster).volume_users
@@ -49,16 +51,16 @@ def free_claims(situation: FixContext, use: ClaimUse, catalog: StorageCatalog) -
     ]
     for name in unused[:2]:
         text, topic = f"Mount PVC {name} instead of {use.key.name}", f"another claim for {use.volume}"
-        yield FixStep("new-claim", text, (claim_name_patch(situation, use, name),), dedup_key=topic)
+        yield ChangeStep(FixKind.NEW_CLAIM, text, (claim_name_patch(situation, use, name),), dedup_key=topic)
 
 
-def pod_commands(self: PatchTarget, suggestion: Suggestion) -> Iterator[str]:
+def pod_commands(self: PatchTarget, suggestion: Fix) -> Iterator[str]:
     """Yield the commands that apply a fix to every target."""
     for target in self.targets:
-        if operations := [op for patch in self.patches(suggestion.changes, target) or () for op in patch]:
+        if operations := [op for patch in self.patches(suggestion.steps, target) or () for op in patch]:
             if self.file is not None:
                 yield kubectl.patch_file(self.file, operations)
-            elif target.kind == "Pod" and self.needs_new_pod(suggestion.changes):
+            elif target.kind == "Pod" and self.needs_new_pod(suggestion.steps):
                 yield kubectl.recreate(target, operations)
             else:
                 yield kubectl.patch(target, operations)

@@ -7,12 +7,12 @@ from itertools import groupby
 from typing import Final
 
 from kschedctl.admission.limit_range import BrokenBound, apply_limit_ranges, limit_range_violations
-from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
 from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import Risk
+from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.causes.suspect import SuspectField, Tokens
 from kschedctl.objects.core import LimitRange, ResourceQuota
 from kschedctl.objects.json_patch import (
@@ -69,9 +69,9 @@ def _quota_step(failures: Failures, quota: ResourceQuota, needed: Mapping[str, s
         for name, value in hard.items()
     )
     return ChangeStep(
-        "quota",
+        FixKind.QUOTA,
         f"Raise ResourceQuota {quota.full_name} to at least {limits_text}",
-        (JsonPatch(target.path, operations),),
+        changes=(JsonPatch(target.path, operations),),
         subject=f"ResourceQuota {quota.full_name}",
     )
 
@@ -98,9 +98,9 @@ def request_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             amounts = " and ".join(f"{name}: {_STARTING_REQUESTS[name]}" for name in unset)
             yield (
                 ChangeStep(
-                    "request",
+                    FixKind.REQUEST,
                     f"Request {amounts} for container {format_names(list(dict.fromkeys(names)), 2)}",
-                    tuple(patch_changes(Reference(*key), operations, failures.definitions)),
+                    changes=tuple(patch_changes(Reference(*key), operations, failures.definitions)),
                     consequence="these are starting values, so check actual usage",
                     workloads=frozenset([key]),
                     places=(str(key),),
@@ -138,9 +138,9 @@ def _minimum_step(trials: Trials, key: WorkloadKey, violation: BrokenBound) -> C
     path = (*template_path(key.kind), *(int(each) if each.isdecimal() else each for each in tokens))
     operation = add_with_parents(question.what_changed.document(key), minimum, *path)
     return ChangeStep(
-        "request",
+        FixKind.REQUEST,
         f"Raise {side}.{name} of {violation.subject} to {minimum}",
-        tuple(patch_changes(Reference(*key), [operation], question.definitions)),
+        changes=tuple(patch_changes(Reference(*key), [operation], question.definitions)),
         consequence="the pods reserve more",
         workloads=frozenset([key]),
         places=(str(key),),
@@ -154,9 +154,9 @@ def _widening_step(target: Reference, violation: BrokenBound, amount: Quantity |
     text = f"{'Lower' if kind == 'min' else 'Raise'} {kind} in {place} to {name}: {amount} (now {now})"
     operation = remove_op(*violation.rule) if amount is None else add_op(str(amount), *violation.rule)
     return ChangeStep(
-        "quota",
+        FixKind.QUOTA,
         f"Remove {kind}.{name} from {place}" if amount is None else text,
-        (JsonPatch(target.path, (operation,)),),
+        changes=(JsonPatch(target.path, (operation,)),),
         subject=f"{target.path} {kind}.{name}",
         risk=Risk.TRADE_OFF,
         consequence="relaxes it for the whole namespace, so ask its owner",

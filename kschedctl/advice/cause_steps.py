@@ -2,30 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence, Set
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import suppress
 from functools import partial
 from itertools import chain, islice
 from typing import Final
 
-from kschedctl.admission.rejection import AdmissionRejection, RequiredValues
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.change_commands import Definitions
-from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.question import Failures, WholeQuestion
 from kschedctl.advice.suspect_steps import passing_suspects, suspect_step
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.registry import cause_of_reason
-from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.edits import ObjectPatch, Reference
+from kschedctl.causes.steps.step import ChangeStep, Steps, pod_patches
 from kschedctl.causes.suspect import Suspect
 from kschedctl.errors import UsageError
 from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch, pointer_tokens
 from kschedctl.objects.pod import Pod
 from kschedctl.simulation.stages import BlockReason
-from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.known_fields import known_document
-from kschedctl.whatif.changes.object_changes import AddObject
+from kschedctl.whatif.changes.object_changes import AddObject, reference_key
 from kschedctl.whatif.evaluation.candidates import template_pod
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.manifest_set import names_of
@@ -85,21 +86,18 @@ def _corrections(trials: Trials, cause: StageCause, helps: Callable[[ChangeStep]
 
 
 def _candidate_steps(question: WholeQuestion, cause: StageCause) -> Iterator[ChangeStep]:
-    for candidate in cause.candidates():
-        target = WorkloadKey(candidate.target.kind, candidate.target.namespace or "", candidate.target.name)
-        changes: list[Change] = []
-        if candidate.manifest is not None:
-            changes = [] if _is_managed(question.definitions, target) else [AddObject(candidate.manifest)]
-        elif operations := candidate.patch or _template_patch(question, target, candidate.pod_values):
-            changes = patch_changes(Reference(*target), operations, question.definitions)
-        yield ChangeStep(
-            candidate.kind,
-            candidate.text,
-            tuple(changes),
-            consequence=candidate.note,
-            workloads=frozenset([cause.workload]),
-            places=(str(target),) if target == cause.workload else (),
-        )
+    key = cause.workload
+    definitions = question.definitions
+    for step in cause.candidates():
+        added = (reference_key(change.reference) for change in step.changes if isinstance(change, AddObject))
+        if any(_is_managed(definitions, target) for target in added):
+            continue
+        patches = {edit.target: edit.operations for edit in step.edits if isinstance(edit, ObjectPatch)}
+        if operations := _template_patch(question, key, chain(*pod_patches((step,)))):
+            patches[Reference(*key)] = tuple(operations)
+        changes = chain(step.changes, *(patch_changes(*patch, definitions) for patch in patches.items()))
+        places = (str(key),) if Reference(*key) in patches else ()
+        yield replace(step, edits=(), changes=tuple(changes), workloads=frozenset([key]), places=places)
 
 
 def _is_managed(definitions: Definitions, key: WorkloadKey) -> bool:
@@ -109,7 +107,7 @@ def _is_managed(definitions: Definitions, key: WorkloadKey) -> bool:
     return any(f"{key.kind}/{key.name}" in record.names for record in records)
 
 
-def _template_patch(question: WholeQuestion, key: WorkloadKey, values: RequiredValues) -> list[Operation]:
+def _template_patch(question: WholeQuestion, key: WorkloadKey, pod_patch: Iterable[Operation]) -> list[Operation]:
     """Set fields of a pod template. Adding a parent that exists would overwrite its other fields."""
     document = question.what_changed.document(key)
     definitions = question.definitions
@@ -117,8 +115,9 @@ def _template_patch(question: WholeQuestion, key: WorkloadKey, values: RequiredV
         document = known_document(live, {})
     is_built_in = key.kind in (kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
     operations = []
-    for path, value in values if document and is_built_in else ():
-        tokens = pointer_tokens(path)
+    for operation in pod_patch if document and is_built_in else ():
+        tokens = pointer_tokens(operation["path"])
+        value = operation["value"]
         data = list(value) if isinstance(value, tuple) else value
         operations.append(add_with_parents(document, data, *template_path(key.kind), *tokens))
         document = apply_patch(document, operations[-1:])

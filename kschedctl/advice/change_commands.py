@@ -14,6 +14,7 @@ from kschedctl.advice import kubectl
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.apiserver.request import AdmissionResponse, Admitted, Refused
 from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import Operation, add_op, remove_op, value_at
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import is_upstream_group
@@ -110,6 +111,13 @@ class Definitions(Struct, frozen=True, dict=True):
         """Return the pods of a workload that wait for a node in the cluster."""
         pods = self.cluster.descendant_pods(WorkloadKey(workload.kind, workload.namespace, workload.name))
         return [pod for pod in pods if not (pod.spec.node_name or pod.is_terminating)]
+
+    def step_commands(self, step: ChangeStep) -> list[list[str]]:
+        """Return the commands of each change of a step."""
+        return [
+            [] if step.is_manual or change in step.manual else self.commands(change, step.changes[index + 1 :])
+            for index, change in enumerate(step.changes)
+        ]
 
     def commands(self, change: Change, later: Sequence[Change] = ()) -> list[str]:
         """Return the commands that make a change before the `later` ones.

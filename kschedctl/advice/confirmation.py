@@ -10,15 +10,14 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.change_step import ChangeStep, Fix, Steps
+from kschedctl.advice.fix import Fix, FixReach, Verification, placed_on
 from kschedctl.advice.harms import placement_harms
 from kschedctl.advice.question import FailedPart, PodToFix
-from kschedctl.advice.screen import Suggestion
 from kschedctl.advice.trials import MIN_RUNS, Trials
-from kschedctl.advice.verifier import Verification
-from kschedctl.advice.workload_changes import change_step
-from kschedctl.causes.steps.edits import FixStep, ObjectPatch, Reference, pod_patches
-from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, Risk
+from kschedctl.advice.workload_changes import change_step, in_workload_objects
+from kschedctl.causes.steps.edits import ObjectPatch, Reference
+from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep, Steps, pod_patches
 from kschedctl.objects.apps import Deployment, Job
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.pod_requests import host_ports
@@ -29,10 +28,9 @@ from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count
 from kschedctl.workloads.deployment import resolve_fenceposts
 
-_EVICTING_KINDS: Final = ("move", "evict", "scale-down")
+_EVICTING_KINDS: Final = (FixKind.MOVE, FixKind.EVICT, FixKind.SCALE_DOWN)
 _MAX_PODS_TO_PLACE: Final = 500
 """Counting the nodes for more pods would take too long."""
-_NO_NODE: Final = Verification("", ())
 
 
 def without_surge(workload: Reference) -> ObjectPatch:
@@ -56,17 +54,18 @@ class Confirmation:
         pods = self._definitions.cluster.descendant_pods(blocked.workload) if target.kind != "Pod" else []
         self._running_count = sum(bool(pod.spec.node_name) and not pod.is_terminating for pod in pods)
 
-    def step(self, fix: Suggestion) -> ChangeStep | None:
+    def step(self, fix: Fix) -> ChangeStep | None:
         """Return a candidate as public changes, if `--changes` can make them."""
         step = change_step(fix, self.blocked.target, self._definitions)
         return step if self._definitions.can_make(step.changes) else None
 
-    def own_candidates(self) -> list[Suggestion]:
+    def own_candidates(self) -> list[Fix]:
         """Return the candidates that need no screen: those of the cause, and the strategy for a stuck rollout."""
         strategy = self._strategy_step() if self._is_rolling_out else None
-        return [*self.blocked.candidates, *([Suggestion((strategy,), 0, _NO_NODE, Risk.SAFE)] if strategy else [])]
+        steps = filter(None, (*self.blocked.own_steps, strategy))
+        return [*(self.blocked.group_fixes or ()), *(Fix((step,), 0, placed_on([step.fits_on])) for step in steps)]
 
-    def confirm(self, fix: Suggestion) -> Suggestion | None:
+    def confirm(self, fix: Fix) -> Fix | None:
         """Return the fix, with more nodes or another rollout strategy if it needs them.
 
         Return None if it is refused, or changes the workload or evicts pods and still leaves a replica unscheduled.
@@ -74,62 +73,76 @@ class Confirmation:
         fix = self._with_risks(fix)
         if self._is_refused(fix):
             return None
-        if self.blocked.is_in_group or fix.changes[0].kind == "gate":
+        if self.blocked.is_in_group or fix.steps[0].kind == FixKind.GATE:
             return fix
-        evicts = any(step.kind in _EVICTING_KINDS for step in fix.changes)
+        evicts = any(step.kind in _EVICTING_KINDS for step in fix.steps)
         if not self._can_try(fix):
             return self._unconfirmed(fix, evicts=evicts)
         if (tried := self._tried(fix)) is None or not tried.verification.unscheduled_replicas:
             return tried
         if (
-            len(fix.changes) == 1
-            and fix.changes[0].with_node_count
+            len(fix.steps) == 1
+            and fix.steps[0].with_node_count
             and tried.verification.unscheduled_replicas < _MAX_PODS_TO_PLACE
         ):
             return self._with_enough_nodes(fix, tried)
-        if pod_patches(fix.changes) and self._running_count and (strategy := self._strategy_step()):
-            retried = self._tried(replace(fix, changes=(*fix.changes, strategy)))
+        if pod_patches(fix.steps) and self._running_count and (strategy := self._strategy_step()):
+            retried = self._tried(replace(fix, steps=(*fix.steps, strategy)))
             if retried is not None and retried.verification.unscheduled_replicas == 0:
                 return retried
-        return None if evicts or pod_patches(fix.changes) or not fix.verification.node else tried
+        return None if evicts or pod_patches(fix.steps) or not fix.verification.node else tried
 
-    def in_all_orders(self, fix: Suggestion) -> Suggestion:
+    def in_all_orders(self, fix: Fix) -> Fix:
         """Mark a fix that schedules all replicas in the order of the input only."""
         steps = (*self._earlier, step) if (step := self.step(fix)) else ()
         is_tried = bool(steps) and self._trials.has_run(self.part, steps)
         if is_tried and fix.verification.unscheduled_replicas == 0 and self._trials.other_orders([self.part], steps):
-            return replace(fix, verification=replace(fix.verification, depends_on_order=True))
+            return replace(fix, depends_on_order=True)
         return fix
 
-    def as_fix(self, fix: Suggestion) -> Fix | None:
-        """Return a confirmed candidate as a fix for the whole question, if `--changes` can make it."""
-        if (step := self.step(fix)) is None or self._is_refused(fix):
-            return None
-        steps, key, left = (*self._earlier, step), self.blocked.workload, fix.verification.unscheduled_replicas
-        failures = self._trials.attempt([self.part], steps) if self._can_try(fix) else None
-        has_pods = failures is not None and any(pod.workload == key for pod in failures.results[0].tasks)
-        is_tried = has_pods or (
-            failures is not None and bool(step.evidence) and left == 0
-        )  # undoing a change may need no new pod
-        passes = failures is not None and is_tried and not failures.any_left and self._trials.review(steps).passes
-        return Fix(
-            steps,
-            is_complete=passes and not left,
-            remaining=frozenset([key] if left else []),
-            depends_on_order=fix.verification.depends_on_order,
-            helps=frozenset([] if left else [key]),
-            is_for_one_pod=not is_tried,
-        )
+    def proven(self, fixes: Iterable[Fix], *, asks_question: bool = True) -> list[Fix]:
+        """Return confirmed candidates as changes to the workload, each with its proof."""
+        rated = (replace(fix, reach=self._reach(fix, asks_question=asks_question)) for fix in fixes)
+        key = frozenset([self.blocked.workload])
+        return [
+            replace(fix, remaining=key) if fix.verification.unscheduled_replicas else replace(fix, helps=key)
+            for fix in in_workload_objects(rated, self.blocked.target, self._definitions)
+        ]
 
-    def _is_refused(self, fix: Suggestion) -> bool:
+    def _reach(self, fix: Fix, *, asks_question: bool) -> FixReach:
+        question = self._trials.question
+        blocked = self.blocked
+        left = fix.verification.unscheduled_replicas
+        if left:
+            return FixReach.PART
+        step = self.step(fix)
+        steps = (*self._earlier, step) if step else ()
+        failures = self._trials.attempt([self.part], steps) if asks_question and self._can_try(fix) else None
+        has_pods = failures is not None and any(pod.workload == blocked.workload for pod in failures.results[0].tasks)
+        # Undoing a change may need no new pod. The search for suspects has tried one.
+        if failures is not None and (has_pods or (steps[-1].evidence and left == 0)):
+            passes = not failures.any_left and self._trials.review(steps).passes
+        elif blocked.workload.kind == "Pod" and not blocked.is_in_group:
+            passes = question.is_about_one_pod  # the screen has asked all there is to ask
+        elif left is None:
+            return FixReach.ONE_POD
+        else:
+            passes = False
+        needs_preemption = question.is_about_one_pod and fix.verification.victims
+        needs_rollout = question.keeps_old_pods and fix.steps[-1].kind is FixKind.ROLLOUT
+        if passes and not (needs_preemption or needs_rollout):
+            return FixReach.QUESTION
+        return FixReach.ONE_POD if blocked.has_twins else FixReach.CAUSE
+
+    def _is_refused(self, fix: Fix) -> bool:
         return (step := self.step(fix)) is not None and self._trials.refuses((*self._earlier, step))
 
-    def _can_try(self, fix: Suggestion) -> bool:
+    def _can_try(self, fix: Fix) -> bool:
         if (step := self.step(fix)) is None:
             return False
         return self._trials.runs_left >= MIN_RUNS or self._trials.has_run(self.part, (*self._earlier, step))
 
-    def _unconfirmed(self, fix: Suggestion, *, evicts: bool) -> Suggestion | None:
+    def _unconfirmed(self, fix: Fix, *, evicts: bool) -> Fix | None:
         """Return what the screen alone shows. For a pod without a controller, that is all."""
         if not fix.verification.node:
             return None
@@ -137,22 +150,22 @@ class Confirmation:
             return replace(fix, verification=replace(fix.verification, unscheduled_replicas=0))
         return None if evicts and self._replica_count != 1 else fix
 
-    def _with_risks(self, fix: Suggestion) -> Suggestion:
+    def _with_risks(self, fix: Fix) -> Fix:
         """Rate what a fix does to the workload's running pods."""
-        first, *others = fix.changes
-        edits = (edit for step in fix.changes if step.kind == "storage-class" for edit in step.edits)
+        first, *others = fix.steps
+        edits = (edit for step in fix.steps if step.kind == FixKind.STORAGE_CLASS for edit in step.edits)
         strategy = self._workload.spec.strategy if isinstance(self._workload, Deployment) else None
         stops_all_pods = isinstance(self._workload, Job) or (strategy is not None and strategy.type == "Recreate")
         if not self._running_count:
             return fix
         if any(isinstance(edit, ObjectPatch) and edit.target.kind == "StatefulSet" for edit in edits):
             note = "the StatefulSet must be recreated, and its replicas end up on different storage"
-            first = replace(first, risk=Risk.DISRUPTIVE, note=note)
-        elif pod_patches(fix.changes) and first.kind != "gate" and stops_all_pods:
-            first = replace(first, risk=Risk.DISRUPTIVE, note="stops all running pods at once")
-        elif first.kind == "new-node" and host_ports(self.blocked.pod.spec) and self._is_rolling_out:
-            first = replace(first, risk=Risk.TRADE_OFF, note=HOST_PORT_MOVES)
-        return replace(fix, changes=(first, *others))
+            first = replace(first, risk=Risk.DISRUPTIVE, consequence=note)
+        elif pod_patches(fix.steps) and first.kind != FixKind.GATE and stops_all_pods:
+            first = replace(first, risk=Risk.DISRUPTIVE, consequence="stops all running pods at once")
+        elif first.kind == FixKind.NEW_NODE and host_ports(self.blocked.pod.spec) and self._is_rolling_out:
+            first = replace(first, risk=Risk.TRADE_OFF, consequence=HOST_PORT_MOVES)
+        return replace(fix, steps=(first, *others))
 
     @property
     def _replica_count(self) -> int | None:
@@ -169,28 +182,26 @@ class Confirmation:
         rollouts = self._before.stuck_rollouts if self._running_count and self._before else []
         return any(rollout.workload == self.blocked.workload for rollout in rollouts)
 
-    def _strategy_step(self) -> FixStep | None:
+    def _strategy_step(self) -> ChangeStep | None:
         replicas = self._replica_count or 1
         if not isinstance(self._workload, Deployment) or resolve_fenceposts(self._workload, replicas)[1]:
             return None
         note = f"1 of {replicas} replicas is down during rollouts"
-        return FixStep(
-            "rollout",
+        return ChangeStep(
+            FixKind.ROLLOUT,
             "Set maxSurge: 0 and maxUnavailable: 1",
             (without_surge(self.blocked.target.target),),
-            note="its only replica is down during rollouts, which causes an outage" if replicas == 1 else note,
+            consequence="its only replica is down during rollouts, which causes an outage" if replicas == 1 else note,
         )
 
-    def _with_enough_nodes(self, fix: Suggestion, with_one: Suggestion) -> Suggestion:
+    def _with_enough_nodes(self, fix: Fix, with_one: Fix) -> Fix:
         """Return the fix with the fewest nodes that schedule as many replicas as any number of them does."""
-        with_count = fix.changes[0].with_node_count
+        with_count = fix.steps[0].with_node_count
         assert with_count is not None
 
         @cache
-        def tried(count: int) -> Suggestion:
-            return (
-                count > 1 and self._tried(self._with_risks(replace(fix, changes=(with_count(count),))))
-            ) or with_one
+        def tried(count: int) -> Fix:
+            return (count > 1 and self._tried(self._with_risks(replace(fix, steps=(with_count(count),))))) or with_one
 
         def left(count: int) -> int:
             return tried(count).verification.unscheduled_replicas or 0
@@ -204,16 +215,16 @@ class Confirmation:
             most *= 2
         return tried(bisect_left(range(most), True, 1, key=lambda count: left(count) == left(most)))
 
-    def _tried(self, fix: Suggestion) -> Suggestion | None:
+    def _tried(self, fix: Fix) -> Fix | None:
         """Ask the question with a fix. Without a result, or without any pod of the workload, the screen stands."""
         step = self.step(fix)
         failures = self._trials.attempt([self.part], (*self._earlier, step)) if step else None
         result, key = failures.results[0] if failures else None, self.blocked.workload
         # Finding all its pods is costly, and the new nodes that a pod may use anyway do it no harm.
-        if result is not None and step is not None and not step.evidence and step.kind != "new-node":
-            fix = _with_harms(fix, placement_harms(self.blocked.pod, key, result))
+        if result is not None and step is not None and not step.evidence and step.kind != FixKind.NEW_NODE:
+            fix = replace(fix, harms=tuple(dict.fromkeys(placement_harms(self.blocked.pod, key, result))))
         if result is None or not (own_pods := [pod for pod in result.tasks if pod.workload == key]):
-            return self._unconfirmed(fix, evicts=any(each.kind in _EVICTING_KINDS for each in fix.changes))
+            return self._unconfirmed(fix, evicts=any(each.kind in _EVICTING_KINDS for each in fix.steps))
         screened = fix.verification
         moved = {pod.pod for pod in screened.evicted_pods if pod.target_node}
         unplaced = [pod for pod in result.tasks if not pod.placed and (pod.workload == key or pod.name in moved)]
@@ -223,15 +234,10 @@ class Confirmation:
             verification,
             unscheduled_replicas=max(pod_count(unplaced), verification.unscheduled_replicas or 0, old_count),
             waits_for=unplaced[0].waits_for if unplaced else "",
-            restarts=self._running_count if is_restarted and pod_patches(fix.changes) else 0,
+            restarts=self._running_count if is_restarted and pod_patches(fix.steps) else 0,
         )
-        risk = Risk.DISRUPTIVE if verification.stranded_victims > 1 else fix.risk
-        return replace(fix, verification=verification, risk=risk)
-
-
-def _with_harms(fix: Suggestion, harms: Iterable[str]) -> Suggestion:
-    verification = replace(fix.verification, harms=tuple(dict.fromkeys(harms)))
-    return replace(fix, verification=verification, risk=max(fix.risk, Risk.TRADE_OFF)) if verification.harms else fix
+        risk = Risk.DISRUPTIVE if verification.stranded_victims > 1 else fix.trial_risk
+        return replace(fix, verification=verification, trial_risk=risk)
 
 
 def _rollout_outcome(result: SimulationResult, key: WorkloadKey) -> tuple[int, bool]:

@@ -12,8 +12,9 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.candidates import CandidateGenerator
+from kschedctl.advice.fix import Fix
 from kschedctl.advice.group_verifier import GroupVerifier
-from kschedctl.advice.screen import Screen, Suggestion
+from kschedctl.advice.screen import Screen
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.causes.pods.pod_group_fixes import (
     best_domains,
@@ -25,7 +26,8 @@ from kschedctl.causes.pods.pod_group_fixes import (
 )
 from kschedctl.causes.steps.context import FixContext, as_unbound_pod
 from kschedctl.causes.steps.costs import COSTS
-from kschedctl.causes.steps.edits import FixStep, FixSteps, PodPatch
+from kschedctl.causes.steps.edits import PodPatch
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -39,14 +41,14 @@ _FIXABLE_OUTCOMES: Final = (GroupOutcome.UNSCHEDULABLE.value, GroupOutcome.GATED
 _MAX_NODES: Final = 8
 _EXCLUDED_KINDS: Final = ("priority", "new-node")
 """Priority is set on the group, and new nodes are counted for the whole group."""
-_Candidates = tuple[list[FixSteps], list[list[FixStep]]]
+_Candidates = tuple[list[Steps], list[list[ChangeStep]]]
 """Independent fixes, and ladders of ever larger changes to bisect."""
 
 
 class GroupAdvice(Struct, frozen=True):
     """The fixes `fixes` for a group, and the equivalent pods (`equivalent_pods`) that a pod patch applies to."""
 
-    fixes: list[Suggestion]
+    fixes: list[Fix]
     equivalent_pods: Sequence[Pod] = ()
 
 
@@ -106,12 +108,12 @@ def _verified_fixes(
     candidates: _Candidates,
     search_limits: SearchLimits,
     costs: Mapping[str, float],
-) -> list[Suggestion]:
+) -> list[Fix]:
     """Search the candidates, the other topology keys, and the first step of each ladder that works."""
     cluster, (fixes, step_ladders) = verifier.session.cluster, candidates
     fixes = [*fixes, *((candidate,) for candidate in topology_key_fixes(cluster, group_summary))]
 
-    def bisect(ladder_length: int, step_at: Callable[[int], FixStep | None]) -> None:
+    def bisect(ladder_length: int, step_at: Callable[[int], ChangeStep | None]) -> None:
         lower_index, upper_index, best_step = 0, ladder_length, None
         while lower_index < upper_index:
             if (
@@ -140,7 +142,7 @@ def _candidate_fixes(
     new_generator: Callable[[FixContext], CandidateGenerator],
 ) -> _Candidates:
     """Generate candidates for the first unschedulable pod, with the earlier pods on their nodes."""
-    session, step_ladders = verifier.session, list[list[FixStep]]()
+    session, step_ladders = verifier.session, list[list[ChangeStep]]()
     bound_before = _bound_pod_ids(session)
     with evaluate_pod(session, verifier.pod, members) as decision:
         if isinstance(decision, AdmissionRejection) or decision.framework is None:
@@ -164,12 +166,12 @@ def _bound_pod_ids(session: Session) -> frozenset[int]:
     return frozenset(np.flatnonzero(session.cluster.pods.node >= 0).tolist())
 
 
-def _step_prefixes(steps: Sequence[FixStep]) -> list[FixSteps]:
+def _step_prefixes(steps: Sequence[ChangeStep]) -> list[Steps]:
     """Return every nonempty prefix."""
     return [tuple(steps[: count + 1]) for count in range(len(steps))]
 
 
-def _combine_across_nodes(fixes: Sequence[FixSteps]) -> list[FixSteps]:
+def _combine_across_nodes(fixes: Sequence[Steps]) -> list[Steps]:
     """Combine single-node changes of the same kind."""
     single_steps = (steps[0] for steps in fixes if len(steps) == 1)
     node_steps = (step for step in single_steps if step.node_row is not None and not step.dedup_key)
@@ -181,7 +183,7 @@ def _combine_across_nodes(fixes: Sequence[FixSteps]) -> list[FixSteps]:
     ]
 
 
-def _reword_for_members(step: FixStep, member_count: int) -> FixStep:
+def _reword_for_members(step: ChangeStep, member_count: int) -> ChangeStep:
     """Reword a pod patch to cover all equivalent pods."""
     if member_count < 2 or not any(isinstance(edit, PodPatch) for edit in step.edits):
         return step

@@ -9,15 +9,10 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.advice.template_patches import template_document, translate_patches
+from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.steps.context import as_unbound_pod
-from kschedctl.causes.steps.edits import (
-    ControllerEffect,
-    FixStep,
-    FixSteps,
-    ObjectPatch,
-    Reference,
-    pod_patches,
-)
+from kschedctl.causes.steps.edits import ControllerEffect, ObjectPatch, Reference
+from kschedctl.causes.steps.step import ChangeStep, Steps, pod_patches
 from kschedctl.objects.json_patch import Operation, pointer, to_document
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
@@ -27,13 +22,6 @@ from kschedctl.whatif.changes.immutable_patches import is_allowed_pod_update
 from kschedctl.workloads import Ownership
 from kschedctl.workloads.pod_template import template_path
 
-_GITOPS_SOURCES: Final = {
-    "helm.toolkit.fluxcd.io/name": "Flux HelmRelease",
-    "kustomize.toolkit.fluxcd.io/name": "the source of Flux Kustomization",
-    "argocd.argoproj.io/tracking-id": "the source of Argo CD Application",
-    "argocd.argoproj.io/instance": "the source of Argo CD Application",
-    "meta.helm.sh/release-name": "the values of Helm release",
-}
 _CLAIM_KINDS: Final = ("PersistentVolumeClaim", "ResourceClaim")
 
 
@@ -63,7 +51,7 @@ class PatchTarget(Struct, frozen=True):
         """The objects to patch."""
         return tuple(target for target in (self.target, *self.other_targets) if not target.is_synthesized)
 
-    def patches(self, steps: FixSteps, target: Reference) -> list[list[dict[str, Any]]] | None:
+    def patches(self, steps: Steps, target: Reference) -> list[list[dict[str, Any]]] | None:
         """Translate the pod's patches for `target`, or return None if it lacks a patched field."""
         patches: list[list[Operation]] | None = pod_patches(steps)
         if self.pod is not None and target in self.templates:
@@ -77,22 +65,22 @@ class PatchTarget(Struct, frozen=True):
             [{**operation, "path": template_pointer + operation["path"]} for operation in patch] for patch in patches
         ]
 
-    def can_apply(self, steps: FixSteps) -> bool:
+    def can_apply(self, steps: Steps) -> bool:
         """Return whether every target has the fields that the fix changes."""
         return all(self.patches(steps, target) is not None for target in self.targets)
 
-    def needs_new_pod(self, steps: FixSteps) -> bool:
+    def needs_new_pod(self, steps: Steps) -> bool:
         """Return whether the user must recreate the pod, because it is immutable and no rollout replaces it."""
         return self.file is None and (self._changes_immutable_fields(steps) or _has_new_claims(steps))
 
-    def _changes_immutable_fields(self, steps: FixSteps) -> bool:
+    def _changes_immutable_fields(self, steps: Steps) -> bool:
         operations = (operation for patch in pod_patches(steps) for operation in patch)
         if self.target.kind in ("Job", "CronJob") and not self.target.group:
             return any(operations)
         return self.target.kind == "Pod" and not all(map(is_allowed_pod_update, operations))
 
 
-def _has_new_claims(steps: Sequence[FixStep]) -> bool:
+def _has_new_claims(steps: Sequence[ChangeStep]) -> bool:
     """Return whether a fix changes the template of one of the pod's PVCs or ResourceClaims."""
     return any(
         isinstance(edit, ControllerEffect)
@@ -144,15 +132,3 @@ def patch_target_for_pods(pods: Sequence[Pod | PodRecord], ownership: Ownership)
     other_targets = dict.fromkeys(each.target for each in others if each.target != first.target)
     templates = {target: template for each in targets for target, template in each.templates.items()}
     return replace(first, other_targets=tuple(other_targets), templates=templates)
-
-
-def deployment_source(obj: TopLevel) -> str:
-    """Name the Flux, Argo CD or Helm source that an object is deployed from, if its metadata shows one."""
-    labels_and_annotations = obj.metadata.labels | obj.metadata.annotations
-    for gitops_key, source_description in _GITOPS_SOURCES.items():
-        if gitops_key in labels_and_annotations:
-            return f"{source_description} {labels_and_annotations[gitops_key].partition(':')[0]}"
-    if labels_and_annotations.get("app.kubernetes.io/managed-by") == "Helm":
-        release_name = labels_and_annotations.get("app.kubernetes.io/instance")
-        return f"the values of Helm release {release_name}" if release_name else "the Helm values"
-    return ""

@@ -8,10 +8,12 @@ from functools import cached_property
 from msgspec import Struct
 
 from kschedctl.advice.change_commands import Definitions
-from kschedctl.advice.change_step import ChangeStep, Steps
+from kschedctl.advice.fix import Fix
 from kschedctl.advice.patch_target import PatchTarget
-from kschedctl.advice.screen import Screen, Suggestion
+from kschedctl.advice.screen import Screen
 from kschedctl.causes.pools.lost_groups import failed_zones
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.causes.suspect import Suspect
 from kschedctl.causes.what_changed import WhatChanged
 from kschedctl.objects.grouping import group_pairs
@@ -47,16 +49,23 @@ class PodToFix(Struct, frozen=True):
         workload: The top of its chain of owners.
         target: The objects that define it.
         screen: Its candidates. None if changes to one pod would only work around the cause.
-        candidates: Further ones that are known to schedule it.
-        is_in_group: Whether those were screened with the whole pod group.
+        own_steps: The candidates of its cause, which need no screen.
+        group_fixes: The candidates that schedule its pod group, if it has one.
+        has_twins: Whether it also stands for other pods without a controller.
     """
 
     pod: Pod
     workload: WorkloadKey
     target: PatchTarget
     screen: Screen | None = None
-    candidates: Sequence[Suggestion] = ()
-    is_in_group: bool = False
+    own_steps: Steps = ()
+    group_fixes: Sequence[Fix] | None = None
+    has_twins: bool = False
+
+    @property
+    def is_in_group(self) -> bool:
+        """Whether it is scheduled together with a pod group."""
+        return self.group_fixes is not None
 
 
 def _any_pod(_: TrackedPod) -> bool:
@@ -100,6 +109,8 @@ class Review(Struct, frozen=True):
     is_blocked: bool = False
     refused: Mapping[WorkloadKey, BlockReason] = {}
     """The workloads that a check refuses although the simulation gives them their pods."""
+    keeps_cause: bool = False
+    """Whether the reason without a part is the one that the search began with."""
 
     @property
     def passes(self) -> bool:
@@ -133,6 +144,9 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
         applies: Selects the objects of the release that are simulated.
         restorations: What undoes the changes that have blocked each workload since an earlier snapshot.
         mismatches: The comparisons that each blocked workload fails.
+        recorded_refusals: The workloads that the cluster shows to be refused, which a simulation may not reproduce.
+        is_about_one_pod: Whether the command tries one pod, and says no if that needs preemption.
+        keeps_old_pods: Whether it also says no if a rollout must first remove a running pod.
     """
 
     session: Session
@@ -149,6 +163,9 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
     applies: Callable[[TopLevel], bool] = lambda _: True
     restorations: Mapping[WorkloadKey, Sequence[Suspect]] = {}
     mismatches: Mapping[WorkloadKey, Sequence[Mismatch]] = {}
+    recorded_refusals: frozenset[WorkloadKey] = frozenset()
+    is_about_one_pod: bool = False
+    keeps_old_pods: bool = False
 
     @cached_property
     def what_changed(self) -> WhatChanged:
@@ -261,9 +278,9 @@ class Failures(Struct, frozen=True, dict=True):
 
     def improves_on(self, earlier: Failures, step: ChangeStep) -> bool:
         """Return whether a step got further. It may uncover what fails at a later stage."""
-        if not self.any_left or step.kind == "quota":  # a rollout asks a quota for more at each step
+        if not self.any_left or step.kind == FixKind.QUOTA:  # a rollout asks a quota for more at each step
             return True
-        if step.kind in ("pdb", "scale-up"):
+        if step.kind in (FixKind.PDB, FixKind.SCALE_UP):
             needs_quota = any(pod.blocked_by_quota and step.scaled == pod.workload for pod in self.pods)
             return needs_quota or self._blocking_pdbs < earlier._blocking_pdbs
         if step.workloads:

@@ -11,7 +11,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.confirmation import without_surge
 from kschedctl.advice.question import Failures
 from kschedctl.advice.trials import Trials
@@ -19,7 +18,8 @@ from kschedctl.autoscaling.results import AutoscalerName
 from kschedctl.autoscaling.settings import AutoscalingSettings
 from kschedctl.causes.pools.lost_groups import retired_pools
 from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, Risk
+from kschedctl.causes.steps.kinds import HOST_PORT_MOVES, FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.apps import DaemonSet, Deployment
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.karpenter_labels import NODE_POOL
@@ -71,7 +71,11 @@ def stale_pod_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         workloads = format_names(sorted({str(pod.workload) for pod in stale.values()}))
         text = f"Delete the {plural(len(stale), 'pending pod')} of {workloads} after the change"
         changes = tuple(Delete(f"{namespace}/Pod/{name}") for namespace, name in stale)
-        yield (ChangeStep("move", f"{text}, because admission applies it only to new pods", changes, risk=Risk.SAFE),)
+        yield (
+            ChangeStep(
+                FixKind.MOVE, f"{text}, because admission applies it only to new pods", changes=changes, risk=Risk.SAFE
+            ),
+        )
 
 
 def binding_mode_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
@@ -83,9 +87,9 @@ def binding_mode_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         operations = (add_op(WAIT_FOR_FIRST_CONSUMER, "volumeBindingMode"),)
         yield (
             ChangeStep(
-                "storage-class",
+                FixKind.STORAGE_CLASS,
                 f"Replace StorageClass {names} with one that has volumeBindingMode: {WAIT_FOR_FIRST_CONSUMER}",
-                tuple(JsonPatch(target.path, operations) for target in targets),
+                changes=tuple(JsonPatch(target.path, operations) for target in targets),
                 consequence="its PVCs stay pending until a pod uses them",
             ),
         )
@@ -104,7 +108,9 @@ def autoscaler_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         )
 
     if not session.autoscaling.enabled:
-        result = trials.result(part.question, (*failures.steps, ChangeStep("autoscale", changes=(CountNewNodes(),))))
+        result = trials.result(
+            part.question, (*failures.steps, ChangeStep(FixKind.AUTOSCALE, changes=(CountNewNodes(),)))
+        )
     outcome = ScaleUpOutcome.from_simulation(result)
     if raised := raise_limits(replace(session.autoscaling, enabled=True), outcome, rerun):
         steps = tuple(map(_pool_limit_step, raised[0]))
@@ -120,7 +126,9 @@ def autoscaler_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
 def autoscale_step(outcome: ScaleUpOutcome) -> ChangeStep:
     """Return the step that counts the nodes of a scale-up."""
     autoscalers = " and ".join(sorted({new_node.autoscaler for new_node in outcome.scale_up.nodes}))
-    step = ChangeStep("autoscale", f"Let {autoscalers} add nodes", (CountNewNodes(),), subject="autoscale")
+    step = ChangeStep(
+        FixKind.AUTOSCALE, f"Let {autoscalers} add nodes", changes=(CountNewNodes(),), subject="autoscale"
+    )
     note = "check the caveats first; use --autoscale to count the nodes"
     return replace(step, risk=Risk.TRADE_OFF, consequence=note) if outcome.scale_up.unmodeled else step
 
@@ -131,7 +139,12 @@ def _pool_limit_step(limit: RaisedLimit) -> ChangeStep:
         if limit.autoscaler is AutoscalerName.KARPENTER
         else SetPoolLimit(limit.pool, int(limit.new_value))
     )
-    return ChangeStep("pool-limit", f"Raise {limit.description}", (change,), f"{limit.pool} {limit.limit.resource}")
+    return ChangeStep(
+        FixKind.POOL_LIMIT,
+        f"Raise {limit.description}",
+        changes=(change,),
+        subject=f"{limit.pool} {limit.limit.resource}",
+    )
 
 
 def uncordon_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
@@ -149,16 +162,16 @@ def uncordon_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     ]
     if not idle or failures.are_misconfigured:
         return
-    all_idle = ChangeStep("uncordon", changes=tuple(Cordon(name, cordoned=False) for name in idle))
+    all_idle = ChangeStep(FixKind.UNCORDON, changes=tuple(Cordon(name, cordoned=False) for name in idle))
     result = trials.result(failures.failing[0][0].question, (*failures.steps, all_idle))
     if used := sorted({pod.node for pod in result.tasks if pod.node in idle and not is_daemon_set_pod(pod.pod)}):
         yield (
             ChangeStep(
-                "uncordon",
+                FixKind.UNCORDON,
                 f"Uncordon {format_names(used)}"
                 if len(used) < 3
                 else f"Uncordon {len(used)}{' empty' * former_nodes.isdisjoint(used)} nodes ({format_names(used, 2)})",
-                tuple(Cordon(name, cordoned=False) for name in used),
+                changes=tuple(Cordon(name, cordoned=False) for name in used),
                 consequence="first make sure that their maintenance is over",
             ),
         )
@@ -186,7 +199,7 @@ def pool_selector_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         names = format_names(sorted(map(str, selections)))
         text = f"Change the nodeSelector from {old_pool} to {pool} in {names} before draining"
         step = ChangeStep(
-            "selector-relax", text, changes, risk=Risk.TRADE_OFF, consequence="the pods move permanently"
+            FixKind.SELECTOR_RELAX, text, changes=changes, risk=Risk.TRADE_OFF, consequence="the pods move permanently"
         )
         yield (replace(step, workloads=frozenset(selections)),)
 
@@ -212,9 +225,9 @@ def surge_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         replica_text = f"the only replica of {single_replicas}" if keys[1:] else "its only replica"
         yield (
             ChangeStep(
-                "rollout",
+                FixKind.ROLLOUT,
                 f"Set maxSurge: 0 and maxUnavailable: 1 in {format_names(list(map(str, keys)))}",
-                tuple(JsonPatch(each.target.path, each.operations) for each in patches),
+                changes=tuple(JsonPatch(each.target.path, each.operations) for each in patches),
                 consequence=single_replicas and f"{replica_text} stops first, which causes an outage",
                 workloads=frozenset(keys),
             ),
@@ -314,7 +327,7 @@ def _add_nodes_step(failures: Failures, additions: Iterable[tuple[NodeType, str,
     stuck = {rollout.workload for _, result in failures.failing for rollout in result.stuck_rollouts}
     moves_port = any(pod.workload in stuck and host_ports(pod.pod.spec) for pod in failures.pods)
     return ChangeStep(
-        "new-node",
+        FixKind.NEW_NODE,
         risk=Risk.TRADE_OFF if moves_port else None,
         consequence=HOST_PORT_MOVES if moves_port else "",
         changes=tuple(

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from kschedctl.advice.change_step import ChangeStep, Fix
+from kschedctl.advice.fix import Fix
 from kschedctl.advice.question import Failures
 from kschedctl.causes.pools.new_node_fixes import add_nodes_text
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.well_known import ZONE
 from kschedctl.simulation.tracked_pod import pod_count
@@ -45,9 +47,9 @@ def reserved_node_step(ordinary: Fix, failures: Failures) -> ChangeStep | None:
         TaintNodes(f"{_KEY}={key.name}", taint),
     )
     return ChangeStep(
-        "new-node",
+        FixKind.NEW_NODE,
         f"{add_nodes_text(source, count)}{zones}, with label and taint {taint}",
-        changes,
+        changes=changes,
         consequence="adds cost; without the taint, other pods take the new nodes first",
     )
 

@@ -5,49 +5,32 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any
 
-from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.candidates import CandidateGenerator
 from kschedctl.advice.evictions import eviction_risk
+from kschedctl.advice.fix import Fix, Verification
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
-from kschedctl.advice.verifier import FixVerifier, Verification
+from kschedctl.advice.verifier import FixVerifier
 from kschedctl.causes.pods.pod_setting_fixes import preference_fixes
 from kschedctl.causes.steps.context import FixContext, as_unbound_pod, typo_steps
 from kschedctl.causes.steps.costs import COSTS, fix_cost
-from kschedctl.causes.steps.edits import FixStep, FixSteps, highest_risk
-from kschedctl.causes.steps.kinds import Risk
+from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep, Steps, highest_risk
 from kschedctl.objects.json_patch import to_document
-from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.simulation.session import Session
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated
 
-
-class Suggestion(Struct, frozen=True):
-    """A candidate that gets a pod a node. All of its changes are needed."""
-
-    changes: FixSteps
-    cost: float
-    verification: Verification
-    risk: Risk = Risk.TRADE_OFF
-
-    @property
-    def text(self) -> str:
-        """The fix as one instruction."""
-        first_step_text, *other_step_texts = (step.text for step in self.changes)
-        return " and ".join([first_step_text, *(lower_first(text) for text in other_step_texts)])
-
-
-Confirm = Callable[[Suggestion], Suggestion | None]
+Confirm = Callable[[Fix], Fix | None]
 """Returns a candidate with what the question shows about it, or None if it is no fix."""
-Allows = Callable[[FixSteps], bool]
+Allows = Callable[[Steps], bool]
 
 
-def any_steps(_: FixSteps) -> bool:
+def any_steps(_: Steps) -> bool:
     """Allow every candidate."""
     return True
 
@@ -66,7 +49,7 @@ def pod_screen(
 
     The cluster must be in the state in which `decision` was made, and stay so while the screen runs.
     """
-    unbound_pod, candidates = as_unbound_pod(pod), list[FixSteps]()
+    unbound_pod, candidates = as_unbound_pod(pod), list[Steps]()
     if isinstance(decision, AdmissionRejection) or decision.framework is None:
         calls_extenders = session.scheduler.transport is not None and session.scheduler.configuration.extenders
         candidates += [] if calls_extenders else filter(None, [typo_steps(unbound_pod, session)])
@@ -90,7 +73,7 @@ def _calls_extenders(session: Session, decision: Decision) -> bool:
 
 def suggestions_for_node(
     session: Session, pod: Pod | PodRecord, decision: Decision, node_row: int, *, costs: Mapping[str, float] = COSTS
-) -> list[Suggestion]:
+) -> list[Fix]:
     """Return fixes that make one node feasible. Another node may still score higher."""
     if _calls_extenders(session, decision):
         return []
@@ -102,7 +85,7 @@ def suggestions_for_node(
 
 def preferences_for_node(
     session: Session, pod: Pod | PodRecord, node_row: int, competing_rows: Sequence[int]
-) -> list[Suggestion]:
+) -> list[Fix]:
     """Return changes that make a feasible node win: a preferred affinity, or cordoning its rivals."""
     unbound_pod = as_unbound_pod(pod)
     verifier, node = FixVerifier(session, unbound_pod), session.cluster.nodes.objects[node_row]
@@ -112,7 +95,7 @@ def preferences_for_node(
     ):
         verification = verifier.verify(steps)
         if verification is not None and verification.node == node.name:
-            fixes.append(Suggestion(verifier.compose_steps(steps), fix_cost(steps), verification, highest_risk(steps)))
+            fixes.append(Fix(verifier.compose_steps(steps), fix_cost(steps), verification))
     return fixes
 
 
@@ -122,7 +105,7 @@ class Screen:
     def __init__(
         self,
         verifier: FixVerifier,
-        candidates: Iterable[FixSteps],
+        candidates: Iterable[Steps],
         search_limits: SearchLimits,
         costs: Mapping[str, float] = COSTS,
         node: str | None = None,
@@ -132,13 +115,13 @@ class Screen:
         ranked = (((highest_risk(each) is Risk.DISRUPTIVE, fix_cost(each, costs)), each) for each in candidates)
         self._candidates = sorted(ranked, key=lambda pair: pair[0])
 
-    def run(self, confirm: Confirm | None = None, known: Iterable[Suggestion] = ()) -> list[Suggestion]:
+    def run(self, confirm: Confirm | None = None, known: Iterable[Fix] = ()) -> list[Fix]:
         """Return the best of the candidates and the `known` fixes, cheapest first and disruptive ones last.
 
         Those that help only some replicas are a last resort.
         """
         limits, verifier = self._search_limits, self._verifier
-        fixes = {_dedup_key(fix.changes): self._rated(fix) for fix in known}
+        fixes = {_dedup_key(fix.steps): self._rated(fix) for fix in known}
         for rank, steps in self._candidates:
             complete = {key: fix for key, fix in fixes.items() if not fix.verification.unscheduled_replicas}
             if sum(_fix_rank(fix) <= rank for fix in complete.values()) >= limits.max_fixes:
@@ -149,49 +132,49 @@ class Screen:
             if (fix := self._screened(steps)) and confirm:
                 fix = confirm(fix)
             if fix and ((fix := self._rated(fix)).risk is not Risk.DISRUPTIVE or limits.allow_disruptive):
-                key = _dedup_key(tuple(step for step in fix.changes if step.kind != "rollout"))
+                key = _dedup_key(tuple(step for step in fix.steps if step.kind != FixKind.ROLLOUT))
                 fixes[key] = min(
                     fixes.get(key, fix), fix, key=lambda each: each.verification.unscheduled_replicas or 0
                 )
         return self._best(fixes.values())
 
-    def _best(self, fixes: Iterable[Suggestion]) -> list[Suggestion]:
+    def _best(self, fixes: Iterable[Fix]) -> list[Fix]:
         ordered = sorted(fixes, key=_fix_rank)
         if self._cost_by_fix_kind == COSTS:  # a preemption never precedes a fix of equal risk that needs none
-            ordered.sort(key=lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.changes[0].kind == "priority"))
-            ordered.sort(key=lambda fix: (fix.risk is Risk.DISRUPTIVE, bool(fix.verification.harms)))
-            ordered.sort(key=lambda fix: any(change.kind == "data-loss" for change in fix.changes))
+            ordered.sort(key=lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.steps[0].kind == FixKind.PRIORITY))
+            ordered.sort(key=lambda fix: (fix.risk is Risk.DISRUPTIVE, bool(fix.harms)))
+            ordered.sort(key=lambda fix: any(change.kind == FixKind.DATA_LOSS for change in fix.steps))
         if any(not fix.verification.unscheduled_replicas and fix.risk is not Risk.DISRUPTIVE for fix in ordered):
             ordered = [fix for fix in ordered if not fix.verification.unscheduled_replicas]
         best = [fix for fix in ordered if not any(self._supersedes(other, fix) for other in ordered)]
         return best[: self._search_limits.max_fixes]
 
-    def _supersedes(self, other_fix: Suggestion, fix: Suggestion) -> bool:
+    def _supersedes(self, other_fix: Fix, fix: Fix) -> bool:
         """Return whether `other_fix` is a part of `fix`, or by default, a cheaper alternative to a workaround."""
         if other_fix.verification.unscheduled_replicas:
             return False
-        fix_kind = fix.changes[0].kind
+        fix_kind = fix.steps[0].kind
         is_cheaper = not self._search_limits.allow_disruptive and other_fix.cost < fix.cost
         if is_cheaper and (
-            fix_kind in ("spread-drop", "pod-limit")
-            or fix_kind == other_fix.changes[0].kind == "spread-relax"
-            or (fix_kind == "label-node" and other_fix.changes[0].dedup_key == "idle")
+            fix_kind in (FixKind.SPREAD_DROP, FixKind.POD_LIMIT)
+            or fix_kind == other_fix.steps[0].kind == FixKind.SPREAD_RELAX
+            or (fix_kind == FixKind.LABEL_NODE and other_fix.steps[0].dedup_key == "idle")
         ):
             return True
-        return len(other_fix.changes) < len(fix.changes) and _includes_steps(fix.changes, other_fix.changes)
+        return len(other_fix.steps) < len(fix.steps) and _includes_steps(fix.steps, other_fix.steps)
 
-    def _screened(self, steps: FixSteps) -> Suggestion | None:
+    def _screened(self, steps: Steps) -> Fix | None:
         """Check a candidate for one pod, and then for the pods that it evicts."""
-        verification = self._verifier.verify(steps, allow_preemption=steps[0].kind == "priority")
+        verification = self._verifier.verify(steps, allow_preemption=steps[0].kind == FixKind.PRIORITY)
         if verification is None or (self._required_node is not None and self._required_node not in verification.nodes):
             return None
         steps, verification = self._drop_unneeded_steps(steps, verification)
         risk = eviction_risk(self._verifier, verification)
-        if risk is not None and steps[0].kind == "priority" and steps[0].risk is not None:
+        if risk is not None and steps[0].kind == FixKind.PRIORITY and steps[0].risk is not None:
             risk = self._preemption_risk(verification, steps[0].risk)
         if risk is None or (risk is Risk.DISRUPTIVE and not self._search_limits.allow_disruptive):
             return None
-        return Suggestion(self._verifier.compose_steps(steps), 0, verification, risk)
+        return Fix(self._verifier.compose_steps(steps), 0, verification, risk)
 
     def _preemption_risk(self, verification: Verification, intended_risk: Risk) -> Risk:
         """Rate a preemption that a fix intends. A victim without a controller would be lost."""
@@ -199,11 +182,10 @@ class Screen:
         is_replaced = (victim and is_recreated(victim.pod) and not is_daemon_set_pod(victim.pod) for victim in victims)
         return intended_risk if all(is_replaced) else Risk.DISRUPTIVE
 
-    def _rated(self, fix: Suggestion) -> Suggestion:
-        cost = self._final_cost(fix.changes, fix.verification)
-        return replace(fix, cost=cost, risk=max(fix.risk, highest_risk(fix.changes)))
+    def _rated(self, fix: Fix) -> Fix:
+        return replace(fix, cost=self._final_cost(fix.steps, fix.verification))
 
-    def _drop_unneeded_steps(self, steps: FixSteps, verification: Verification) -> tuple[FixSteps, Verification]:
+    def _drop_unneeded_steps(self, steps: Steps, verification: Verification) -> tuple[Steps, Verification]:
         """Drop unnecessary changes."""
         for step in steps if len(steps) > 1 else ():
             fewer_steps = tuple(other_step for other_step in steps if other_step is not step)
@@ -214,10 +196,10 @@ class Screen:
                 return self._drop_unneeded_steps(fewer_steps, reduced_result)
         return steps, verification
 
-    def _final_cost(self, steps: FixSteps, verification: Verification) -> float:
+    def _final_cost(self, steps: Steps, verification: Verification) -> float:
         """Return the cost, including victims and evicted pods that stay pending."""
         cost = fix_cost(steps, self._cost_by_fix_kind)
-        if any(step.kind == "move" for step in steps):
+        if any(step.kind == FixKind.MOVE for step in steps):
             unscheduled_count = sum(
                 1 for displacement in verification.evicted_pods if displacement.target_node is None
             )
@@ -225,27 +207,30 @@ class Screen:
         return round(cost + 0.5 * len(verification.victims), 2)
 
 
-def _dedup_key(steps: FixSteps) -> object:
+def _dedup_key(steps: Steps) -> object:
     """Return a key that is equal for the same fix on different nodes."""
     return tuple((c.kind, "" if c.node_row is not None else c.dedup_key or c.text) for c in steps)
 
 
-def _includes_steps(steps: FixSteps, required_steps: FixSteps) -> bool:
+def _includes_steps(steps: Steps, required_steps: Steps) -> bool:
     """Return whether `steps` include all of `required_steps`."""
     return all(any(_step_implies(step, other_step) for step in steps) for other_step in required_steps)
 
 
-def _step_implies(step: FixStep, other_step: FixStep) -> bool:
+def _step_implies(step: ChangeStep, other_step: ChangeStep) -> bool:
     """Return whether a change implies another, as a deeper request cut does."""
-    if step.kind == other_step.kind in ("request", "node-repair") and step.dedup_key == other_step.dedup_key:
+    if (
+        step.kind == other_step.kind in (FixKind.REQUEST, FixKind.NODE_REPAIR)
+        and step.dedup_key == other_step.dedup_key
+    ):
         return step.cost_factor >= other_step.cost_factor
     return step.text == other_step.text
 
 
-def _fix_rank(fix: Suggestion) -> tuple[bool, float]:
+def _fix_rank(fix: Fix) -> tuple[bool, float]:
     return fix.risk is Risk.DISRUPTIVE, fix.cost
 
 
-def _is_covered(steps: FixSteps, complete: Mapping[Any, Suggestion]) -> bool:
+def _is_covered(steps: Steps, complete: Mapping[Any, Fix]) -> bool:
     """Return whether a complete fix, by its key, makes a candidate unnecessary."""
-    return _dedup_key(steps) in complete or any(_includes_steps(steps, fix.changes) for fix in complete.values())
+    return _dedup_key(steps) in complete or any(_includes_steps(steps, fix.steps) for fix in complete.values())

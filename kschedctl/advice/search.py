@@ -13,11 +13,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.admission_steps import limit_range_steps, quota_steps, request_steps
+from kschedctl.advice.answers import CommandAnswer, within
 from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.advice.cause_steps import cause_steps, refused_workloads
-from kschedctl.advice.change_step import ChangeStep, Fix, Steps
 from kschedctl.advice.confirmation import Confirmation
-from kschedctl.advice.pdb_steps import PdbFix, overlap_steps, pdb_fixes, pdb_steps
+from kschedctl.advice.fix import Fix, FixReach, placed_on
+from kschedctl.advice.pdb_steps import overlap_steps, pdb_fixes, pdb_steps
 from kschedctl.advice.question import FailedPart, Failures, PodToFix, Review
 from kschedctl.advice.question_steps import (
     autoscale_step,
@@ -32,18 +33,18 @@ from kschedctl.advice.question_steps import (
     uncordon_steps,
 )
 from kschedctl.advice.reserved_nodes import reserved_node_step
-from kschedctl.advice.screen import Suggestion
 from kschedctl.advice.suspect_steps import culprit_candidates, slip_steps, undo_steps
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, RUNS_FOR_ORDERS, Trials
-from kschedctl.advice.verifier import Verification
 from kschedctl.advice.workload_steps import nodes_may_help, workload_repairs, workload_steps
 from kschedctl.causes.steps.costs import fix_cost
-from kschedctl.causes.steps.edits import highest_risk
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.orders import OrderComparison, Question
 from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
+from kschedctl.workloads.workload import WorkloadKey
 
 _MAX_ROUNDS: Final = 12
 _MAX_ALTERNATIVES: Final = 2
@@ -93,9 +94,16 @@ class FixSearch:
         blocked = trials.failures(review.parts).blocked.union(review.refused)
         if not fix.steps or (blocked and blocked <= fix.remaining):
             return []
+        # A simulation that does not reproduce a refusal cannot verify a fix for it.
+        unproven = trials.question.recorded_refusals - blocked
+        answer = CommandAnswer(passes=not unproven, remaining=unproven)
         fixes = [fix, *self._alternatives(review, fix)] if fix.is_complete else [fix]
         fixes[:0] = self._with_reserved_nodes(review, fix) if fix.is_complete else ()
-        return [replace(each, helps=blocked - each.remaining) for each in fixes]
+        return [within(self._finished(fix, blocked), answer) for fix in fixes]
+
+    def _finished(self, fix: Fix, blocked: frozenset[WorkloadKey]) -> Fix:
+        definitions = self.trials.question.definitions
+        return replace(fix, helps=blocked - fix.remaining, definitions=definitions)
 
     def _with_reserved_nodes(self, review: Review, ordinary: Fix) -> Iterator[Fix]:
         if (step := reserved_node_step(ordinary, self.trials.failures(review.parts))) is None:
@@ -113,9 +121,11 @@ class FixSearch:
         parts = [self.trials.in_order(part, comparison.failure)]
         fix = self._solve(parts, _FOR_OTHER_ORDERS)
         is_verified = fix.is_complete and not fix.depends_on_order
-        return replace(fix, helps=self.trials.failures(parts).blocked) if is_verified else None
+        return (
+            self._finished(replace(fix, scope="result"), self.trials.failures(parts).blocked) if is_verified else None
+        )
 
-    def for_workload(self, confirmation: Confirmation, scale_up: ScaleUpOutcome | None = None) -> list[Suggestion]:
+    def for_workload(self, confirmation: Confirmation, scale_up: ScaleUpOutcome | None = None) -> list[Fix]:
         """Return the fixes for one workload, best first. `scale_up` is a preview of what the autoscalers do."""
         blocked = confirmation.blocked
         own = list(filter(None, map(confirmation.confirm, confirmation.own_candidates())))
@@ -124,23 +134,19 @@ class FixSearch:
         found = list(culprit_candidates(self.trials, confirmation.part, blocked.workload))
         # A change that looks meant may rank too low for the list, but the cause names it.
         fixes = _distinct([*blocked.screen.run(confirmation.confirm, [*found, *own]), *found], confirmation)
-        slips = [fix for fix in fixes[:1] if fix.changes[0].kind in ("revert", "typo")]
+        slips = [fix for fix in fixes[:1] if fix.steps[0].kind in (FixKind.REVERT, FixKind.TYPO)]
         for candidate in self._autoscaler_candidates(confirmation, scale_up):
             if (fix := confirmation.confirm(candidate)) and not fix.verification.unscheduled_replicas:
-                fix = replace(fix, cost=fix_cost(fix.changes), risk=highest_risk(fix.changes))
-                others = (
-                    each for each in fixes[len(slips) :] if all(step.kind != "new-node" for step in each.changes)
-                )
+                fix = replace(fix, cost=fix_cost(fix.steps))
+                others = (each for each in fixes[len(slips) :] if FixKind.NEW_NODE not in each.kinds)
                 return [*slips, fix, *others]
         return fixes
 
-    def for_pdbs(self, part: FailedPart) -> list[PdbFix]:
+    def for_pdbs(self, part: FailedPart) -> list[Fix]:
         """Return the fixes with which the pods of a PDB can leave the drained nodes."""
-        return [fix for fix in pdb_fixes(self.trials, self.trials.failures([part])) if fix.nodes]
+        return [fix for fix in pdb_fixes(self.trials, self.trials.failures([part])) if fix.removes_cause]
 
-    def _autoscaler_candidates(
-        self, confirmation: Confirmation, scale_up: ScaleUpOutcome | None
-    ) -> Iterator[Suggestion]:
+    def _autoscaler_candidates(self, confirmation: Confirmation, scale_up: ScaleUpOutcome | None) -> Iterator[Fix]:
         """Yield waiting for an autoscaler, and then raising the limits that stop it."""
         part = confirmation.part
         if scale_up is None:
@@ -149,13 +155,13 @@ class FixSearch:
         nodes = tuple(sorted({pod.node for pod in scale_up.scheduled if pod.node and is_own(pod)}))
         is_counted = self.trials.question.session.autoscaling.enabled
         if nodes and scale_up.scale_up.nodes and not (is_counted or any(map(is_own, scale_up.unscheduled))):
-            yield Suggestion((autoscale_step(scale_up).as_candidate(),), 0, Verification(nodes[0], nodes))
+            yield Fix((autoscale_step(scale_up),), 0, placed_on(nodes))
         if part.question not in self._limit_steps and self.trials.runs_left >= MIN_RUNS:
             failures = self.trials.attempt([part], ())
             self._limit_steps[part.question] = list(self._candidates(autoscaler_steps, failures)) if failures else []
         for steps in self._limit_steps.get(part.question, ()):
-            if steps[0].kind == "pool-limit":
-                yield Suggestion(tuple(step.as_candidate() for step in steps), 0, Verification("", ()))
+            if steps[0].kind == FixKind.POOL_LIMIT:
+                yield Fix(steps)
 
     def _solve(self, parts: Sequence[FailedPart], generators: Sequence[_Generator]) -> Fix:
         trials, first_parts, passed_once = self.trials, parts, False
@@ -169,7 +175,8 @@ class FixSearch:
             review = trials.review(steps)
             is_refused = bool(review.refused) and cause_steps in generators
             if review.is_blocked and not (review.parts or is_refused):
-                return Fix(self._without_spare_steps(first_parts, steps, is_complete=False), is_complete=False)
+                reach = FixReach.PART if review.keeps_cause else FixReach.CAUSE
+                return Fix(self._without_spare_steps(first_parts, steps, is_complete=False), reach=reach)
             if review.parts or is_refused:
                 parts, passed_once = review.parts, False
             elif (passed_once or (parts and parts[0].unordered)) and trials.runs_left < RUNS_FOR_ORDERS:
@@ -178,15 +185,15 @@ class FixSearch:
             elif order_parts := trials.other_orders(parts, steps):
                 parts, passed_once = order_parts, True
             else:
-                return Fix(self._without_spare_steps(first_parts, steps), is_complete=True)
+                return Fix(self._without_spare_steps(first_parts, steps), reach=FixReach.QUESTION)
         if passed_once and trials.review(steps).passes:
-            return Fix(steps, is_complete=True, depends_on_order=True)
+            return Fix(steps, reach=FixReach.QUESTION, depends_on_order=True)
         return self._partial_fix(first_parts, parts, steps)
 
     def _partial_fix(self, first_parts: Sequence[FailedPart], parts: Sequence[FailedPart], steps: Steps) -> Fix:
         """Return the steps without those that only add a replica that cannot run."""
         if not steps:
-            return Fix((), is_complete=False)
+            return Fix(())
         review = self.trials.review(steps)
         real_parts = [part for part in (*parts, *review.parts) if not part.is_hypothetical]
         failures = self.trials.failures(real_parts, steps)
@@ -195,7 +202,7 @@ class FixSearch:
             return self._partial_fix(first_parts, parts, useful_steps)
         # The steps still help a workload whose pods they schedule, even if a check refuses it.
         refused = review.refused.keys() - self.trials.failures(first_parts).blocked
-        return Fix(steps, is_complete=False, remaining=failures.blocked | refused)
+        return Fix(steps, reach=FixReach.PART, remaining=failures.blocked | refused)
 
     def _without_spare_steps(self, parts: Sequence[FailedPart], steps: Steps, *, is_complete: bool = True) -> Steps:
         """Drop each step that later ones have made unnecessary."""
@@ -219,22 +226,24 @@ class FixSearch:
         """Yield the changes to a single failing workload, a PDB or the rollouts that are enough on their own."""
         trials, failures, count = self.trials, self.trials.failures(review.parts), 0
         tried = {_approach(step) for step in fix.steps}
-        if not tried.isdisjoint({"autoscale", "pool-limit"}):
-            tried.add("new-node")
+        if not tried.isdisjoint({FixKind.AUTOSCALE, FixKind.POOL_LIMIT}):
+            tried.add(FixKind.NEW_NODE)
         generators: list[_Generator] = [cause_steps]
         if not self._is_only_refused(failures):
             generators = [pdb_steps]
-            generators += [node_steps] if "new-node" not in tried and nodes_may_help(trials, failures) else []
+            generators += [node_steps] if FixKind.NEW_NODE not in tried and nodes_may_help(trials, failures) else []
             generators += [] if fix.steps[0].evidence else [undo_steps]
             generators += [workload_steps, surge_steps] if len(failures.workloads) == 1 else [surge_steps]
-        elif fix.steps[0].kind != "undo":  # a slip needs no alternative
+        elif fix.steps[0].kind != FixKind.UNDO:  # a slip needs no alternative
             return
         for steps in (steps for generator in generators for steps in self._candidates(generator, failures)):
             if _approach(steps[0]) in tried or not trials.runs_left:
                 continue
             if (trial := trials.attempt(review.parts, steps)) and not trial.any_left and trials.review(steps).passes:
                 tried.add(_approach(steps[0]))
-                yield Fix(steps, True, depends_on_order=bool(trials.other_orders(review.parts, steps)))
+                yield Fix(
+                    steps, reach=FixReach.QUESTION, depends_on_order=bool(trials.other_orders(review.parts, steps))
+                )
                 if (count := count + 1) == _MAX_ALTERNATIVES:
                     return
 
@@ -262,9 +271,9 @@ class FixSearch:
                 yield from generator(self.trials, failures)
 
 
-def _distinct(fixes: Sequence[Suggestion], confirmation: Confirmation) -> list[Suggestion]:
+def _distinct(fixes: Sequence[Fix], confirmation: Confirmation) -> list[Fix]:
     """Drop each fix that writes the same values as an earlier one."""
-    by_effect: dict[object, Suggestion] = {}
+    by_effect: dict[object, Fix] = {}
     for fix in fixes:
         changes = step.changes if (step := confirmation.step(fix)) else ()
         patches = [each for each in changes if isinstance(each, JsonPatch)]
@@ -282,4 +291,4 @@ def _is_pod_of(blocked: PodToFix, pod: TrackedPod) -> bool:
 
 def _approach(step: ChangeStep) -> str:
     """Return what makes a step an alternative to another, and not the same one again."""
-    return step.text if step.kind == "pdb" else "typo" if step.kind == "revert" else step.kind
+    return step.text if step.kind == FixKind.PDB else FixKind.TYPO if step.kind == FixKind.REVERT else step.kind

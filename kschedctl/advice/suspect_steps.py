@@ -10,19 +10,18 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.change_step import ChangeStep, Steps
-from kschedctl.advice.patch_target import deployment_source
+from kschedctl.advice.fix import Fix, placed_on
 from kschedctl.advice.question import FailedPart, Failures, WholeQuestion
-from kschedctl.advice.screen import Suggestion
 from kschedctl.advice.trials import MIN_RUNS, Trials
-from kschedctl.advice.verifier import Verification
 from kschedctl.advice.workload_changes import deletion_clause, patch_changes, pod_deletions
 from kschedctl.advice.workload_steps import for_cause
 from kschedctl.causes.bisection import smallest_set
 from kschedctl.causes.differences import in_one_patch
+from kschedctl.causes.owners import deployment_source
 from kschedctl.causes.steps.costs import fix_cost
 from kschedctl.causes.steps.edits import Reference
-from kschedctl.causes.steps.kinds import FIX_KINDS
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.causes.suspect import WITNESSES, Suspect, naming_owner, together
 from kschedctl.errors import UsageError
 from kschedctl.objects.grouping import group_pairs
@@ -130,23 +129,34 @@ def suspect_step(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) ->
     if any(other.kind in _FOR_NEW_PODS for other in owners):
         deletions = pod_deletions(definitions.pending_pods(Reference(*key)))
         changes += tuple(deletion for deletion in deletions if deletion not in changes)
-    meant_kind = "setting" if (owner.kind, evidence.source) == ("Node", WITNESSES) else "undo"
-    kind = suspect.kind or (meant_kind if suspect.looks_meant else "revert" if evidence.source else "typo")
+    meant_kind = FixKind.SETTING if (owner.kind, evidence.source) == ("Node", WITNESSES) else FixKind.UNDO
+    kind = suspect.kind or (meant_kind if suspect.looks_meant else FixKind.REVERT if evidence.source else FixKind.TYPO)
     live_object = definitions.live_object(owner) if definitions.file_of(owner) is None else None
     source = deployment_source(live_object) if live_object else ""
     step = ChangeStep(
-        kind, suspect.text, changes, f"{key} {kind}", workloads=frozenset([key]), evidence=suspect.evidence
+        kind,
+        suspect.text,
+        changes=changes,
+        subject=f"{key} {kind}",
+        workloads=frozenset([key]),
+        evidence=suspect.evidence,
     )
-    effects = [suspect.note or _note(step), deletion_clause(changes), source and f"change it in {source}"]
-    return replace(step, consequence="; ".join(filter(None, effects)), places=(str(key),) if owners == {key} else ())
+    step = replace(step, consequence=suspect.note or _note(step), change_in=source)
+    effects = [step.consequence, deletion_clause(changes)]
+    return replace(
+        step,
+        consequence="; ".join(filter(None, effects)),
+        parts=(step,),
+        places=(str(key),) if owners == {key} else (),
+    )
 
 
 def _note(step: ChangeStep) -> str:
     field = step.evidence[0]
-    if field.owner.kind == "Node" and field.path and step.kind != "setting":
+    if field.owner.kind == "Node" and field.path and step.kind != FixKind.SETTING:
         return "also set it where the nodes are configured"
-    is_guessed_amount = step.kind == "typo" and "/resources/" in field.path and field.now[:1].isdecimal()
-    return "the unit is a guess, so check actual usage" if is_guessed_amount else FIX_KINDS[step.kind].consequence
+    is_guessed_amount = step.kind == FixKind.TYPO and "/resources/" in field.path and field.now[:1].isdecimal()
+    return "the unit is a guess, so check actual usage" if is_guessed_amount else step.kind.consequence
 
 
 def _restarts(suspect: Suspect, question: WholeQuestion) -> Iterator[ChangeStep]:
@@ -157,7 +167,7 @@ def _restarts(suspect: Suspect, question: WholeQuestion) -> Iterator[ChangeStep]
             document = question.what_changed.document(owner)
             in_metadata = [op for op in operations if op["path"].startswith("/spec/template/metadata")]
             operation = add_with_parents(apply_patch(document, in_metadata), "now", *_RESTART_ANNOTATION)
-            yield ChangeStep("rollout", changes=(JsonPatch(Reference(*owner).path, (operation,)),))
+            yield ChangeStep(FixKind.ROLLOUT, changes=(JsonPatch(Reference(*owner).path, (operation,)),))
 
 
 def slip_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
@@ -182,10 +192,8 @@ def _steps(trials: Trials, failures: Failures, *, meant: bool) -> Iterator[Steps
             yield from for_cause(step, key, keys, failures, alone=True)
 
 
-def culprit_candidates(trials: Trials, part: FailedPart, key: WorkloadKey) -> Iterator[Suggestion]:
+def culprit_candidates(trials: Trials, part: FailedPart, key: WorkloadKey) -> Iterator[Fix]:
     """Yield the first culprit of each kind as a confirmed fix for one workload."""
     for meant in (False, True) if trials.runs_left >= MIN_RUNS else ():
         for step, nodes in islice(culprits(trials, part, key, (), meant=meant), 1):
-            steps = (replace(step, consequence=_note(step)).as_candidate(),)
-            verification = Verification(next(iter(nodes), ""), tuple(nodes), unscheduled_replicas=0)
-            yield Suggestion(steps, fix_cost(steps), verification)
+            yield Fix(step.parts, fix_cost(step.parts), placed_on(nodes, 0))

@@ -9,8 +9,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import candidate_errors
-from kschedctl.advice.change_step import Steps
 from kschedctl.advice.question import FailedPart, Failures, Review, TrialInputs, WholeQuestion
+from kschedctl.causes.steps.step import Steps, changes_of
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.session import Session
@@ -70,7 +70,7 @@ class Trials:
 
     def refuses(self, steps: Steps) -> bool:
         """Return whether the API server would refuse one of the changes. That costs no simulation."""
-        return self.question.definitions.refuses([change for step in steps for change in step.changes])
+        return self.question.definitions.refuses(changes_of(steps))
 
     def failures(self, parts: Sequence[FailedPart], steps: Steps = ()) -> Failures:
         """Return the results of some parts with steps that are known to apply."""

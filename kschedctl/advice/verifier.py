@@ -6,21 +6,14 @@ from collections.abc import Sequence
 from typing import Any
 
 import msgspec
-from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.fix import PodDisplacement, Verification
 from kschedctl.advice.patch_composition import compose_patches
-from kschedctl.causes.steps.edits import (
-    ControllerEffect,
-    FixStep,
-    FixSteps,
-    ObjectCreation,
-    ObjectReplacement,
-    PodEviction,
-    Reference,
-)
+from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, ObjectReplacement, PodEviction, Reference
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.errors import UnsupportedError
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.kinds import KIND_BY_TYPE
@@ -36,57 +29,6 @@ from kschedctl.simulation.scheduling_cycle import run_cycle
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import Deletion, PodOrigin
-
-
-class PodDisplacement(Struct, frozen=True):
-    """A pod that a fix evicts.
-
-    Attributes:
-        pod: Its `namespace/name`.
-        source: Its node.
-        target_node: Its replacement's node, if any.
-        fits_if_replaced_first: Whether the fix also works if the replacement is scheduled first.
-        is_recreated: Whether its controller replaces it.
-        new_node: The node that an autoscaler adds for the replacement, if there is no `target_node` and new nodes
-            count.
-    """
-
-    pod: str
-    source: str
-    target_node: str | None
-    fits_if_replaced_first: bool
-    is_recreated: bool
-    new_node: str | None = None
-
-
-class Verification(Struct, frozen=True):
-    """The simulated result of a fix.
-
-    Attributes:
-        node: The pod's node.
-        nodes: All feasible nodes, in search order.
-        victims: The preempted pods.
-        evicted_pods: The evicted pods.
-        unscheduled_replicas: How many replicas stay unscheduled, or None if only one pod was verified.
-        waits_for: What blocks the creation of the first remaining replica.
-        restarts: How many running pods the fix's rollout replaces.
-        stranded_victims: How many of the preempted pods get no replacement that is scheduled.
-        rescheduled_victims: How many get one, as far as that was simulated.
-        depends_on_order: Whether it schedules all replicas in some orders of events only.
-        harms: What the trial shows that it costs the workload, as clauses.
-    """
-
-    node: str
-    nodes: tuple[str, ...]
-    victims: tuple[str, ...] = ()
-    evicted_pods: tuple[PodDisplacement, ...] = ()
-    unscheduled_replicas: int | None = None
-    waits_for: str = ""
-    restarts: int = 0
-    stranded_victims: int = 0
-    rescheduled_victims: int = 0
-    depends_on_order: bool = False
-    harms: tuple[str, ...] = ()
 
 
 class FixVerifier:
@@ -109,7 +51,7 @@ class FixVerifier:
         scheduler = self._scheduler if allow_preemption else self._non_preempting_scheduler
         return self.session.with_scheduler(scheduler).with_autoscaling(None)
 
-    def verify(self, steps: Sequence[FixStep], *, allow_preemption: bool = False) -> Verification | None:
+    def verify(self, steps: Sequence[ChangeStep], *, allow_preemption: bool = False) -> Verification | None:
         """Return the pod's result after the changes, or None if it is unschedulable or rejected.
 
         Raises:
@@ -122,11 +64,11 @@ class FixVerifier:
             self._verification_cache[cache_key] = self._verify_uncached(steps, allow_preemption=allow_preemption)
         return self._verification_cache[cache_key]
 
-    def is_cached(self, steps: Sequence[FixStep]) -> bool:
+    def is_cached(self, steps: Sequence[ChangeStep]) -> bool:
         """Return whether the result without preemption is cached."""
         return _cache_key(steps, False) in self._verification_cache
 
-    def _verify_uncached(self, steps: Sequence[FixStep], *, allow_preemption: bool) -> Verification | None:
+    def _verify_uncached(self, steps: Sequence[ChangeStep], *, allow_preemption: bool) -> Verification | None:
         with self._simulator.fork() as forked_simulator:
             # Break ties as a fresh `explain` would, whatever searches came before.
             self.session.cluster.advance_start(-self.session.cluster.next_start)
@@ -214,7 +156,7 @@ class FixVerifier:
             return False
         return unknown_mutation_count > sum(mutation_note.is_unknown for mutation_note in original_pod.mutations)
 
-    def compose_steps(self, steps: Sequence[FixStep]) -> FixSteps:
+    def compose_steps(self, steps: Sequence[ChangeStep]) -> Steps:
         """Adjust the changes' patches so that they apply in sequence."""
         return compose_patches(steps, self._document_for).changes
 
@@ -230,7 +172,7 @@ class FixVerifier:
         assert obj is not None
         return obj
 
-    def apply(self, forked_simulator: Simulator, steps: Sequence[FixStep]) -> Pod:
+    def apply(self, forked_simulator: Simulator, steps: Sequence[ChangeStep]) -> Pod:
         """Apply all edits other than evictions, settle the fork, and return the edited candidate."""
         composed_patches = compose_patches(steps, self._document_for)
         pod = self.pod
@@ -260,6 +202,7 @@ class FixVerifier:
     ) -> Deletion:
         """Evict a pod in a fork."""
         cluster = self.session.cluster
+        assert eviction.pod is not None
         node = cluster.nodes.names[cluster.pods.node[eviction.pod]]
         pod = forked_simulator.api_state.get_or_add_pod(running_pod(cluster.pods.records[eviction.pod].pod, node))
         return forked_simulator.api_state.evict_pod(
@@ -289,5 +232,5 @@ def _replacement_nodes(
     ]
 
 
-def _cache_key(steps: Sequence[FixStep], allow_preemption: bool) -> object:
+def _cache_key(steps: Sequence[ChangeStep], allow_preemption: bool) -> object:
     return frozenset((step.kind, step.text) for step in steps), allow_preemption

@@ -6,11 +6,11 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from kschedctl.advice.change_commands import Definitions, change_target
-from kschedctl.advice.change_step import ChangeStep
+from kschedctl.advice.fix import Fix, FixReach
 from kschedctl.advice.patch_target import PatchTarget
-from kschedctl.advice.screen import Suggestion
 from kschedctl.causes.steps.edits import (
     Edit,
     ObjectCreation,
@@ -19,9 +19,9 @@ from kschedctl.causes.steps.edits import (
     PodEviction,
     PodPatch,
     Reference,
-    pod_patches,
 )
-from kschedctl.causes.steps.kinds import FIX_KINDS, Trait, has_trait
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep, changes_of, pod_patches
 from kschedctl.objects.apps import CronJob, DaemonSet
 from kschedctl.objects.json_patch import Operation, add_op, apply_patch, to_document
 from kschedctl.objects.meta import TopLevel
@@ -37,10 +37,24 @@ from kschedctl.workloads.daemon_set_update import uses_on_delete_strategy
 
 _KEEP_PENDING_PODS: Final = ("StatefulSet", "ReplicaSet", "ReplicationController")
 """The controllers that may not replace a pending pod when their template changes."""
-ONE_POD_NOTE: Final = "verified for one pod only"
 
 
-def change_step(fix: Suggestion, target: PatchTarget, definitions: Definitions) -> ChangeStep:
+def in_workload_objects(fixes: Iterable[Fix], target: PatchTarget, definitions: Definitions) -> Iterator[Fix]:
+    """Yield the candidates that can be made in the objects that define the pod, and that admission lets through."""
+    for fix in fixes:
+        if target.can_apply(fix.steps):
+            step = change_step(fix, target, definitions)
+            if not definitions.refuses(step.changes):
+                yield replace(fix, steps=(step,), scope="workload", definitions=definitions, target=target)
+
+
+def screened_fixes(fixes: Iterable[Fix], target: PatchTarget, definitions: Definitions) -> list[Fix]:
+    """Return the fixes for a question about one pod, which the screen answers in full unless there are replicas."""
+    reach = FixReach.QUESTION if target.target.kind == "Pod" and not target.owner else FixReach.ONE_POD
+    return [replace(fix, reach=reach) for fix in in_workload_objects(fixes, target, definitions)]
+
+
+def change_step(fix: Fix, target: PatchTarget, definitions: Definitions) -> ChangeStep:
     """Return a candidate as one step. It has no changes if its pod has no template that could be patched."""
     changes, manual = _all_changes(fix, target, definitions)
     manual_targets = {
@@ -49,34 +63,35 @@ def change_step(fix: Suggestion, target: PatchTarget, definitions: Definitions) 
     } - {None}
     name = str(WorkloadKey(target.target.kind, target.target.namespace, target.target.name))
     is_own_change = any((each := change_target(change)) and each.path == target.target.path for change in changes)
-    source = change_in(fix, target)
     return ChangeStep(
-        fix.changes[0].kind,
+        fix.steps[0].kind,
         fix.text,
-        tuple(changes),
-        subject=f"{name} {fix.changes[0].kind}",
+        changes=tuple(changes),
+        subject=f"{name} {fix.steps[0].kind}",
         risk=fix.risk,
-        consequence="; ".join([*consequences(fix, target, changes), *([f"change it in {source}"] if source else [])]),
-        places=(name,) if is_own_change and target.target.name not in fix.text.split("/")[-1:] else (),
-        evidence=tuple(each for step in fix.changes if step.changes for each in step.evidence),
+        consequence="; ".join(_consequences(fix, target, changes)),
+        change_in=_change_in(fix, target) or fix.steps[0].change_in,
+        parts=fix.steps,
+        places=(name,) if is_own_change else (),
+        evidence=tuple(each for step in fix.steps if step.changes for each in step.evidence),
         manual=tuple(change for change in changes if change in manual or change_target(change) in manual_targets),
     )
 
 
-def _all_changes(fix: Suggestion, target: PatchTarget, definitions: Definitions) -> tuple[list[Change], list[Change]]:
+def _all_changes(fix: Fix, target: PatchTarget, definitions: Definitions) -> tuple[list[Change], list[Change]]:
     """Return the changes of a candidate, and those that the user must make without a command."""
     changes, manual = list[Change](), list[Change]()
     nodes: dict[Reference, Node] = {}  # as the steps so far leave them
-    targets = target.targets if target.can_apply(fix.changes) else ()
-    patches = {each: iter(target.patches(fix.changes, each) or ()) for each in targets}
-    for step in fix.changes if patches or not pod_patches(fix.changes) else ():
+    targets = target.targets if target.can_apply(fix.steps) else ()
+    patches = {each: iter(target.patches(fix.steps, each) or ()) for each in targets}
+    for step in fix.steps if patches or not pod_patches(fix.steps) else ():
         own = list(step.changes) or [
             each for edit in step.edits for each in _changes(edit, patches, nodes, definitions)
         ]
-        if step.kind == "devices":  # a pod keeps its generated claims
+        if step.kind == FixKind.DEVICES:  # a pod keeps its generated claims
             own += _renewals(target, definitions)
         changes += own
-        manual += own if step.is_manual or has_trait(step.kind, Trait.MANUAL) else []
+        manual += own if step.needs_person else []
     return _merged(changes), manual
 
 
@@ -201,37 +216,27 @@ def _node_changes(
     ]
 
 
-def change_in(fix: Suggestion, target: PatchTarget) -> str:
+def _change_in(fix: Fix, target: PatchTarget) -> str:
     """Name the owner, Helm release or GitOps source in which a change to the workload belongs, if there is one."""
-    kinds = {step.kind for step in fix.changes}
-    edits = (edit for step in fix.changes for edit in step.edits if isinstance(edit, ObjectPatch))
-    edits_workload = pod_patches(fix.changes) or any(edit.target == target.target for edit in edits)
-    return (target.owner or target.source) if edits_workload and "gate" not in kinds else ""
+    edited = [edit.target for step in fix.steps for edit in step.edits if isinstance(edit, ObjectPatch)]
+    edits_workload = pod_patches(fix.steps) or target.target in (*edited, *map(change_target, changes_of(fix.steps)))
+    return (target.owner or target.source) if edits_workload and FixKind.GATE not in fix.kinds else ""
 
 
-def is_for_one_pod(fix: Suggestion, target: PatchTarget) -> bool:
-    """Return whether other replicas may exist that a fix was not verified for."""
-    return fix.verification.unscheduled_replicas is None and (target.target.kind != "Pod" or bool(target.owner))
-
-
-def consequences(fix: Suggestion, target: PatchTarget, changes: Sequence[Change]) -> list[str]:
+def _consequences(fix: Fix, target: PatchTarget, changes: Sequence[Change]) -> list[str]:
     """Return what to expect from a fix for one workload, as clauses. `changes` are its public changes."""
     result = fix.verification
-    clauses = [*(step.note or FIX_KINDS[step.kind].consequence for step in fix.changes), *_displacements(fix)]
-    clauses[:0] = result.harms
+    clauses = [*(step.effect for step in fix.steps), *_displacements(fix)]
     clauses.append(deletion_clause(changes))
     if result.restarts and target.file is None:
         clauses.append(f"the rollout restarts {plural(result.restarts, 'pod')}")
-    if target.needs_new_pod(fix.changes):
+    if target.needs_new_pod(fix.steps):
         is_job = target.target.kind in ("Job", "CronJob")
         clauses.append("the Job must be recreated and its progress is lost" if is_job else "the pod must be recreated")
     # The input does not show how many devices a plugin would advertise.
-    if all(step.kind != "device-plugin" for step in fix.changes):
-        if result.unscheduled_replicas:
-            state = f"waiting for {result.waits_for}" if result.waits_for else "unscheduled"
-            clauses.append(f"leaves {plural(result.unscheduled_replicas, 'replica')} {state}")
-        elif is_for_one_pod(fix, target):
-            clauses.append(ONE_POD_NOTE)
+    if result.unscheduled_replicas and FixKind.DEVICE_PLUGIN not in fix.kinds:
+        state = f"waiting for {result.waits_for}" if result.waits_for else "unscheduled"
+        clauses.append(f"leaves {plural(result.unscheduled_replicas, 'replica')} {state}")
     return list(dict.fromkeys(filter(None, clauses)))
 
 
@@ -241,10 +246,10 @@ def deletion_clause(changes: Sequence[Change]) -> str:
     return f"then delete its {plural(count, 'pending pod')}, which would keep the old spec" if count else ""
 
 
-def _displacements(fix: Suggestion) -> Iterator[str]:
+def _displacements(fix: Fix) -> Iterator[str]:
     """Say what happens to the pods that a fix evicts or preempts."""
     result = fix.verification
-    edits = (edit for step in fix.changes if step.kind in ("move", "evict") for edit in step.edits)
+    edits = (edit for step in fix.steps if step.kind in (FixKind.MOVE, FixKind.EVICT) for edit in step.edits)
     evicted = {f"{edit.target.namespace}/{edit.target.name}" for edit in edits if isinstance(edit, PodEviction)}
     for pod in (pod for pod in result.evicted_pods if pod.pod in evicted):
         outcome = "is down until the autoscaler adds a node" if pod.new_node else "stays pending"

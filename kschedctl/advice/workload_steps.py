@@ -7,17 +7,16 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from kschedctl.advice.change_commands import Definitions
-from kschedctl.advice.change_step import ChangeStep, Steps
 from kschedctl.advice.confirmation import Confirmation
-from kschedctl.advice.patch_target import deployment_source
+from kschedctl.advice.fix import Fix
 from kschedctl.advice.question import Failures
 from kschedctl.advice.question_steps import MAX_WORKLOADS
-from kschedctl.advice.screen import Suggestion
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
-from kschedctl.causes.steps.edits import Reference, highest_risk
-from kschedctl.causes.steps.kinds import FIX_KINDS, Risk, Trait, has_trait
+from kschedctl.causes.owners import deployment_source
+from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.kinds import FixKind, Risk, Trait
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.json_patch import Operation, to_document, value_at
 from kschedctl.objects.phrases import format_names
 from kschedctl.whatif.changes.changes import Delete
@@ -31,10 +30,10 @@ def workload_repairs(trials: Trials, failures: Failures) -> Iterator[Steps]:
     for keys in failures.workloads_by_cause[:MAX_WORKLOADS]:
         for key in keys if are_few else dict.fromkeys([keys[0], keys[-1]]):
             for fix, confirmation in _candidates(trials, failures, key):
-                kind = fix.changes[0].kind
-                if has_trait(kind, Trait.CAPACITY) or (kind == "rollout" and len(failures.workloads) > 1):
+                kind = fix.steps[0].kind
+                if Trait.CAPACITY in kind.traits or (kind == FixKind.ROLLOUT and len(failures.workloads) > 1):
                     break
-                if kind == "toleration" and trials.question.what_changed.has_new_taint(key):
+                if kind == FixKind.TOLERATION and trials.question.what_changed.has_new_taint(key):
                     break  # a new taint is meant to keep pods off those nodes
                 if step := _confirmed_step(fix, confirmation, may_harm=False):
                     yield from for_cause(step, key, keys, failures, alone=are_few)
@@ -46,12 +45,10 @@ def workload_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     for key in list(failures.workloads)[-MAX_WORKLOADS:]:
         keys = next(keys for keys in failures.workloads_by_cause if key in keys)
         candidates = _candidates(trials, failures, key)
-        for fix, confirmation in sorted(
-            candidates, key=lambda pair: has_trait(pair[0].changes[0].kind, Trait.DISPLACES)
-        ):
-            if fix.changes[0].kind != "new-node" and (step := _confirmed_step(fix, confirmation, may_harm=True)):
+        for fix, confirmation in sorted(candidates, key=lambda pair: Trait.DISPLACES in pair[0].steps[0].kind.traits):
+            if fix.steps[0].kind != FixKind.NEW_NODE and (step := _confirmed_step(fix, confirmation, may_harm=True)):
                 yield from for_cause(
-                    step, key, [] if has_trait(step.kind, Trait.CAPACITY) else keys, failures, alone=True
+                    step, key, [] if Trait.CAPACITY in step.kind.traits else keys, failures, alone=True
                 )
 
 
@@ -60,10 +57,10 @@ def nodes_may_help(trials: Trials, failures: Failures) -> bool:
     if len(failures.workloads) <= MAX_WORKLOADS:
         return True
     candidates = _candidates(trials, failures, failures.workloads_by_cause[0][0])
-    return any(fix.changes[0].kind == "new-node" for fix, _ in candidates)
+    return any(fix.steps[0].kind == FixKind.NEW_NODE for fix, _ in candidates)
 
 
-def _candidates(trials: Trials, failures: Failures, key: WorkloadKey) -> list[tuple[Suggestion, Confirmation]]:
+def _candidates(trials: Trials, failures: Failures, key: WorkloadKey) -> list[tuple[Fix, Confirmation]]:
     """Return the screened candidates for a workload, best first."""
     result, pod = failures.workloads[key]
     if (blocked := trials.question.blocked_pod(result, pod)) is None:
@@ -74,18 +71,11 @@ def _candidates(trials: Trials, failures: Failures, key: WorkloadKey) -> list[tu
     return [(fix, confirmation) for fix in (blocked.screen.run(known=own) if blocked.screen else own)]
 
 
-def _confirmed_step(candidate: Suggestion, confirmation: Confirmation, *, may_harm: bool) -> ChangeStep | None:
+def _confirmed_step(candidate: Fix, confirmation: Confirmation, *, may_harm: bool) -> ChangeStep | None:
     fix = confirmation.confirm(candidate) if confirmation.step(candidate) else None
-    if (
-        fix is None
-        or fix.verification.unscheduled_replicas
-        or (fix.verification.harms and not may_harm)
-        or max(fix.risk, highest_risk(fix.changes)) is Risk.DISRUPTIVE
-    ):
+    if fix is None or fix.verification.unscheduled_replicas or fix.risk is Risk.DISRUPTIVE:
         return None
-    # The search asks the whole question next, so the proof is never that of one pod.
-    verification = replace(fix.verification, unscheduled_replicas=0)
-    return confirmation.step(replace(fix, verification=verification, risk=max(fix.risk, highest_risk(fix.changes))))
+    return confirmation.step(fix) if may_harm or not fix.harms else None
 
 
 def for_cause(
@@ -118,26 +108,19 @@ def _for_same_setting(
     ]
     if len(sharing) < 2:
         return None
+    references = [Reference(*other) for other in sharing]
+    sources = set(map(deployment_source, filter(None, map(definitions.live_object, references))))
+    restarts = "the rollouts restart their pods" if None in map(definitions.file_of, references) else ""
     return replace(
         step,
         changes=tuple(each for other in sharing for each in patch_changes(Reference(*other), operations, definitions)),
         subject="",
-        consequence=_shared_consequence(step, sharing, definitions),
+        consequence="; ".join(filter(None, [step.kind.consequence, restarts])),
+        change_in=format_names(sorted(filter(None, sources)), 2),
         workloads=frozenset(sharing),
         places=tuple(map(str, sharing)),
         evidence=tuple(replace(each, owner=other) for other in sharing for each in step.evidence),
     )
-
-
-def _shared_consequence(step: ChangeStep, keys: Sequence[WorkloadKey], definitions: Definitions) -> str:
-    sources = {deployment_source(obj) for key in keys if (obj := definitions.live_object(Reference(*key)))}
-    is_live = any(definitions.file_of(Reference(*key)) is None for key in keys)
-    effects = [
-        FIX_KINDS[step.kind].consequence,
-        "the rollouts restart their pods" if is_live else "",
-        f"change it in {format_names(sorted(filter(None, sources)), 2)}" if any(sources) else "",
-    ]
-    return "; ".join(filter(None, effects))
 
 
 def _documents(keys: Sequence[WorkloadKey], failures: Failures) -> Iterator[tuple[WorkloadKey, Any]]:

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final, Self
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, Final, Self
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.admission.rejection import RequiredValues
-from kschedctl.objects.json_patch import Operation, pointer
+from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.mismatch import Mismatch, mismatch_settings
 from kschedctl.objects.pod import Pod
@@ -19,6 +18,7 @@ from kschedctl.workloads import WorkloadKey
 
 if TYPE_CHECKING:
     from kschedctl.causes.reasons import ReasonGroup
+    from kschedctl.causes.steps.step import ChangeStep
 
 DELETE_POD_STEP: Final = "After changing the template, delete the pending pod: its StatefulSet does not replace it"
 
@@ -37,30 +37,6 @@ class Remark(Struct, frozen=True):
     text: str
     hint: str = ""
     settings: tuple[Setting, ...] = ()
-
-
-class FixCandidate(Struct, frozen=True):
-    """A fix to try. It is shown only if the user's question passes with it.
-
-    Attributes:
-        text: The fix as an instruction.
-        target: The object to change.
-        patch: A JSON Patch for it. If the fix sets nothing, the target is a pod to delete.
-        note: What to expect.
-        node: Where the pod then fits, if that is known.
-        kind: A key of `FIX_KINDS`, which sets its risk and says whether its success is only assumed.
-        pod_values: Fields to set in the target's pod template, in place of a patch.
-        manifest: The target, if the fix creates it.
-    """
-
-    text: str
-    target: NamedObject
-    patch: tuple[Operation, ...] = ()
-    note: str = ""
-    node: str = ""
-    kind: str = "setting"
-    pod_values: RequiredValues = ()
-    manifest: Mapping[str, Any] | None = None
 
 
 class BlockCause(Struct, frozen=True, kw_only=True):
@@ -131,7 +107,7 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         if self.owner or self.field:
             yield Setting(object=self.owner, path=pointer(*self.field.split(".")) if self.field else "")
 
-    def candidates(self) -> Iterator[FixCandidate]:
+    def candidates(self) -> Iterator[ChangeStep]:
         """Yield the fixes to try before the general ones."""
         return iter(())
 

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.near_misses import Vocabulary
 from kschedctl.causes.spellings import Spellings
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField, Tokens, field_label, naming_owner, value_text
 from kschedctl.causes.witnessed_changes import nodes_text
 from kschedctl.objects.json_patch import Operation, add_with_parents, pointer_tokens, remove_op, value_at
@@ -25,10 +26,10 @@ from kschedctl.workloads import WorkloadKey
 _SET_BY_USERS: Final = ("Namespace", "Node", "NodePool", "PersistentVolume", "ResourceFlavor")
 """The kinds whose names and labels a user may correct. A driver would overwrite an edit to what it publishes."""
 _ADAPTABLE: Final = {
-    ("NodePool", "labels"): ("setting", "Karpenter replaces the pool's nodes, which have then drifted"),
-    ("ClusterQueue", "stopPolicy"): ("setting", ""),
-    ("LocalQueue", "stopPolicy"): ("setting", ""),
-    ("ClusterQueue", "nominalQuota"): ("quota", ""),
+    ("NodePool", "labels"): (FixKind.SETTING, "Karpenter replaces the pool's nodes, which have then drifted"),
+    ("ClusterQueue", "stopPolicy"): (FixKind.SETTING, ""),
+    ("LocalQueue", "stopPolicy"): (FixKind.SETTING, ""),
+    ("ClusterQueue", "nominalQuota"): (FixKind.QUOTA, ""),
 }
 """The fields that may give way to a workload without any sign of a slip, with the kind of fix and its consequence."""
 _QUEUE_KINDS: Final = ("ClusterQueue", "LocalQueue")
@@ -130,7 +131,7 @@ class MismatchEdits(Struct, frozen=True):
             yield self._replacement(mismatch.needs, name, missing.name, name)
         elif missing.kind in _QUEUE_KINDS and len(names) == 1:
             suspect = self._replacement(mismatch.needs, min(names), missing.name, min(names))
-            yield replace(suspect, looks_meant=True, kind="setting", note="the pods use that queue's quota")
+            yield replace(suspect, looks_meant=True, kind=FixKind.SETTING, note="the pods use that queue's quota")
 
     def _other_literal(self, needs: Setting, value: Any) -> Iterator[Suspect]:
         expression = self._value(needs)
@@ -172,5 +173,5 @@ def _other_key(mismatch: Mismatch) -> Setting | None:
     return next((other for other in mismatch.via if other.object == has.object and "/labels/" in other.path), None)
 
 
-def _adaptation(owner: WorkloadKey, has: Setting) -> tuple[str, str] | None:
+def _adaptation(owner: WorkloadKey, has: Setting) -> tuple[FixKind, str] | None:
     return next(filter(None, (_ADAPTABLE.get((owner.kind, str(token))) for token in pointer_tokens(has.path))), None)

@@ -38,6 +38,13 @@ _COUNTERPARTS: Final = {
 _BUILT_IN_KINDS: Final = frozenset(kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
 _PARTLY_READ: Final = frozenset({"securityContext", "volumes", "annotations", "env"})
 """The input omits fields below these, so one that is absent may still be set."""
+_GITOPS_SOURCES: Final = {
+    "helm.toolkit.fluxcd.io/name": "Flux HelmRelease",
+    "kustomize.toolkit.fluxcd.io/name": "the source of Flux Kustomization",
+    "argocd.argoproj.io/tracking-id": "the source of Argo CD Application",
+    "argocd.argoproj.io/instance": "the source of Argo CD Application",
+    "meta.helm.sh/release-name": "the values of Helm release",
+}
 
 
 class SettingOwners:
@@ -142,3 +149,15 @@ def in_workload(setting: Setting, workload: NamedObject) -> Setting | None:
         return replace(setting, object=workload, path="", value=None)
     prefix = "" if setting.path.startswith(WORKLOAD_FIELDS) else pointer(*template_path(workload.kind))
     return replace(setting, object=workload, path=prefix + setting.path)
+
+
+def deployment_source(obj: TopLevel) -> str:
+    """Name the Flux, Argo CD or Helm source that an object is deployed from, if its metadata shows one."""
+    labels_and_annotations = obj.metadata.labels | obj.metadata.annotations
+    for gitops_key, source_description in _GITOPS_SOURCES.items():
+        if gitops_key in labels_and_annotations:
+            return f"{source_description} {labels_and_annotations[gitops_key].partition(':')[0]}"
+    if labels_and_annotations.get("app.kubernetes.io/managed-by") == "Helm":
+        release_name = labels_and_annotations.get("app.kubernetes.io/instance")
+        return f"the values of Helm release {release_name}" if release_name else "the Helm values"
+    return ""

@@ -8,11 +8,13 @@ from typing import Final
 
 from msgspec.structs import asdict, replace
 
-from kschedctl.causes.base import BlockCause, FixCandidate, Remark
+from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import Origin, Origins
 from kschedctl.causes.filter_wording import LOCAL_VOLUME_STEPS, placeholders, request_placeholders, wording_of
 from kschedctl.causes.reasons import SELECTING_CAUSES, SHORTAGES, STATUS_TAINTS, Narrowing, narrow
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.objects.json_patch import pointer
 from kschedctl.objects.phrases import format_names, nodes_phrase
 from kschedctl.objects.report_object import NamedObject, Setting
@@ -209,10 +211,12 @@ class FilterRejection(BlockCause, frozen=True, kw_only=True, dict=True):
         if self.main.field_path and not self.mismatches:
             yield Setting(path=pointer(*self.main.field_path))
 
-    def candidates(self) -> Iterator[FixCandidate]:
+    def candidates(self) -> Iterator[ChangeStep]:
         """See `BlockCause.candidates`."""
         if self.origin.is_removable and self.origin.owner is not None:
-            yield FixCandidate(self.hint(), self.origin.owner, ({"op": "remove", "path": self.origin.pointer},))
+            yield patch_step(
+                FixKind.SETTING, self.hint(), self.origin.owner, {"op": "remove", "path": self.origin.pointer}
+            )
 
 
 class DaemonSetRejection(FilterRejection, frozen=True, kw_only=True, dict=True):

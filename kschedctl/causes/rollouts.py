@@ -6,9 +6,12 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final
 
-from kschedctl.causes.base import BlockCause, FixCandidate, Remark
+from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.reasons import NODE_EXCLUDING_CAUSES
+from kschedctl.causes.steps.edits import PodEviction, Reference
+from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment, ReplicaSet, StatefulSet
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
@@ -65,10 +68,11 @@ class OldRevision(BlockCause, frozen=True, kw_only=True):
         """See `BlockCause.hint`."""
         return f"Delete pod {self.pod.namespace}/{self.pod.name}" + " after applying the template" * self.is_outdated
 
-    def candidates(self) -> Iterator[FixCandidate]:
+    def candidates(self) -> Iterator[ChangeStep]:
         """See `BlockCause.candidates`."""
         note = f"it is recreated from the current template, and fits on {self.node}"
-        yield FixCandidate(self.hint(), self.pod, note=note, node=self.node)
+        eviction = PodEviction(None, Reference("Pod", self.pod.namespace or "", self.pod.name), is_recreated=True)
+        yield ChangeStep(FixKind.MOVE, self.hint(), (eviction,), risk=Risk.SAFE, consequence=note, fits_on=self.node)
 
 
 def old_revision(facts: PodFacts) -> OldRevision | None:

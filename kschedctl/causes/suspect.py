@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.json_patch import Operation
 from kschedctl.workloads import WorkloadKey
 
@@ -69,7 +70,7 @@ class Suspect(Struct, frozen=True):
     looks_meant: bool = False
     parts: tuple[Suspect, ...] = ()
     is_difference: bool = False
-    kind: str = ""
+    kind: FixKind | None = None
     note: str = ""
 
     @property

@@ -28,7 +28,7 @@ from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.manifest_set import ManifestSet
 
 if TYPE_CHECKING:
-    from kschedctl.advice.change_step import Fix
+    from kschedctl.advice.fix import Fix
     from kschedctl.objects.meta import TopLevel
     from kschedctl.scheduler.cache.pod_table import PodRecord
     from kschedctl.scheduler.cycle.decision import Decision

@@ -12,15 +12,14 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.patch_target import PatchTarget, patch_target_for_pods
 from kschedctl.advice.question import PodToFix
-from kschedctl.advice.screen import Allows, Suggestion, any_steps, pod_screen
+from kschedctl.advice.screen import Allows, any_steps, pod_screen
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
-from kschedctl.advice.verifier import Verification
-from kschedctl.causes.base import BlockCause, FixCandidate
+from kschedctl.causes.base import BlockCause
 from kschedctl.causes.facts import index_workloads
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.causes.steps.costs import COSTS
-from kschedctl.causes.steps.edits import FixStep, FixSteps, ObjectCreation, ObjectPatch, PodEviction, Reference
-from kschedctl.causes.steps.kinds import FIX_KINDS, Risk
+from kschedctl.causes.steps.edits import ObjectCreation, Reference
+from kschedctl.causes.steps.step import Steps
 from kschedctl.findings.checks.cluster_input import uncollected_claims
 from kschedctl.objects.node import Node
 from kschedctl.objects.node_pools import node_pool
@@ -57,18 +56,18 @@ class CandidateFinder(Struct, frozen=True):
     ) -> PodToFix:
         """Return the candidates for one pod. The cluster must stay as it was for the `decision`."""
         blocked = self._blocked(session, pod, [as_unbound_pod(pod)])
-        own = [_as_suggestion(each, session) for each in cause.candidates()] if cause else []
+        own = tuple(cause.candidates()) if cause else ()
         if cause is not None and cause.has_all_fixes:
-            return replace(blocked, candidates=own)
+            return replace(blocked, own_steps=own)
         kinds = cause.rules_out if cause else frozenset()
 
-        def allows(steps: FixSteps) -> bool:
+        def allows(steps: Steps) -> bool:
             return kinds.isdisjoint(step.kind for step in steps) and self.allows(steps)
 
         screen = pod_screen(
             session, pod, decision, limits=self.limits, costs=self.costs, closed_nodes=self.closed_nodes, allows=allows
         )
-        return replace(blocked, screen=screen, candidates=own)
+        return replace(blocked, screen=screen, own_steps=own)
 
     def for_group(self, session: Session, pod: Pod | PodRecord, new_members: Sequence[Pod] = ()) -> PodToFix:
         """Return the candidates that schedule a pod with its pod group."""
@@ -78,7 +77,7 @@ class CandidateFinder(Struct, frozen=True):
             session, pod, new_members, search_limits=self.limits, costs=self.costs, closed_nodes=self.closed_nodes
         )
         blocked = self._blocked(session, pod, advice.equivalent_pods or [as_unbound_pod(pod)])
-        return replace(blocked, candidates=advice.fixes, is_in_group=True)
+        return replace(blocked, group_fixes=advice.fixes)
 
     def _blocked(self, session: Session, pod: Pod | PodRecord, patched_pods: Sequence[Pod]) -> PodToFix:
         ownership, unbound_pod = index_workloads(session), as_unbound_pod(pod)
@@ -93,15 +92,6 @@ class CandidateFinder(Struct, frozen=True):
 
         target = patch_target_for_pods(list(map(as_defined, pods)), ownership)
         return replace(target, file=self.definitions.file_of(target.target))
-
-
-def _as_suggestion(candidate: FixCandidate, session: Session) -> Suggestion:
-    target = Reference(candidate.target.kind, candidate.target.namespace or "", candidate.target.name)
-    step = FixStep(candidate.kind, candidate.text, (ObjectPatch(target, candidate.patch),), note=candidate.note)
-    if not candidate.patch and (record := session.find(target.namespace, target.name)):
-        step = replace(step, kind="move", edits=(PodEviction(record.id, target, is_recreated=True),), risk=Risk.SAFE)
-    risk = Risk.SAFE if candidate.kind == "setting" else FIX_KINDS[candidate.kind].risk
-    return Suggestion((step,), 0, Verification(candidate.node, (candidate.node,) * bool(candidate.node)), risk)
 
 
 def blocked_at_end(
@@ -128,7 +118,7 @@ def _keeps_question(result: SimulationResult, closed_nodes: Collection[str]) -> 
     pool_sizes = Counter(map(node_pool, result.api_state.loaded.all(Node)))
     emptied = {pool for pool, size in pool_sizes.items() if pool and size > 1} - set(map(node_pool, open_nodes))
 
-    def allows(steps: FixSteps) -> bool:
+    def allows(steps: Steps) -> bool:
         creations = (edit for step in steps for edit in step.edits if isinstance(edit, ObjectCreation))
         return not any(
             not result.api_state.autoscaling.failed_domains.isdisjoint(node.metadata.labels.items())

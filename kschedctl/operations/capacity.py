@@ -36,11 +36,12 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_groups import PodGroup
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.fix_reports import node_fixes
+from kschedctl.operations.counted_nodes import node_fixes
 from kschedctl.operations.options import ChangeSet, SimulationOptions
 from kschedctl.operations.prepared import PreparedSimulation, checked_scale_up, has_faulty_setting
 from kschedctl.reports.capacity.build import capacity_report, target_report
 from kschedctl.reports.capacity.model import AutoscalerReach, Capacity
+from kschedctl.reports.compat_keys import with_fixes
 from kschedctl.reports.explain.build import ReportHeader, explanation_and_symptom
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import Caveat
@@ -207,12 +208,12 @@ def _count(prepared: PreparedSimulation, question: CapacityQuestion, observer: O
     if cluster.options.fixes and not report.fixes and has_faulty_setting(report.blocked_workloads):
         from kschedctl.operations.sizing_fixes import sizing_fixes, spec_with_sets  # only a failure needs a search
 
-        reported = sizing_fixes(
+        corrections = sizing_fixes(
             prepared,
             spec_with_sets(prepared, sources, target_sets or 1),
             lambda changed: _count(changed, question).verdict != "no",
         )
-        report = replace(report, remedies=[fix.remedy for fix in reported], fixes=[fix.fix for fix in reported])
+        report = with_fixes(report, corrections)
     return report
 
 

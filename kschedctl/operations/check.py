@@ -12,11 +12,11 @@ The result is a `kschedctl.reports.check.model.Check`, the model that `-o json` 
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
+from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.errors import UsageError
@@ -41,10 +41,9 @@ from kschedctl.reports.explain.shortfalls import CONSEQUENCES, shortfall_advice,
 from kschedctl.reports.grouping import grouped
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.model import Load
-from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.modes import FailMode
-from kschedctl.whatif.changes.changes import AddNode
+from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.targets import parse_selector
 from kschedctl.whatif.risks.disruption import Disruption
 from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
@@ -55,7 +54,7 @@ from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 
 if TYPE_CHECKING:
-    from kschedctl.operations.fix_reports import ReportedFix
+    from kschedctl.advice.fix import Fix
 
 _MAX_SMALL_CLUSTER_PODS: Final = 3000
 _FIXED_GROUPS: Final = 8
@@ -290,42 +289,40 @@ def _with_fixes(
     report: Check, open_groups: Sequence[Sequence[FoundRisk]], risks: ClusterRisks, question: CheckQuestion
 ) -> Check:
     """Add the fixes of the first groups. The open groups lead the report, in the same order."""
-    from kschedctl.operations.risk_fixes import fixes_for_group  # a healthy cluster needs none
+    from kschedctl.advice.answers import STILL_FAILS, CommandAnswer, for_all_failures, within
+    from kschedctl.operations.apply_changes import with_changes_applied
+    from kschedctl.operations.risk_fixes import fixes_for_group  # a healthy cluster needs none of these
+    from kschedctl.reports.compat_keys import with_risk_fixes
+    from kschedctl.reports.suggest.build import fix_report
+
+    def ask(changes: Sequence[Change]) -> CommandAnswer:
+        changed = with_changes_applied(risks.cluster, changes)
+        after = check(changed.with_options(replace(changed.options, fixes=False)), question)
+        has_race = any(caveat.code == ORDER_DEPENDENT.id for caveat in after.cluster.caveats)
+        return CommandAnswer(passes=after.verdict != "no", depends_on_order=has_race)
 
     is_small = len(risks.cluster.session.loaded_pods) <= _MAX_SMALL_CLUSTER_PODS
     count = (_FIXED_GROUPS if is_small else _FIXED_GROUPS_IF_LARGE) if risks.cluster.transport is None else 0
     found = [fixes_for_group(risks, group) for group in open_groups[:count]]
-    fixes = [replace(each.fix, proof="partial") if report.failing else each.fix for own in found for each in own]
+    found = [[within(fix, STILL_FAILS) if report.failing else fix for fix in own] for own in found]
     needed = [
         found[index][0] for index in sorted({risk.group for risk in report.failing}) if found[index:] and found[index]
     ]
-    if needed and is_small:
-        # The nodes that make up for a zone usually make up for one node too.
-        additions = sorted((each for each in needed if _added_nodes(each)), key=_added_nodes)
-        fewer = [each for each in needed if not _added_nodes(each) or each is additions[-1]]
-        together = _verified_together(fewer, risks.cluster, question)
-        if together.proof != "passes" and additions[1:]:
-            together = _verified_together(needed, risks.cluster, question)
-        fixes = [together, *(fix for fix in fixes if fix.changes != together.changes)]
-    fix_by_changes = {repr(fix.changes): fix for fix in fixes}
-    proofs = {changes: fix.proof for changes, fix in fix_by_changes.items() if report.failing}
+    together = [for_all_failures(needed, ask)] if needed and is_small else []
+    for whole in (fix for fix in together if fix.is_complete):
+        found = [[whole if fix.changes == whole.changes else fix for fix in own] for own in found]
+    fixes = [same[0] for same in grouped(chain(together, *found), lambda fix: repr(fix.changes))]
     groups = [
-        replace(group, remedies=[replace(each.remedy, proof=proofs.get(repr(each.fix.changes))) for each in own])
+        with_risk_fixes(group, own, check_fails=bool(report.failing))
         for group, own in zip(report.groups, found, strict=False)
     ]
     report = replace(report, groups=[*groups, *report.groups[len(groups) :]])
-    return replace(_merged_by_fix(report, found), fixes=list(fix_by_changes.values()))
+    return replace(_merged_by_fix(report, found), fixes=list(map(fix_report, fixes)))
 
 
-def _added_nodes(fix: ReportedFix) -> int:
-    """Return how many nodes a fix adds, or 0 if it also does something else."""
-    counts = [change.count for change in fix.changes if isinstance(change, AddNode)]
-    return sum(counts) if len(counts) == len(fix.changes) else 0
-
-
-def _merged_by_fix(report: Check, found: Sequence[Sequence[ReportedFix]]) -> Check:
+def _merged_by_fix(report: Check, found: Sequence[Sequence[Fix]]) -> Check:
     """Merge the groups that the same changes fix. They show different symptoms of one cause."""
-    keys = [repr(own[0].fix.changes) if own and own[0].remedy.complete else index for index, own in enumerate(found)]
+    keys = [repr(own[0].changes) if own and own[0].removes_cause else index for index, own in enumerate(found)]
     keys += range(len(found), len(report.groups))
     new_indexes = {key: index for index, key in enumerate(dict.fromkeys(keys))}
     return replace(
@@ -333,26 +330,3 @@ def _merged_by_fix(report: Check, found: Sequence[Sequence[ReportedFix]]) -> Che
         risks=[replace(risk, group=new_indexes[keys[risk.group]]) for risk in report.risks],
         groups=[report.groups[keys.index(key)] for key in new_indexes],
     )
-
-
-def _verified_together(found: Sequence[ReportedFix], cluster: Cluster, question: CheckQuestion) -> FixReport:
-    """Ask the whole question again with the first fix of each group that fails it."""
-    from kschedctl.operations.apply_changes import with_changes_applied
-
-    found = list({repr(each.fix.changes): each for each in found}.values())
-    fix = FixReport(
-        text=". ".join(each.fix.text for each in found),
-        proof="partial",
-        risk="safe" if all(each.fix.risk == "safe" for each in found) else "trade-off",
-        helps=list(dict.fromkeys(workload for each in found for workload in each.fix.helps)),
-        changes=[change for each in found for change in each.fix.changes],
-        corrects=[correction for each in found for correction in each.fix.corrects],
-    )
-    with candidate_errors():
-        changed = with_changes_applied(cluster, [change for each in found for change in each.changes])
-        after = check(changed.with_options(replace(changed.options, fixes=False)), question)
-        is_uncertain = any(each.code == ORDER_DEPENDENT.id for each in after.cluster.caveats)
-        if after.verdict != "no":
-            is_assumed = any(each.fix.proof == "assumed" for each in found)
-            return replace(fix, proof="assumed" if is_assumed else "some-orders" if is_uncertain else "passes")
-    return fix

@@ -181,7 +181,8 @@ def drain(
     if result.succeeds or smallest_surge is not None or not options.fixes:
         return report
     from kschedctl.operations.fixes import Advice
+    from kschedctl.reports.compat_keys import with_fixes
 
     advice = Advice(prepared, options, result, main)
-    report = advice.with_suggestions(replace(report, suggestions=advice.for_pdbs()), scale_up)
-    return replace(report, remedies=advice.remedies, fixes=advice.fixes or report.fixes)
+    report = advice.with_workload_fixes(with_fixes(report, advice.for_pdbs(), "pdb_fixes", "suggestions"), scale_up)
+    return with_fixes(report, advice.fixes) if advice.fixes else report

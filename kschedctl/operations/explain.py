@@ -213,26 +213,20 @@ def explain_request(
     is_refused = any(entry.stage in ("apply", "create", "start") for entry in report.blocked_workloads)
     if not (is_rejected or is_refused):
         return report
-    from kschedctl.operations.pod_fixes import advice_for_pod, fixes_for_refused_pod  # only a failure needs them
+    from kschedctl.operations.pod_fixes import fixes_for_pod, fixes_for_refused_pod  # only a failure needs them
+    from kschedctl.reports.compat_keys import with_pod_fixes
 
     announce_failure(evaluation_request.cluster, observer)
     preview = scale_up.preview if scale_up else None
     cause = found if isinstance(found, BlockCause) and not report.needs_preemption else None
-    for advice in (
-        advice_for_pod(evaluation_request, report, cause, preview, search_limits, fix_costs) if is_rejected else ()
-    ):
-        report = replace(report, suggestions=advice.suggestions, fixes=advice.fixes)
-    if is_rejected and (root := only_root(report.blocked_workloads)):
+    fixes = fixes_for_pod(evaluation_request, report, cause, preview, search_limits, fix_costs) if is_rejected else []
+    if is_refused and not fixes:
+        fixes = fixes_for_refused_pod(evaluation_request, report)
+    elif is_rejected and (root := only_root(report.blocked_workloads)):
         from kschedctl.operations.root_fixes import fixes_at_root
 
-        at_root = fixes_at_root(evaluation_request, root)
-        report = replace(
-            report, remedies=[fix.remedy for fix in at_root], fixes=[*(fix.fix for fix in at_root), *report.fixes]
-        )
-    if is_refused and not report.suggestions:
-        reported = fixes_for_refused_pod(evaluation_request, report)
-        report = replace(report, remedies=[fix.remedy for fix in reported], fixes=[fix.fix for fix in reported])
-    return report
+        fixes[:0] = fixes_at_root(evaluation_request, root)
+    return with_pod_fixes(report, fixes)
 
 
 def _wants_fixes(report: Explanation, request: PodEvaluationRequest) -> bool:

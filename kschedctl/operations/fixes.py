@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.confirmation import Confirmation
+from kschedctl.advice.fix import Fix
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.question import FailedPart, PodToFix, Review, TrialInputs, WholeQuestion
 from kschedctl.advice.search import FixSearch
@@ -17,17 +18,14 @@ from kschedctl.advice.trials import MAX_CYCLES, Trials, trial_options
 from kschedctl.objects.mismatch import Mismatch
 from kschedctl.operations.blocked_pods import blocked_at_end
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.fix_reports import ReportedFix, reported_fix
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.blocked import key_of_title
 from kschedctl.reports.blocked_by import blocked_by_caveat
+from kschedctl.reports.compat_keys import with_pod_fixes
 from kschedctl.reports.drain.model import Drain
 from kschedctl.reports.model import Caveat
 from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.pending_inspection import cause_of_pod
-from kschedctl.reports.suggest.build import mark_verified_for_one_pod, pdb_fix_report, suggestion_reports
-from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.reports.suggest.remedies import RemedyReport, is_complete, is_fixed
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.pod_groups import waits_for_group
@@ -138,13 +136,8 @@ class Advice:
         self._can_ask = first.spec.replay is None and cluster.session.scheduler.transport is None
         self._trials.allow(MAX_CYCLES if self._can_ask else 0)
         self._search = FixSearch(self._trials)
-        self.found = self._for_question()
-        self.fixes = [each.fix for each in self.found]
-
-    @property
-    def remedies(self) -> list[RemedyReport]:
-        """The fixes for the whole question, as steps to read."""
-        return [each.remedy for each in self.found]
+        self.fixes = self._for_question()
+        self._best = next(iter(self.fixes), None)
 
     def _review(self, result: SimulationResult, inputs: TrialInputs) -> Review:
         if not result.succeeds:
@@ -153,19 +146,18 @@ class Advice:
         return review_of_checks([*cluster.summary.caveats, *cluster.caveats(settled)])
 
     @best_effort
-    def _for_question(self) -> list[ReportedFix]:
-        fixes = self._search.for_question(self._trials.review(())) if self._can_ask else []
-        return [reported_fix(fix, self._trials.question.definitions) for fix in fixes]
+    def _for_question(self) -> list[Fix]:
+        return self._search.for_question(self._trials.review(())) if self._can_ask else []
 
     @best_effort
-    def for_pdbs(self) -> list[SuggestionReport]:
+    def for_pdbs(self) -> list[Fix]:
         """Return the fixes for the PDBs that block the drain."""
         self._trials.allow(MAX_CYCLES if self._can_ask else 0)
-        return [pdb_fix_report(fix, self._trials.question.definitions) for fix in self._search.for_pdbs(self._part)]
+        return self._search.for_pdbs(self._part)
 
-    def with_suggestions(self, report: ReportT, scale_up: ScaleUpOutcome | None) -> ReportT:
+    def with_workload_fixes(self, report: ReportT, scale_up: ScaleUpOutcome | None) -> ReportT:
         """Add fixes to the first few groups of pending pods. `scale_up` is a preview of what the autoscalers do."""
-        cycles = _CYCLES_IF_FIXED if is_complete(self.remedies) else _CYCLES_FOR_WORKLOADS
+        cycles = _CYCLES_IF_FIXED if self._best and self._best.is_complete else _CYCLES_FOR_WORKLOADS
         self._trials.allow(cycles if self._can_ask else 0)
         first, pending = self._first, {pod.name: pod for pod in self._first.tasks if pod.pending}
         is_large = first.session.cluster.nodes.count > _MAX_SMALL_CLUSTER_NODES
@@ -175,23 +167,21 @@ class Advice:
         searches = iter(range(count))
         gangs = {f"{pod.pod.namespace}/{pod.pod.spec.pod_group}": pod for pod in reversed(pending.values())}
 
-        def suggestions(pods: Sequence[TrackedPod]) -> list[SuggestionReport]:
+        def fixes_for(pods: Sequence[TrackedPod]) -> list[Fix]:
             return self._for_workload(pods, scale_up) if pods and next(searches, None) is not None else []
 
         groups = [
-            replace(group, suggestions=suggestions([gangs[group.name]]))
+            with_pod_fixes(group, fixes_for([gangs[group.name]]))
             if group.exists and not group.satisfied and group.name in gangs
             else group
             for group in report.groups
         ]
         by_position = {
-            index: suggestions(pods)
+            index: fixes_for(pods)
             for index, group in sorted(enumerate(report.pending), key=lambda pair: pair[1].already_pending)
             if (pods := [pending[name] for name in group.pods if name in pending and self._is_alone(pending[name])])
         }
-        groups_of_pending = [
-            replace(group, suggestions=by_position.get(i, [])) for i, group in enumerate(report.pending)
-        ]
+        groups_of_pending = [with_pod_fixes(group, by_position.get(i, [])) for i, group in enumerate(report.pending)]
         return _with_details(replace(report, pending=groups_of_pending, groups=groups))
 
     def _is_alone(self, pod: TrackedPod) -> bool:
@@ -199,32 +189,31 @@ class Advice:
         return is_unschedulable and not (pod.record and waits_for_group(self._first.session, pod.record))
 
     @best_effort
-    def _for_workload(self, pods: Sequence[TrackedPod], scale_up: ScaleUpOutcome | None) -> list[SuggestionReport]:
+    def _for_workload(self, pods: Sequence[TrackedPod], scale_up: ScaleUpOutcome | None) -> list[Fix]:
         question = self._trials.question
         if (blocked := question.blocked_pod(self._first, pods[0])) is None:
             return []
-        confirmation, cause = Confirmation(self._trials, self._part, blocked), cause_of_pod(pods[0])
+        blocked = replace(blocked, has_twins=blocked.workload.kind == "Pod" and len(pods) > 1)
+        confirmation = Confirmation(self._trials, self._part, blocked)
+        cause = cause_of_pod(pods[0])
         unwanted = cause.rules_out if cause and not blocked.is_in_group else frozenset()
         if blocked.is_in_group and scale_up is not None and scale_up.succeeds:
             unwanted |= {"new-node"}
         fixes = self._search.for_workload(confirmation, scale_up)
-        fixes = [fix for fix in fixes if unwanted.isdisjoint(step.kind for step in fix.changes)]
-        if not (self._first.succeeds or is_fixed(self.remedies, str(blocked.workload))):
-            own = filter(None, map(confirmation.as_fix, fixes))
-            self.fixes += [reported_fix(fix, question.definitions).fix for fix in own if fix.helps]
-        reports = suggestion_reports(fixes, blocked.target, question.definitions)
-        is_for_others = blocked.workload.kind == "Pod" and pods[1:]
-        return list(map(mark_verified_for_one_pod, reports)) if is_for_others else reports
+        is_open = not self._first.succeeds and (self._best is None or blocked.workload in self._best.remaining)
+        fixes = confirmation.proven((fix for fix in fixes if unwanted.isdisjoint(fix.kinds)), asks_question=is_open)
+        self.fixes += [fix for fix in fixes if is_open and fix.helps and question.definitions.can_make(fix.changes)]
+        return fixes
 
 
 def _with_details(report: ReportT) -> ReportT:
     """Repeat the fixes of pending pods in their explanations, if the report has those."""
     if not isinstance(report, Simulation) or not any(pod.detail for pod in report.pods):
         return report
-    fixes = {name: group.suggestions for group in report.pending for name in group.pods if group.suggestions}
+    groups = {name: group for group in report.pending for name in group.pods if group.fixes}
     pods = [
-        replace(pod, detail=replace(pod.detail, suggestions=fixes[name], searched="briefly"))
-        if pod.detail and (name := f"{pod.namespace}/{pod.name}") in fixes
+        replace(pod, detail=replace(pod.detail, fixes=group.fixes, suggestions=group.suggestions, searched="briefly"))
+        if pod.detail and (group := groups.get(f"{pod.namespace}/{pod.name}"))
         else pod
         for pod in report.pods
     ]

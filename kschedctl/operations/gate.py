@@ -18,6 +18,7 @@ from typing import BinaryIO
 
 from msgspec.structs import replace
 
+from kschedctl.advice.fix import Fix
 from kschedctl.errors import KschedError, UsageError, printable_path
 from kschedctl.findings.registry import check_caveat_id
 from kschedctl.findings.subjects import CheckedScenario
@@ -40,14 +41,12 @@ from kschedctl.reports.gate.build import change_impact, gate_report, scenario_er
 from kschedctl.reports.gate.errors import error_text, skipped_document
 from kschedctl.reports.gate.model import Gate, ScenarioResult
 from kschedctl.reports.model import Blocked
-from kschedctl.reports.suggest.fixes import FixChange, FixReport
 from kschedctl.reports.summaries import caveat_of, scheduler_summary
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import FailMode, RolloutMode
 from kschedctl.sources.content import STDIN
 from kschedctl.whatif.base_revision import pruned_objects, with_unchanged_resources
-from kschedctl.whatif.changes.change_context import ChangeContext
-from kschedctl.whatif.changes.change_entries import parse_entry
+from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.impact import Impact
 from kschedctl.whatif.scenarios.margins import LostMargin, lost_margins
@@ -116,8 +115,8 @@ def gate(
     unused_paths = _unused_paths(manifests, scenarios)
 
     def run(
-        scenario: Scenario, fix: Sequence[FixChange] | None = None
-    ) -> tuple[ScenarioResult, list[FixReport], list[Blocked]]:
+        scenario: Scenario, fix: Sequence[Change] | None = None
+    ) -> tuple[ScenarioResult, list[Fix], list[Blocked]]:
         """Run a scenario. With a `fix`, only its verdict matters."""
         try:
             namespace = scenario.namespace or shared.namespace
@@ -131,16 +130,15 @@ def gate(
             question = SimulationQuestion.of(shared, namespace=namespace).over(question_of(effective))
             cluster = get_cluster(scenario.cluster, scenario.autoscaling).with_allowed_caveats(*allowed_by(scenario))
             if fix is not None:
-                entries = (entry for change in fix for entry in change.entry.items())
-                changes = [change for entry in entries for change in parse_entry(*entry, ChangeContext())]
-                question = replace(question, changes=[*question.changes, *changes], change_texts=None)
+                question = replace(question, changes=[*question.changes, *fix], change_texts=None)
                 cluster = cluster.with_options(replace(cluster.options, fixes=False)).with_restorations({})
             progress = observer if fix is None else SILENT
             return _run_scenario(effective, question, cluster, stdin_stream, progress, workers, unused_paths)
         except KschedError as error:
             return scenario_error_result(scenario, error), [], []
 
-    scenario_results, fixes = [], list[FixReport]()
+    scenario_results = []
+    fixes: list[Fix] = []
     blocked = []
     for done_count, scenario in enumerate(scenarios):
         observer.progress("scenarios", done_count, len(scenarios))
@@ -156,7 +154,11 @@ def gate(
     # The report shows the scheduler of the first scenario.
     scheduler = next((cluster.scheduler for cluster in clusters_by_paths.values()), None) or scheduler_of()
     report = gate_report(scenario_results, scheduler_summary(scheduler, options, None))
-    return replace(report, fixes=fixes, blocked_workloads=merged_entries(blocked))
+    if fixes:
+        from kschedctl.reports.suggest.build import fix_report  # only a failure needs it
+
+        report = replace(report, fixes=list(map(fix_report, fixes)))
+    return replace(report, blocked_workloads=merged_entries(blocked))
 
 
 def _with_modes(
@@ -233,7 +235,7 @@ def _run_scenario(
     observer: Observer,
     workers: Workers,
     unused_paths: Sequence[str],
-) -> tuple[ScenarioResult, list[FixReport], list[Blocked]]:
+) -> tuple[ScenarioResult, list[Fix], list[Blocked]]:
     cluster = cluster.with_autoscaler_changes(question.changes)
     if scenario.base and not scenario.manifests:
         raise UsageError("base requires manifests", place=scenario.locate_field("base"), hint="Pass them with -f.")
@@ -294,16 +296,16 @@ def _run_scenario(
         simulation = replace(gate_result.simulation, cluster=since.added_to(gate_result.simulation.cluster))
         gate_result = replace(gate_result, simulation=simulation)
         baseline = replace(baseline, cluster=since.cluster)
-    fixes: list[FixReport] = []
+    fixes: list[Fix] = []
     if cluster.options.fixes and (blocked or not all(check_result.passed for check_result in check_results)):
         from kschedctl.operations.scenario_fixes import scenario_advice, with_preemption_note
+        from kschedctl.reports.compat_keys import with_fixes
 
         advice = scenario_advice(baseline, result, check_results, gate_result.blockers, excused_caveats)
         assert gate_result.simulation is not None
-        simulation = advice.with_suggestions(gate_result.simulation, run.scale_up)
-        remedies, fixes = advice.remedies, advice.fixes
-        remedies = list(map(with_preemption_note, remedies)) if expectations.no_preemption else remedies
-        gate_result = replace(gate_result, remedies=remedies, simulation=simulation)
+        simulation = advice.with_workload_fixes(gate_result.simulation, run.scale_up)
+        fixes = list(map(with_preemption_note, advice.fixes)) if expectations.no_preemption else advice.fixes
+        gate_result = with_fixes(replace(gate_result, simulation=simulation), fixes)
     was_previewed = summary.scale_up is not None or not result.pending
     can_preview = was_previewed and not cluster.autoscales
     if not (gate_result.passed or gate_result.blockers) and can_preview and result.session.has_autoscaler:

@@ -52,7 +52,8 @@ def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, s
     from kschedctl.advice.fix_admission import FixAdmission
     from kschedctl.advice.patch_target import patch_target_for_pod
     from kschedctl.advice.screen import pod_screen
-    from kschedctl.reports.suggest.build import suggestion_reports
+    from kschedctl.advice.workload_changes import screened_fixes
+    from kschedctl.reports.compat_keys import with_pod_fixes
 
     searches = iter(range(_MAX_SEARCHES))
     admission = FixAdmission(cluster.session, ManifestSet())
@@ -66,7 +67,7 @@ def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, s
         closed_nodes = newly_unschedulable_nodes(cluster.session.cluster, session.cluster)
         fixes = pod_screen(session, pod, decision, closed_nodes=closed_nodes).run()
         target = patch_target_for_pod(pod, index_workloads(session))
-        return replace(inspection, suggestions=suggestion_reports(fixes, target, definitions))
+        return with_pod_fixes(inspection, screened_fixes(fixes, target, definitions))
 
     return inspect_and_suggest
 

@@ -9,11 +9,11 @@ from typing import Final
 from msgspec import Struct
 
 from kschedctl.advice.best_effort import best_effort
+from kschedctl.advice.fix import Fix
 from kschedctl.errors import UsageError
 from kschedctl.objects.phrases import format_names
 from kschedctl.operations.pod_selection import PodEvaluationRequest
 from kschedctl.reports.explain.node_details import NodeStory, build_node_details
-from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 
 _MAX_NODES: Final = 20
@@ -50,7 +50,10 @@ def selected_node_details(
         node_pairs += [(first_node, second_node), (second_node, first_node)]
     node_pairs += [(name, decision.selected_node) for name in matching_node_names]
     return [
-        build_node_details(decision, name, compared, _fixes_for_node(evaluation_request, decision, name, fix_costs))
+        _with_fixes(
+            build_node_details(decision, name, compared),
+            _fixes_for_node(evaluation_request, decision, name, fix_costs),
+        )
         for name, compared in node_pairs
     ]
 
@@ -75,20 +78,26 @@ def _full_name(name: str, decision: Decision) -> str:
     return node_name
 
 
+def _with_fixes(details: NodeStory, fixes: Sequence[Fix]) -> NodeStory:
+    from kschedctl.reports.compat_keys import with_fixes  # most reports have no node details
+
+    return with_fixes(details, fixes, suggestions_key="helps")
+
+
 @best_effort
 def _fixes_for_node(
     request: PodEvaluationRequest, decision: Decision, node_name: str, fix_costs: Mapping[str, float]
-) -> list[SuggestionReport]:
+) -> list[Fix]:
     """Suggest how to make a node feasible, or the top choice if it already is feasible."""
     if decision.outcome not in (Outcome.SCHEDULED, Outcome.UNSCHEDULABLE) or decision.group:
         return []
     if node_name == decision.selected_node or decision.pod.pod.source is None or decision.extender_result is not None:
         return []
     from kschedctl.advice.screen import preferences_for_node, suggestions_for_node
+    from kschedctl.advice.workload_changes import screened_fixes
     from kschedctl.causes.facts import index_workloads
     from kschedctl.causes.steps.context import as_unbound_pod
     from kschedctl.operations.pod_fixes import candidates_for
-    from kschedctl.reports.suggest.build import suggestion_reports
 
     session, row = request.cluster.session, decision.cluster.nodes.row_of[node_name]
     feasible_rows = [] if decision.feasible is None else decision.feasible.tolist()
@@ -98,7 +107,7 @@ def _fixes_for_node(
         fixes = suggestions_for_node(session, request.pod, decision, row, costs=fix_costs)
     candidates = candidates_for(request)
     target = candidates.target([as_unbound_pod(request.pod)], index_workloads(session))
-    return suggestion_reports(fixes, target, candidates.definitions)
+    return screened_fixes(fixes, target, candidates.definitions)
 
 
 def _higher_ranked_rows(decision: Decision, row: int) -> list[int]:

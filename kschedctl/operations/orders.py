@@ -22,7 +22,7 @@ from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
 from kschedctl.workloads.manifest_set import ManifestSet
 
 if TYPE_CHECKING:
-    from kschedctl.advice.change_step import Fix
+    from kschedctl.advice.fix import Fix
 
 
 def repeat_question(
@@ -76,7 +76,7 @@ def _fixes_for_all_orders(
     from kschedctl.advice.question import Review, WholeQuestion
     from kschedctl.advice.search import FixSearch
     from kschedctl.advice.trials import Trials, trial_options
-    from kschedctl.operations.fix_reports import reported_fix
+    from kschedctl.reports.suggest.build import fix_report
 
     question = WholeQuestion(
         session=session,
@@ -90,7 +90,7 @@ def _fixes_for_all_orders(
     )
     if (fix := FixSearch(Trials(question, len(first.tasks), first)).for_all_orders(comparison)) is None:
         return []
-    steps = reported_fix(fix, question.definitions).remedy.changes
+    steps = fix_report(fix).steps
     return [(fix, " and ".join(lower_first(step.text) for step in steps))]
 
 
@@ -100,12 +100,13 @@ def order_fixes(
     """Report the fix with which a question passes in all orders, if one was found. It does not lift a blocker."""
     if repeated.changes is None:
         return []
+    from kschedctl.advice.answers import CommandAnswer, within
     from kschedctl.advice.change_commands import Definitions
     from kschedctl.advice.fix_admission import FixAdmission
-    from kschedctl.operations.fix_reports import reported_fix
+    from kschedctl.reports.suggest.build import fix_report
 
-    fix = reported_fix(
-        repeated.changes,
-        Definitions(release, first.api_state.loaded, admission=FixAdmission(first.session, release, first.api_state)),
-    ).fix
-    return [replace(fix, proof="partial") if verdict == "no" and first.succeeds else fix]
+    definitions = Definitions(
+        release, first.api_state.loaded, admission=FixAdmission(first.session, release, first.api_state)
+    )
+    answer = CommandAnswer(passes=verdict != "no" or not first.succeeds)
+    return [fix_report(within(replace(repeated.changes, definitions=definitions), answer))]

@@ -27,10 +27,11 @@ from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.node import Node
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.fix_reports import node_fixes
+from kschedctl.operations.counted_nodes import node_fixes
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.orders import repeat_question
 from kschedctl.operations.prepared import PreparedSimulation, has_faulty_setting
+from kschedctl.reports.compat_keys import with_fixes
 from kschedctl.reports.plan.build import plan_report
 from kschedctl.reports.plan.model import NodePlan
 from kschedctl.reports.simulate.pending_inspection import Inspector
@@ -171,10 +172,10 @@ def _plan(
     if cluster.options.fixes and not report.fixes and has_faulty_setting(report.blocked_workloads):
         from kschedctl.operations.sizing_fixes import sizing_fixes  # only a failure needs a search
 
-        reported = sizing_fixes(
+        corrections = sizing_fixes(
             prepared, planned.spec, lambda changed: _plan(changed, question, type_file).verdict != "no"
         )
-        report = replace(report, remedies=[fix.remedy for fix in reported], fixes=[fix.fix for fix in reported])
+        report = with_fixes(report, corrections)
     return report
 
 

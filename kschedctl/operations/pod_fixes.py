@@ -10,9 +10,11 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.advice.answers import CommandAnswer, within
 from kschedctl.advice.best_effort import best_effort, candidate_errors
 from kschedctl.advice.change_commands import Definitions
 from kschedctl.advice.confirmation import Confirmation
+from kschedctl.advice.fix import Fix
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.question import FailedPart, PodToFix, Review, TrialInputs, WholeQuestion
 from kschedctl.advice.search import FixSearch
@@ -29,7 +31,6 @@ from kschedctl.objects.mismatch import Mismatch
 from kschedctl.objects.pod import Pod
 from kschedctl.operations.blocked_pods import CandidateFinder
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.fix_reports import ReportedFix, reported_fix
 from kschedctl.operations.fixes import review_of_checks, whole_question
 from kschedctl.operations.inspectors import add_causes, inspector
 from kschedctl.operations.pod_selection import PodEvaluationRequest
@@ -37,9 +38,6 @@ from kschedctl.operations.prepared import head_of
 from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import Caveat
-from kschedctl.reports.suggest.build import suggestion_reports
-from kschedctl.reports.suggest.fixes import FixReport
-from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.simulation.store import Store
@@ -58,13 +56,6 @@ _ROLLOUT_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet")
 _SCALABLE: Final = (Deployment, StatefulSet, ReplicaSet, ReplicationController)
 _ORDERS: Final = 4
 _MAX_PODS_TO_SIMULATE: Final = 2000
-
-
-class PodAdvice(Struct, frozen=True):
-    """The fixes for one pod's workload, and those of them that can be saved."""
-
-    suggestions: list[SuggestionReport] = []
-    fixes: list[FixReport] = []
 
 
 class _Asked(Struct, frozen=True, dict=True):
@@ -159,30 +150,27 @@ def candidates_for(request: PodEvaluationRequest) -> CandidateFinder:
 
 
 @best_effort
-def advice_for_pod(
+def fixes_for_pod(
     request: PodEvaluationRequest,
     report: Explanation,
     cause: BlockCause | None,
     scale_up: ScaleUpOutcome | None,
     limits: SearchLimits,
     costs: Mapping[str, float],
-) -> list[PodAdvice]:
-    """Return one result for a pod without a node, or none if the search fails.
-
-    `scale_up` is a preview of what the autoscalers do.
-    """
+) -> list[Fix]:
+    """Return the fixes for a pod without a node. `scale_up` is a preview of what the autoscalers do."""
     blockers = [each for each in report.cluster.caveats if each.blocks]
     session, candidates = request.cluster.session, replace(candidates_for(request), limits=limits, costs=costs)
     is_running = isinstance(request.pod, PodRecord) and request.pod.pod.node_name
     if waits_for_group(session, request.pod) and not is_running:
         blocked = candidates.for_group(session, request.pod, request.gang_candidates)
-        return [_confirmed(request, candidates, blocked, scale_up, blockers)]
+        return _confirmed(request, candidates, blocked, scale_up, blockers)
     with evaluate_pod(session, request.pod, request.gang_candidates) as decision:
         is_rejected = isinstance(decision, AdmissionRejection)
         if isinstance(request.pod, PodRecord) and (is_rejected or not request.pod.pod.source):
             return []
         blocked = candidates.for_pod(session, request.pod, decision, cause)
-        return [_confirmed(request, candidates, blocked, scale_up, blockers, cause.mismatches if cause else ())]
+        return _confirmed(request, candidates, blocked, scale_up, blockers, cause.mismatches if cause else ())
 
 
 def _confirmed(
@@ -192,7 +180,7 @@ def _confirmed(
     scale_up: ScaleUpOutcome | None,
     blockers: Sequence[Caveat],
     mismatches: Sequence[Mismatch] = (),
-) -> PodAdvice:
+) -> list[Fix]:
     cluster, definitions = request.loaded_cluster, candidates.definitions
     asked = _Asked(cluster, [replace(request, equivalent_pods=())])
     question = WholeQuestion(
@@ -207,26 +195,19 @@ def _confirmed(
         closed_nodes=cluster.closed,
         restorations=cluster.restorations,
         mismatches={blocked.workload: mismatches},
+        is_about_one_pod=True,
+        keeps_old_pods=not request.is_from_cluster,
     )
     trials = Trials(question, _pod_count(request, blocked))
     trials.allow(candidates.limits.max_scheduled_pods if cluster.session.scheduler.transport is None else 0)
     confirmation = Confirmation(trials, asked.part, blocked)
     found = FixSearch(trials).for_workload(confirmation, scale_up)
-    found = [confirmation.in_all_orders(fix) for fix in found if blocked.target.can_apply(fix.changes)]
+    found = [confirmation.in_all_orders(fix) for fix in found if blocked.target.can_apply(fix.steps)]
     # No trial shows that a blocker is gone, unless it is a refusal that the simulation reproduces.
     before = trials.attempt([asked.part], ()) if blockers and trials.runs_left >= MIN_RUNS else None
     is_refused = before is not None and any(pod.not_created for pod in before.results[0].tasks)
-    fixes, stays_blocked = [], any(each.stage != "create" or not is_refused for each in blockers)
-    for suggestion in found:
-        if fix := confirmation.as_fix(suggestion):
-            if fix.is_for_one_pod and blocked.workload.kind == "Pod" and not blocked.is_in_group:
-                fix = replace(fix, is_complete=True)  # the screen has asked all there is to ask
-            # The command says no if running pods must go first, through a rollout or a preemption.
-            needs_rollout = not request.is_from_cluster and suggestion.changes[-1].kind == "rollout"
-            if stays_blocked or needs_rollout or suggestion.verification.victims:
-                fix = replace(fix, is_complete=False)
-            fixes.append(reported_fix(fix, definitions).fix)
-    return PodAdvice(suggestion_reports(found, blocked.target, definitions), fixes)
+    answer = CommandAnswer(passes=all(blocker.stage == "create" and is_refused for blocker in blockers))
+    return [within(fix, answer) for fix in confirmation.proven(found)]
 
 
 def _pod_count(request: PodEvaluationRequest, blocked: PodToFix) -> int:
@@ -240,7 +221,7 @@ def _pod_count(request: PodEvaluationRequest, blocked: PodToFix) -> int:
 @best_effort
 def fixes_for_all(
     cluster: Cluster, requests: Sequence[PodEvaluationRequest], refused: Sequence[WorkloadKey] = ()
-) -> list[ReportedFix]:
+) -> list[Fix]:
     """Return the fixes with which several pods and `refused` workloads get all their pods together."""
     requests = [request for request in requests if isinstance(request.pod, Pod) or request.pod.pod.source]
     pod_count = sum(1 + len(request.equivalent_pods) for request in requests)
@@ -256,28 +237,17 @@ def fixes_for_all(
 
             cluster = with_shared_restorations(cluster, first)
         question = whole_question(cluster, asked.release, options, first, asked.part.question, asked.review)
-        trials = Trials(replace(question, applies=asked.applies), len(first.tasks), first)
-        fixes = FixSearch(trials).for_question(review := trials.review(()))
-        # A simulation that does not reproduce a refusal cannot verify a fix for it.
-        unproven = frozenset(refused) - trials.failures([asked.part]).blocked - set(review.refused)
-        fixes = [
-            replace(fix, is_complete=fix.is_complete and not unproven, remaining=fix.remaining | unproven)
-            for fix in fixes
-        ]
-        return [reported_fix(fix, question.definitions) for fix in fixes]
+        question = replace(question, applies=asked.applies, recorded_refusals=frozenset(refused))
+        trials = Trials(question, len(first.tasks), first)
+        return FixSearch(trials).for_question(trials.review(()))
     return []
 
 
-def fixes_for_refused_pod(request: PodEvaluationRequest, report: Explanation) -> list[ReportedFix]:
+def fixes_for_refused_pod(request: PodEvaluationRequest, report: Explanation) -> list[Fix]:
     """Return the fixes with which the workload of a refused pod gets all its pods."""
     key = workload_of_pod(report.pod)
     found = fixes_for_all(request.loaded_cluster, [request], [key])
     # The trials reproduce the refusals of new pods, and look at the blockers that name this workload.
     blockers = (caveat for caveat in report.cluster.caveats if caveat.blocks and caveat.stage != "create")
-    stays_blocked = any(str(key) not in blocker.workloads for blocker in blockers)
-    return [
-        replace(fix, fix=replace(fix.fix, proof="partial"), remedy=replace(fix.remedy, complete=False))
-        if stays_blocked
-        else fix
-        for fix in found
-    ]
+    answer = CommandAnswer(passes=all(str(key) in blocker.workloads for blocker in blockers))
+    return [within(fix, answer) for fix in found]

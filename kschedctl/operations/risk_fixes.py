@@ -9,18 +9,20 @@ from typing import Final
 from msgspec import to_builtins
 from msgspec.structs import replace
 
+from kschedctl.advice.answers import CommandAnswer, answered
 from kschedctl.advice.best_effort import best_effort
 from kschedctl.advice.change_commands import Definitions
-from kschedctl.advice.change_step import ChangeStep, Fix
+from kschedctl.advice.fix import Fix
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.question import FailedPart, Review, TrialInputs
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS
 from kschedctl.causes.stages.controllers import ReplicasTogether
 from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import Deployment
 from kschedctl.objects.node import Node
 from kschedctl.operations.apply_changes import with_changes_applied
-from kschedctl.operations.fix_reports import ReportedFix, reported_fix
 from kschedctl.operations.fixes import Advice
 from kschedctl.operations.options import SimulationOptions
 from kschedctl.operations.pod_fixes import fixes_for_all
@@ -44,7 +46,7 @@ _NEW_PODS: Final = FailedPart(Question(), lambda pod: not pod.was_pending)
 
 
 @best_effort
-def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[ReportedFix]:
+def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix]:
     """Return the fixes with which the workloads of a group no longer have its cause, in any of its events."""
     group = sorted(group, key=lambda risk: list(RiskEvent).index(risk.event))
     event, code = group[0].event, group[0].blocked.cause.code
@@ -88,7 +90,7 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Rep
         )
         # A node that a step has added may have another name next time.
         old = [each for each in failing if each.target in nodes or not settled.api_state.find(Node, each.target)]
-        return Review(list(map(part, old[:_MAX_PARTS])), is_blocked=bool(failing and not old))
+        return Review(list(map(part, old[:_MAX_PARTS])), is_blocked=bool(failing and not old), keeps_cause=True)
 
     nodes = set(cluster.session.cluster.nodes.names)
     first = main.question.run(cluster.session, prepared.scheduling, SimulationSpec())
@@ -97,14 +99,14 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Rep
     review_cycles = len({each.disruption for risk in group if risk.event is event for each in risk.impacts}) * len(
         first.tasks
     )
-    return Advice(prepared, prepared.scheduling, first, main.question, review, review_cycles).found
+    return Advice(prepared, prepared.scheduling, first, main.question, review, review_cycles).fixes
 
 
 def _among(keys: Container[WorkloadKey]) -> Selects:
     return lambda key, _: key in keys
 
 
-def _spread_fixes(risks: ClusterRisks, group: Sequence[FoundRisk], topology_key: str) -> list[ReportedFix]:
+def _spread_fixes(risks: ClusterRisks, group: Sequence[FoundRisk], topology_key: str) -> list[Fix]:
     """Add a spread constraint to the Deployments whose pods it spreads without giving them another risk."""
     cluster = risks.cluster
     store = risks.settled.api_state
@@ -120,8 +122,8 @@ def _spread_fixes(risks: ClusterRisks, group: Sequence[FoundRisk], topology_key:
         after = ClusterRisks(changed, settled, _among(steps), risks.fail_mode, is_review=True)
         if not (at_risk := {risk.workload for risk in after.find(dict.fromkeys(events)) if not risk.is_expected}):
             left = frozenset(risk.workload for risk in group) - steps.keys()
-            fix = Fix(tuple(steps.values()), not left, left, helps=frozenset(steps))
-            return [reported_fix(fix, definitions)]
+            answer = CommandAnswer(passes=not left, remaining=left)
+            return [answered(tuple(steps.values()), steps, definitions, answer, "question")]
         steps = {key: step for key, step in steps.items() if key not in at_risk}
     return []
 
@@ -139,4 +141,6 @@ def _spread_step(deployment: Deployment, topology_key: str) -> ChangeStep:
     has_others = bool(deployment.spec.template.spec.topology_spread_constraints)
     operation = {"op": "add", "path": path + "/-" * has_others, "value": constraint if has_others else [constraint]}
     text, patch = f"Add a topology spread constraint on {topology_key}", JsonPatch(Reference(*key).path, (operation,))
-    return ChangeStep("spread-add", text, (patch,), str(key), workloads=frozenset([key]), places=(str(key),))
+    return ChangeStep(
+        FixKind.SPREAD_ADD, text, changes=(patch,), subject=str(key), workloads=frozenset([key]), places=(str(key),)
+    )

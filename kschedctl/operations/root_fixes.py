@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from msgspec.structs import replace
-
+from kschedctl.advice.answers import CommandAnswer, answered
 from kschedctl.advice.best_effort import best_effort, candidate_errors
 from kschedctl.advice.change_commands import Definitions
-from kschedctl.advice.change_step import ChangeStep, Fix
+from kschedctl.advice.fix import Fix
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.trials import trial_options
-from kschedctl.causes.steps.kinds import Risk
+from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.fix_reports import ReportedFix, reported_fix
 from kschedctl.operations.pod_fixes import fixes_for_all
 from kschedctl.operations.pod_selection import PodEvaluationRequest
 from kschedctl.reports.model import ChainRoot
+from kschedctl.reports.suggest.build import fix_report
 from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.simulate import SimulationSpec, simulate
@@ -22,14 +22,14 @@ from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
 
 
-def fixes_at_root(request: PodEvaluationRequest, root: ChainRoot) -> list[ReportedFix]:
+def fixes_at_root(request: PodEvaluationRequest, root: ChainRoot) -> list[Fix]:
     """Return the fixes with which a pod and all workloads that it waits for get their pods."""
     if any(link.code != "PodAffinity" for link in root.links):
         return []  # no simulation shows what an agent, a webhook or a controller does once it runs
     awaited = [link.waits_for for link in root.links]
     keys = [WorkloadKey(workload.kind, workload.namespace or "", workload.name) for workload in awaited]
     found = fixes_for_all(request.loaded_cluster, [request], keys)
-    return [reported for reported in found if reported.remedy.complete]
+    return [fix for fix in found if fix.is_complete]
 
 
 @best_effort
@@ -40,9 +40,9 @@ def fixes_by_deletion(cluster: Cluster, workload: WorkloadKey, pod: WorkloadKey,
         spec = SimulationSpec(changes=[change], pending_of=frozenset())
         result = simulate(cluster.session, trial_options(cluster.options), spec)
         if result.tasks and result.succeeds:
-            step = ChangeStep("move", text, (change,), risk=Risk.SAFE)
+            step = ChangeStep(FixKind.MOVE, text, changes=(change,), risk=Risk.SAFE)
             admission = FixAdmission(cluster.session, ManifestSet())
             definitions = Definitions(ManifestSet(), cluster.records.store, admission=admission)
-            fix = reported_fix(Fix((step,), is_complete=True, helps=frozenset([workload])), definitions).fix
-            return [replace(fix, proof="assumed")]
+            answer = CommandAnswer(passes=True, is_assumed=True)
+            return [fix_report(answered((step,), [workload], definitions, answer))]
     return []

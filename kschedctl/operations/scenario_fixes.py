@@ -4,22 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import Final, get_args
+from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.advice.answers import CommandAnswer, for_all_failures
+from kschedctl.advice.fix import Fix
 from kschedctl.advice.question import FailedPart, Review, TrialInputs
-from kschedctl.causes.steps.kinds import Proof
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.node import Node
 from kschedctl.operations.fixes import Advice, review_of_checks
 from kschedctl.operations.gate_baseline import Baseline
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.reports.grouping import taking_turns
 from kschedctl.reports.model import Caveat
-from kschedctl.reports.suggest.fixes import FixChange, FixReport
-from kschedctl.reports.suggest.remedies import RemedyReport
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
+from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.disruption.failure_tolerance import FatalFailure, simulate_node_loss
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
@@ -99,14 +100,14 @@ def failed_simulations(
     return [main, *(part.question for part in parts)]
 
 
-def with_preemption_note(remedy: RemedyReport) -> RemedyReport:
+def with_preemption_note(fix: Fix) -> Fix:
     """Say why a higher priority schedules the pods and still does not pass."""
     note = "this gate rejects preemption, unless a scenario omits noPreemption"
-    changes = [
-        replace(change, consequence=f"{change.consequence}; {note}") if change.kind == "priority" else change
-        for change in remedy.changes
-    ]
-    return remedy if remedy.complete else replace(remedy, changes=changes)
+    steps = (
+        replace(step, consequence=f"{step.effect}; {note}") if step.kind is FixKind.PRIORITY else step
+        for step in fix.steps
+    )
+    return fix if fix.is_complete else replace(fix, steps=tuple(steps))
 
 
 def _release_parts(
@@ -154,18 +155,9 @@ def _headrooms(failed: Sequence[ExpectationResult], expectations: Expectations) 
     return [item for item in (*cluster_wide, *expectations.pool_headroom) if ("headroom", *item.path) in fields]
 
 
-def for_all_scenarios(fixes: Sequence[FixReport], passes: Callable[[Sequence[FixChange]], bool]) -> list[FixReport]:
+def for_all_scenarios(fixes: Sequence[Fix], passes: Callable[[Sequence[Change]], bool]) -> list[Fix]:
     """Put first what the whole gate passes with: one scenario's first fix, or else those of all scenarios together."""
     firsts = list({fix.scenario: fix for fix in reversed(fixes)}.values())[::-1]
-    together = replace(
-        max(firsts, key=lambda fix: get_args(Proof).index(fix.proof)),
-        text=". ".join(dict.fromkeys(fix.text for fix in firsts)),
-        risk="safe" if all(fix.risk == "safe" for fix in firsts) else "trade-off",
-        helps=list(dict.fromkeys(each for fix in firsts for each in fix.helps)),
-        corrects=[each for fix in firsts for each in fix.corrects],
-        changes=list({repr(change.entry): change for fix in firsts for change in fix.changes}.values()),
-    )
-    is_promising = all(fix.proof not in ("partial", "one-pod") for fix in firsts)
-    candidates = [*(firsts[:_MAX_TRIALS] if firsts[1:] else ()), together] if is_promising else []
-    best = next((fix for fix in candidates if passes(fix.changes)), replace(together, proof="partial"))
-    return [replace(best, scenario=None, helps=together.helps), *(fix for fix in fixes if fix.changes != best.changes)]
+    is_promising = all(fix.is_complete for fix in firsts)
+    best = for_all_failures(firsts, lambda changes: CommandAnswer(is_promising and passes(changes)), _MAX_TRIALS)
+    return [best, *(fix for fix in fixes if fix.changes != best.changes)]

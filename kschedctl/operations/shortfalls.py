@@ -33,7 +33,8 @@ from kschedctl.reports.explain.several import stuck_document
 from kschedctl.reports.explain.shortfalls import CONSEQUENCES, record_report, shortfall_report
 from kschedctl.reports.follow_up import follow_up_command
 from kschedctl.reports.quota_increases import defaults_remark, recorded_increases
-from kschedctl.reports.suggest.remedies import is_fixed
+from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.suggest.model import RemedyReport
 from kschedctl.reports.summaries import caveat_of, pod_summary, with_caveats
 from kschedctl.reports.verdicts import caveat_facts
 from kschedctl.scheduler.cache.pod_table import PodRecord
@@ -45,7 +46,7 @@ from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.workload import pod_template
 
 if TYPE_CHECKING:
-    from kschedctl.operations.fix_reports import ReportedFix
+    from kschedctl.advice.fix import Fix
     from kschedctl.operations.queue_decisions import WaitingWorkload
     from kschedctl.simulation.records import Records
 
@@ -91,9 +92,11 @@ def explain_missing_first(
             yield report
 
 
-def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWorkloads | None) -> list[ReportedFix]:
+def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWorkloads | None) -> list[FixReport]:
     """Return the fixes for several requests together with the pods that their workloads, or the `stuck` ones, lack."""
+    from kschedctl.advice.answers import CommandAnswer, within
     from kschedctl.operations.pod_fixes import fixes_for_all  # most reports need no simulation
+    from kschedctl.reports.suggest.build import fix_report
 
     named = [
         StuckWorkloads(each.base_cluster, None, WorkloadKey(workload.kind, workload.namespace, workload.name))
@@ -107,9 +110,12 @@ def fixes_for_selection(requests: Sequence[PodEvaluationRequest], stuck: StuckWo
         [*(request for each in named for request in each.pending), *requests],
         refused,
     )
+    lacking = (report.shortfall for report in reports if report.shortfall)
+    owners = (shortfall.workload for shortfall in lacking if shortfall.blocked_by.code not in CONSEQUENCES)
+    keys = frozenset(WorkloadKey(owner.kind, owner.namespace or "", owner.name) for owner in owners)
+    failure = CommandAnswer(passes=False, remaining=keys.difference(refused))
     return [
-        each if is_simulated and _holds_for_each_pod(each, stuck) else _as_partial(each, reports, refused)
-        for each in fixes
+        fix_report(fix if is_simulated and _holds_for_each_pod(fix, stuck) else within(fix, failure)) for fix in fixes
     ]
 
 
@@ -123,20 +129,9 @@ def _refused_workloads(reports: Sequence[Explanation]) -> tuple[list[WorkloadKey
     return list(keys), len(refused) == len(causes) and all(report.shortfall for report in reports)
 
 
-def _as_partial(found: ReportedFix, reports: Sequence[Explanation], refused: Sequence[WorkloadKey]) -> ReportedFix:
-    left = (
-        WorkloadKey(each.workload.kind, each.workload.namespace or "", each.workload.name)
-        for report in reports
-        if (each := report.shortfall) and each.blocked_by.code not in CONSEQUENCES
-    )
-    remaining = list(dict.fromkeys([*found.remedy.remaining, *(str(key) for key in left if key not in refused)]))
-    remedy = replace(found.remedy, complete=False, remaining=remaining)
-    return replace(found, fix=replace(found.fix, proof="partial"), remedy=remedy)
-
-
-def _holds_for_each_pod(found: ReportedFix, stuck: StuckWorkloads | None) -> bool:
+def _holds_for_each_pod(found: Fix, stuck: StuckWorkloads | None) -> bool:
     """Ask about the pending pods again as the command does: each alone, which can differ from all together."""
-    if stuck is None or found.fix.proof == "partial":
+    if stuck is None or not found.is_complete:
         return True
     from kschedctl.advice.best_effort import candidate_errors
     from kschedctl.operations.apply_changes import with_changes_applied
@@ -162,8 +157,8 @@ class StuckWorkloads:
     def __init__(self, cluster: Cluster, namespace: str | None = None, workload: WorkloadKey | None = None) -> None:
         self.cluster, self.namespace, self._workload = cluster, namespace, workload
         self._records: Records = cluster.records
-        self._fixes_by_rivals: dict[tuple[WorkloadKey, ...], list[ReportedFix]] = {}
-        self._fixes_by_workload: dict[WorkloadKey, list[ReportedFix]] = {}
+        self._fixes_by_rivals: dict[tuple[WorkloadKey, ...], list[Fix]] = {}
+        self._fixes_by_workload: dict[WorkloadKey, list[FixReport]] = {}
         self._unready_pods: dict[WorkloadKey, Pod | None] = {}
         self._counts_by_workload: dict[WorkloadKey, tuple[int, int | None]] = {}
 
@@ -288,7 +283,7 @@ class StuckWorkloads:
         if report.blocked_by.stage != "create" or report.blocked_by.code in CONSEQUENCES:
             return report
         if not (shortfalls[0].record and shortfalls[0].reason.exceeds_quota):
-            return replace(report, remedies=[each.remedy for each in self._refusal_fixes(workload, [workload])])
+            return replace(report, remedies=self._search_fixes(workload, [workload]))
         # Workloads compete for a quota, so a limit that covers only one of them may admit another's pods instead.
         rivals = self._shortfalls
         if self._workload is not None:
@@ -299,7 +294,7 @@ class StuckWorkloads:
         # A refusal that only the simulation gives is in the API server's words too.
         refusals = ((rival.record.message if rival.record else rival.reason.text, rival.count) for rival in rivals)
         increases = recorded_increases(shortfalls[0].record.message, workload.namespace, refusals)
-        remedies = [each.remedy for each in self._refusal_fixes(workload, [each.workload for each in rivals])]
+        remedies = self._search_fixes(workload, [each.workload for each in rivals])
         store, remark = self._records.store, ""
         if (owner := store.ownership.workload(workload)) is not None:
             limit_ranges = [each for each in store.all(LimitRange) if each.namespace == workload.namespace]
@@ -310,15 +305,17 @@ class StuckWorkloads:
                 return replace(report, quota_increases=increases, remark=remark, too_large=resource, remedies=remedies)
         return replace(report, quota_increases=increases, remark=remark, remedies=remedies)
 
-    def _refusal_fixes(self, workload: WorkloadKey, rivals: Sequence[WorkloadKey]) -> list[ReportedFix]:
-        """Return the fixes for a workload whose pods are refused. Its `rivals` include itself."""
+    def _search_fixes(self, workload: WorkloadKey, rivals: Sequence[WorkloadKey]) -> list[RemedyReport]:
+        """Keep the fixes for a workload whose pods are refused, and return its `remedies`. `rivals` include it."""
         from kschedctl.operations.pod_fixes import fixes_for_all  # most reports need no simulation
+        from kschedctl.reports.compat_keys import remedy_reports
+        from kschedctl.reports.suggest.build import fix_report
 
         found, keys = self._fixes_by_rivals, tuple(dict.fromkeys(rivals))
         if keys not in found:
             found[keys] = fixes_for_all(self.cluster, (), keys) if len(found) < _MAX_REFUSAL_SEARCHES else []
-        self._fixes_by_workload[workload] = [each for each in found[keys] if is_fixed([each.remedy], str(workload))]
-        return self._fixes_by_workload[workload]
+        self._fixes_by_workload[workload] = [fix_report(fix) for fix in found[keys] if workload not in fix.remaining]
+        return remedy_reports(self._fixes_by_workload[workload])
 
     def _excess_requests(self, spec: PodSpec) -> Iterator[tuple[str, int, int]]:
         """Yield each request that no node could hold, with the largest allocatable amount. No quota helps it."""
@@ -346,7 +343,7 @@ class StuckWorkloads:
         header = ReportHeader(cluster.scheduler_summary(None), summary)
         records = [record_report(shortfall.record)] if shortfall.record else []
         report = self._report(shortfalls)
-        fixes = [each.fix for each in self._fixes_by_workload.get(workload, ()) if report.remedies]
+        fixes = self._fixes_by_workload.pop(workload, [])
         return replace(shortfall_explanation(report, header, pod), records=records, fixes=fixes)
 
     def pod_counts(self, key: WorkloadKey) -> tuple[int, int | None]:
@@ -403,8 +400,8 @@ class StuckWorkloads:
         workloads = [*map(self._short_workloads, self.pending), *[()] * len(shortfalls)]
         listed = [*pod_reports, *shortfalls]
         problems = list(chain.from_iterable(map(report_problems, listed, workloads)))
-        remedies = None if has_details else [each.remedy for each in fixes_for_selection(self.pending, self)]
-        return stuck_document(listed, problems, summary, lead_lines, remedies)
+        fixes = None if has_details else fixes_for_selection(self.pending, self)
+        return stuck_document(listed, problems, summary, lead_lines, fixes)
 
     def _short_workloads(self, request: PodEvaluationRequest) -> list[ShortWorkload]:
         counts = Counter[WorkloadKey]()

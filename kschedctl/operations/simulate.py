@@ -95,12 +95,14 @@ def simulate(
         run.result.succeeds and not run.report.pending and not run.report.blocked_workloads
     ):
         return run.report
-    from kschedctl.operations.fixes import Advice  # only a failure needs it
+    from kschedctl.operations.fixes import Advice  # only a failure needs them
+    from kschedctl.reports.compat_keys import with_fixes
 
     advice = Advice(prepared_simulation, scheduling_options(cluster, question), run.result, Question())
-    report = advice.with_suggestions(run.report, run.scale_up)
-    next_steps = [change.text for remedy in advice.remedies for change in remedy.changes if change.kind == "rollout"]
-    return replace(report, remedies=advice.remedies, fixes=advice.fixes or report.fixes, next_steps=next_steps)
+    report = advice.with_workload_fixes(run.report, run.scale_up)
+    report = with_fixes(report, advice.fixes) if advice.fixes else report
+    steps = (step for fix in report.fixes_for_question for step in fix.steps)
+    return replace(report, next_steps=[step.text for step in steps if step.kind == "rollout"])
 
 
 class SimulationRun(Struct, frozen=True):

@@ -9,9 +9,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.best_effort import best_effort, candidate_errors
+from kschedctl.advice.fix import Fix
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.objects.apps import Deployment, ReplicaSet, StatefulSet
-from kschedctl.operations.fix_reports import ReportedFix
 from kschedctl.operations.fixes import Advice
 from kschedctl.operations.inspectors import add_causes, inspector
 from kschedctl.operations.prepared import PreparedSimulation
@@ -29,7 +29,7 @@ _MAX_NEW_PODS: Final = 500
 @best_effort
 def sizing_fixes(
     prepared: PreparedSimulation, spec: SimulationSpec, passes: Callable[[PreparedSimulation], bool]
-) -> list[ReportedFix]:
+) -> list[Fix]:
     """Return the fixes for a simulation of `spec` with which the command itself `passes`."""
     cluster = prepared.cluster
     without_fixes = cluster.with_options(replace(cluster.options, fixes=False))
@@ -37,9 +37,9 @@ def sizing_fixes(
     with candidate_errors():
         first = simulate(cluster.session, prepared.scheduling, spec, inspector=inspector(cluster, prepared.head))
         add_causes(first, cluster)
-        found = Advice(prepared, prepared.scheduling, first, Question()).found
+        found = Advice(prepared, prepared.scheduling, first, Question()).fixes
         settings = (fix for fix in found if not any(isinstance(change, AddNode) for change in fix.changes))
-        for fix in islice((fix for fix in settings if fix.remedy.complete), _MAX_FIXES):
+        for fix in islice((fix for fix in settings if fix.is_complete), _MAX_FIXES):
             options = replace(prepared.options, changes=[*prepared.options.changes, *fix.changes], change_texts=None)
             release = with_patches(prepared.release, fix.changes, cluster.pod_templates)
             if passes(PreparedSimulation(without_fixes.with_autoscaler_changes(fix.changes), options, release)):

@@ -46,7 +46,7 @@ class ReportList:
         for report in self._reports:
             if verdict := getattr(report, "verdict", None):
                 self._verdicts[verdict] += 1
-                self._own_fixes += report.fixes
+                self._own_fixes += (fix for fix in report.fixes if fix.changes)
                 self._caveats |= dict.fromkeys(each for each in report.findings if each.is_open)
                 self._outcomes.setdefault(verdict == "no", getattr(report, "outcome", None))
                 for entry in report.blocked_workloads:
@@ -63,11 +63,13 @@ class ReportList:
         )
         if self._verdicts["no"] < 2:
             return replace(summary, fixes=self._own_fixes)
+        from kschedctl.advice.answers import beside_other_failures  # only failures need it
+
         # A fix for one item leaves the others as they are.
-        own = (fix if fix.proof == "one-pod" else replace(fix, proof="partial") for fix in self._own_fixes)
+        own = (beside_other_failures(fix, fix.proof) for fix in self._own_fixes)
         # So does a shared one, if its simulation does not show that item's failure.
         shared = (
-            fix if self._blocked.keys() <= set(fix.helps) else replace(fix, proof="partial")
+            fix if self._blocked.keys() <= set(fix.helps) else beside_other_failures(fix, fix.proof)
             for fix in self._find_shared_fixes()
         )
         fixes: dict[str, FixReport] = {}

@@ -13,6 +13,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.phrases import plural
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.cause.model import RootCause
@@ -20,9 +21,8 @@ from kschedctl.reports.document import CAUSE_LABEL, NEXT_STEP_LABEL, Fact
 from kschedctl.reports.grouping import grouped, taking_turns
 from kschedctl.reports.output_media import OutputMedium
 from kschedctl.reports.sentences import join_names
-from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.reports.suggest.remedies import RemedyReport, is_complete, is_fixed, remedy_rows
-from kschedctl.reports.suggest.sentences import action_rows
+from kschedctl.reports.suggest.fixes import FixReport, is_complete, is_fixed
+from kschedctl.reports.suggest.sentences import action_rows, question_rows
 from kschedctl.reports.table import CellKind, Column, Row, Table
 
 _MAX_TEXT: Final = 500
@@ -69,7 +69,7 @@ class Problem(Struct, frozen=True):
     is_background: bool = False
     hint: str = ""
     cause: RootCause | None = None
-    fixes: Sequence[SuggestionReport] = ()
+    fixes: Sequence[FixReport] = ()
     steps: Sequence[tuple[str, str]] = ()
     outlasts_fix: bool = False
     waiting: Sequence[str] = ()
@@ -149,12 +149,12 @@ def _same_cause_table(problems: Sequence[Problem]) -> Table:
     return Table(columns, rows, row_noun="row", limits=_ROW_LIMITS)
 
 
-def step_rows(problems: Sequence[Problem], remedies: Sequence[RemedyReport] = ()) -> Iterator[tuple[str, str]]:
+def step_rows(problems: Sequence[Problem], fixes: Sequence[FixReport] = ()) -> Iterator[tuple[str, str]]:
     """Yield the fix for the whole question, then verified fixes and hints for the problems that it leaves."""
-    first_rows = list(remedy_rows(remedies, (each.cause for each in problems)))
+    first_rows = question_rows(fixes, (each.cause for each in problems))
     yield from first_rows
-    left = [each for each in chain(*by_cause(problems)) if each.outlasts_fix or not _is_fixed(each, remedies)]
-    lack_nodes = [each for each in left if each.fixes and each.fixes[0].changes[0].kind == "new-node"]
+    left = [each for each in chain(*by_cause(problems)) if each.outlasts_fix or not _is_fixed(each, fixes)]
+    lack_nodes = [each for each in left if each.fixes and each.fixes[0].kinds[0] == FixKind.NEW_NODE]
     if len(names := list(dict.fromkeys(each.title for each in lack_nodes))) > 1:  # their counts overlap
         yield NEXT_STEP_LABEL, f"Add nodes for {join_names(names, 2)}. {_PLAN_STEP}"
         covered = {each.cause.summary for each in lack_nodes if each.cause}
@@ -166,8 +166,8 @@ def step_rows(problems: Sequence[Problem], remedies: Sequence[RemedyReport] = ()
         yield from alternatives
 
 
-def _is_fixed(problem: Problem, remedies: Sequence[RemedyReport]) -> bool:
-    return is_complete(remedies) or (bool(problem.name) and is_fixed(remedies, problem.name))
+def _is_fixed(problem: Problem, fixes: Sequence[FixReport]) -> bool:
+    return is_complete(fixes) or (bool(problem.name) and is_fixed(fixes, problem.name))
 
 
 def _topic(problem: Problem) -> Hashable:

@@ -3,14 +3,14 @@
 import ast
 from pathlib import Path
 
-from kschedctl.causes.steps.kinds import FIX_KINDS, Trait, has_trait
+from kschedctl.causes.steps.kinds import FixKind, Trait, has_trait
 
 ROOT = Path(__file__).parents[2]
 WITHOUT_COMMAND = {
     "autoscale",
     "new-node",
     "device-drop",
-    *(kind for kind in FIX_KINDS if has_trait(kind, Trait.MANUAL)),
+    *(kind for kind in FixKind if has_trait(kind, Trait.MANUAL)),
 }
 
 
@@ -20,4 +20,4 @@ def syntax_nodes(path, node_type):
 
 def test_every_fix_kind_with_a_command_has_an_end_to_end_test():
     named = {node.value for node in syntax_nodes(ROOT / "tests/e2e/test_suggestions.py", ast.Constant)}
-    assert set(FIX_KINDS) - named <= WITHOUT_COMMAND
+    assert set(FixKind) - named <= WITHOUT_COMMAND

@@ -47,7 +47,7 @@ def test_min_count_is_lowered_to_the_largest_value_that_fits(version):
     nodes = [node(f"n{i}", cpu="2") for i in range(3)]
     objects = [*nodes, group("g", 5, version=version.minor)]
     fixes = {fix.text: fix for fix in _advice(objects, members("g", 5, cpu="2"), version=version).fixes}
-    assert fixes["Lower minCount to 3"].changes[0].is_manual is (version is not V1_37)  # immutable before
+    assert fixes["Lower minCount to 3"].steps[0].is_manual is (version is not V1_37)  # immutable before
 
 
 @pytest.mark.parametrize("version", [V1_36, V1_37], ids=lambda version: version.minor)
@@ -60,7 +60,7 @@ def test_huge_min_count_does_not_slow_the_fix_search(version):
 def test_lower_cpu_request_fix_applies_to_every_pod_in_the_group():
     nodes = [node(f"n{i}", cpu="2") for i in range(2)]
     result = _advice([*nodes, group("g", 4, version="1.37")], members("g", 4, cpu="1500m"))
-    first = next(fix for fix in result.fixes if fix.changes[0].kind == "request")
+    first = next(fix for fix in result.fixes if fix.steps[0].kind == "request")
     assert first.text == "Lower the cpu request to 1000m for each of its 4 pods"
     assert [member.name for member in result.equivalent_pods] == ["g-0", "g-1", "g-2", "g-3"]
 

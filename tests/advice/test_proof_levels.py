@@ -5,8 +5,9 @@ from typing import get_args
 
 import pytest
 
-from kschedctl.advice.change_step import ChangeStep, Fix
-from kschedctl.causes.steps.kinds import Proof
+from kschedctl.advice.fix import Fix, FixReach, Proof
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
 from tests.support import manifests as m
 from tests.support.cases import Case, container, patched, web
 from tests.support.check_clusters import app
@@ -79,8 +80,12 @@ def test_every_proof_level_has_a_case():
 
 def test_only_a_complete_fix_without_any_reservation_passes():
     proofs = {
-        (kind, is_complete, has_race): Fix((ChangeStep(kind),), is_complete, depends_on_order=has_race).proof
-        for kind, is_complete, has_race in product(("new-node", "node-repair"), (True, False), (True, False))
+        (kind, reach is FixReach.QUESTION, has_race): Fix(
+            (ChangeStep(FixKind(kind)),), reach=reach, depends_on_order=has_race
+        ).proof
+        for kind, reach, has_race in product(
+            ("new-node", "node-repair"), (FixReach.CAUSE, FixReach.QUESTION), (True, False)
+        )
     }
     assert {key: proof for key, proof in proofs.items() if proof != "partial"} == {
         ("new-node", True, False): "passes",

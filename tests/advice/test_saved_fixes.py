@@ -10,7 +10,8 @@ import yaml
 import kschedctl
 from commands import main
 from kschedctl.advice import search
-from kschedctl.advice.change_step import ChangeStep
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.errors import SuggestionWarning
 from tests.accuracy.consistency import saved_fixes
 from tests.support import cli
@@ -113,7 +114,7 @@ def test_fix_that_helps_no_blocked_workload_is_not_shown(ask):
 
 def test_candidate_that_cannot_be_applied_is_a_warning(ask, monkeypatch):
     ask("simulate -c c.json -f r.json", c=NODES, r=TYPO)
-    step = ChangeStep("uncordon", "Uncordon", (kschedctl.Cordon("missing"),))
+    step = ChangeStep(FixKind.UNCORDON, "Uncordon", changes=(kschedctl.Cordon("missing"),))
     monkeypatch.setattr(search, "_GENERATORS", (lambda *_: iter([(step,)]), *search._GENERATORS))
     with pytest.warns(SuggestionWarning):
         report = kschedctl.simulate(

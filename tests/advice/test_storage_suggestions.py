@@ -175,7 +175,7 @@ def test_each_pvc_problem_gets_the_matching_fix(objects, candidate, expected):
 def test_one_fix_covers_every_pvc_that_blocks_the_pod():
     objects = [node("n1"), _class(), _claim("lost", volume="gone", status={"phase": "Lost"})]
     (first, *_) = _suggested(objects, _mounting("lost", "missing", volumes=[_ephemeral()]))
-    assert {change.text for change in first.changes} == {
+    assert {change.text for change in first.steps} == {
         "Recreate PVC lost with StorageClass fast",
         "Create PVC missing with StorageClass fast",
         "Wait for PVC new-scratch",
@@ -275,8 +275,8 @@ def test_volume_in_other_zone_suggests_new_node_before_deleting_pvc():
     assert first.text == "Add 1 node like n1 in far"
     assert last.text == "Delete PVC data0-db-1 and its data"
     assert last.cost > first.cost
-    (loss,) = last.changes
-    assert loss.note == "the replica starts empty, and pv-data0-db-1 is deleted unless its reclaim policy is Retain"
+    (loss,) = last.steps
+    assert loss.consequence == "the replica starts empty, and pv-data0-db-1 is deleted unless its reclaim policy is Retain"
     (command,) = fix_commands(last, PatchTarget(Reference("StatefulSet", "default", "db")))
     assert command.count('> "$saved" && kubectl delete') == 2
 

@@ -259,7 +259,7 @@ def test_eviction_fix_reports_where_the_evicted_pod_moves():
 def test_request_fix_accounts_for_init_containers_and_sidecars(spec, expected):
     objects = [node("n1", cpu="1"), pod("p", "n1", cpu="500m")]
     result = _suggested(objects, pod("new", cpu="2", **spec))
-    request = next(fix.changes[0] for fix in result if fix.changes[0].kind == "request")
+    request = next(fix.steps[0] for fix in result if fix.steps[0].kind == "request")
     operations = {o["path"]: o["value"] for o in request.edits[0].operations}
     assert operations == {f"/spec/{where}/resources/requests/cpu": to for where, to in expected.items()}
 
@@ -286,13 +286,13 @@ def test_toleration_fix_patches_the_file_workload_or_live_pod(home, begin):
     (result, *_) = _suggested([node("n1", taints=["a:NoSchedule"])], pod("new"))
     (command,) = fix_commands(result, home)
     assert command.startswith(begin)
-    assert not home.needs_new_pod(result.changes)
+    assert not home.needs_new_pod(result.steps)
 
 
 def test_node_selector_fix_for_an_existing_pod_uses_replace_force():
     result = _suggested([node("n1", "a")], pod("new", nodeSelector={ZONE: "b"}))
     home = PatchTarget(Reference("Pod", "default", "new"))
-    assert home.needs_new_pod(result[0].changes)
+    assert home.needs_new_pod(result[0].steps)
     assert "kubectl replace --force" in fix_commands(result[0], home)[0]
 
 
@@ -304,7 +304,7 @@ def test_costs_change_the_order_but_disruptive_fixes_stay_last():
     objects = [node("n1", cpu="2"), pod("p", "n1", cpu="200m")]
     costs = parse_costs({"request": 0.2, "evict": 0, "device-drop": 1}, "costs.yaml")
     fixes = _suggested(objects, pod("new", cpu="2"), costs=costs)
-    assert [fix.changes[0].kind for fix in fixes] == ["request", "new-node", "evict"]
+    assert [fix.steps[0].kind for fix in fixes] == ["request", "new-node", "evict"]
 
 
 @pytest.mark.parametrize("data", [["taint"], {"tant": 1}, {"taint": "much"}, {"taint": -1}, {"taint": True}])

@@ -3,7 +3,9 @@
 import pytest
 
 from kschedctl.causes import registry
-from kschedctl.causes.base import BlockCause, FixCandidate, Remark, named
+from kschedctl.causes.base import BlockCause, Remark, named
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import patch_step
 from tests.support import manifests as m
 from tests.support.causes import run
 
@@ -24,7 +26,9 @@ class RetiredTier(BlockCause, frozen=True, kw_only=True):
         yield Remark("Successor", "its successor is gold")
 
     def candidates(self):
-        yield FixCandidate("Select tier gold", self.owner, ({"op": "replace", "path": PATH, "value": "gold"},))
+        yield patch_step(
+            FixKind.SETTING, "Select tier gold", self.owner, {"op": "replace", "path": PATH, "value": "gold"}
+        )
 
 
 def retired_tier(facts):

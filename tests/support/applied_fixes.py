@@ -10,8 +10,10 @@ import msgspec
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.change_commands import Definitions
+from kschedctl.advice.fix import Fix
 from kschedctl.advice.group_screen import GroupAdvice
-from kschedctl.advice.screen import Suggestion, pod_screen
+from kschedctl.advice.screen import pod_screen
+from kschedctl.advice.workload_changes import screened_fixes
 from kschedctl.causes.steps.edits import (
     ControllerEffect,
     ObjectCreation,
@@ -27,7 +29,7 @@ from kschedctl.objects.kinds import KIND_BY_GVK
 from kschedctl.objects.manifest_spec import with_manifest
 from kschedctl.objects.meta import ObjectMeta, TopLevel
 from kschedctl.objects.pod import Pod
-from kschedctl.reports.suggest.build import suggestion_reports
+from kschedctl.reports.suggest.build import fix_report
 from kschedctl.scheduler.cycle.apply_decision import evict_and_retry
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.session import Session
@@ -38,10 +40,10 @@ from kschedctl.workloads.manifest_set import ManifestSet
 Data = dict[str, Any]
 
 
-def apply_suggestion(objects: Sequence[Data], pod: Data, suggestion: Suggestion) -> tuple[list[Data], Data]:
+def apply_suggestion(objects: Sequence[Data], pod: Data, suggestion: Fix) -> tuple[list[Data], Data]:
     """Return the manifests and the pod with a suggestion applied."""
     result, candidate = deepcopy(list(objects)), deepcopy(pod)
-    for change in suggestion.changes:
+    for change in suggestion.steps:
         for edit in change.edits:
             match edit.edit if isinstance(edit, ControllerEffect) else edit:
                 case PodPatch(operations):
@@ -152,7 +154,7 @@ def selected_node(objects: Sequence[Data], pod: Data, like: Session, **more: Any
         return result.selected_node
 
 
-def fix_works(objects: Sequence[Data], pod: Data, suggestion: Suggestion, like: Session) -> bool:
+def fix_works(objects: Sequence[Data], pod: Data, suggestion: Fix, like: Session) -> bool:
     """Check that applying the suggestion schedules the pod on the predicted node."""
     return selected_node(*apply_suggestion(objects, pod, suggestion), like) == suggestion.verification.node
 
@@ -166,4 +168,5 @@ def fix_commands(suggestion, target, objects=()):
     """Return the commands of a suggestion for a pod that is defined in the cluster, or in the target's file."""
     pod = Pod(metadata=ObjectMeta(name=target.target.name, namespace=target.target.namespace))
     release = ManifestSet((pod,), (Place(target.file),)) if target.file else ManifestSet()
-    return suggestion_reports([suggestion], target, Definitions(release, Store(objects)))[0].commands
+    (fix,) = screened_fixes([suggestion], target, Definitions(release, Store(objects)))
+    return fix_report(fix).steps[0].commands

@@ -12,9 +12,9 @@ import numpy as np
 from kschedctl.causes.nodes.node_affinity_fixes import is_managed_label
 from kschedctl.causes.nodes.taint_fixes import is_reserving_taint, untolerated_taints
 from kschedctl.causes.steps.context import FixContext
-from kschedctl.causes.steps.costs import COSTS
-from kschedctl.causes.steps.edits import FixStep, ObjectPatch, Reference
-from kschedctl.causes.steps.kinds import Risk
+from kschedctl.causes.steps.edits import ObjectPatch, Reference
+from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_labels, remove_op
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
@@ -34,7 +34,7 @@ _Labels = Mapping[str, Mapping[str, str]]
 """The labels to add, by node name."""
 
 
-def idle_node_fixes(context: FixContext) -> Iterator[FixStep]:
+def idle_node_fixes(context: FixContext) -> Iterator[ChangeStep]:
     """Give empty nodes the topology label that they lack, and remove taints that seem to be left over.
 
     Verification raises the number of nodes that lose their taints until all replicas fit.
@@ -109,7 +109,7 @@ def _may_label(node: Node, key: str) -> bool:
 
 def _setup_step(
     nodes: Sequence[Node], labels: _Labels, tainted: Sequence[tuple[Node, tuple[Taint, ...]]], level: int
-) -> FixStep:
+) -> ChangeStep:
     """Add all `labels`, and clear more of the `tainted` nodes at each level. Level 1 clears none if labels may do."""
     labels_may_do = bool(labels.keys() - {node.name for node, _ in tainted})
     cleared = {node.name: taints for node, taints in tainted[: level - labels_may_do]}
@@ -129,14 +129,15 @@ def _setup_step(
         targets = format_names(sorted(cleared), 3) if labels else _empty_text(sorted(cleared))
         phrases.append(f"remove taint {format_names(taints, 2)} from {targets}")
         notes.append("no workload names that taint, but first ask why it is there")
-    kind, text = "label-node" if labels else "taint", ", and ".join(phrases)
-    return FixStep(
+    kind = FixKind.LABEL_NODE if labels else FixKind.TAINT
+    text = ", and ".join(phrases)
+    return ChangeStep(
         kind,
         text[0].upper() + text[1:],
         tuple(edits),
-        cost_factor=_SHARE_OF_NEW_NODE_COST * COSTS["new-node"] / COSTS[kind],
+        cost_factor=_SHARE_OF_NEW_NODE_COST * FixKind.NEW_NODE.cost / kind.cost,
         is_manual=bool(labels),
-        note="; ".join(notes),
+        consequence="; ".join(notes),
         dedup_key="idle",
         risk=Risk.TRADE_OFF,
         with_node_count=partial(_setup_step, nodes, labels, tainted),

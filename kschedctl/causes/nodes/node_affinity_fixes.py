@@ -10,8 +10,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.steps.context import FixContext
-from kschedctl.causes.steps.edits import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
-from kschedctl.causes.steps.kinds import Risk
+from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
+from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.json_patch import add_labels, add_op, remove_op, replace_op
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm
 from kschedctl.objects.node import Node
@@ -43,7 +44,7 @@ _TERMS_PATH: Final = (
 )
 
 
-def node_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
+def node_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
     """Correct typos, relax or remove requirements, or label a node."""
     is_satisfiable = bool(required_node_mask(context.spec, context.cluster).any())
     if typo_steps := () if is_satisfiable else context.typo_steps("nodeSelector", "affinity/nodeAffinity"):
@@ -100,7 +101,7 @@ def _required_labels(spec: PodSpec) -> Iterator[tuple[str, Sequence[str]]]:
                 yield requirement.key, requirement.values
 
 
-def _pod_spec_fixes(context: FixContext, node: Node) -> Iterator[FixSteps]:
+def _pod_spec_fixes(context: FixContext, node: Node) -> Iterator[Steps]:
     """Relax or remove the requirements that a node does not meet."""
     selector_steps = tuple(_selector_fixes(context, node))
     required_affinity = required_node_affinity(context.spec)
@@ -118,21 +119,26 @@ def _pod_spec_fixes(context: FixContext, node: Node) -> Iterator[FixSteps]:
         reason = f"all {len(terms)} terms" if terms else "without terms it matches nothing"
         fix_text = f"Remove the required node affinity ({reason})"
         patch = PodPatch((remove_op("spec", *_TERMS_PATH[:3]),))
-        yield (*selector_steps, FixStep("selector-drop", fix_text, (patch,), cost_factor=max(1.0, len(terms) / 2)))
+        yield (
+            *selector_steps,
+            ChangeStep(FixKind.SELECTOR_DROP, fix_text, (patch,), cost_factor=max(1.0, len(terms) / 2)),
+        )
 
 
-def _selector_fixes(context: FixContext, node: Node) -> Iterator[FixStep]:
+def _selector_fixes(context: FixContext, node: Node) -> Iterator[ChangeStep]:
     """Remove unmatched nodeSelector entries, except those that admission added."""
     node_selector = context.document["spec"].get("nodeSelector", {})
     unmatched_keys = [k for k, v in (context.spec.node_selector or {}).items() if node.metadata.labels.get(k) != v]
     for label_key in filter(node_selector.__contains__, unmatched_keys):
         patch = PodPatch((remove_op("spec", "nodeSelector", label_key),))
-        yield FixStep("selector-drop", f"Remove nodeSelector {label_key}={node_selector[label_key]}", (patch,))
+        yield ChangeStep(
+            FixKind.SELECTOR_DROP, f"Remove nodeSelector {label_key}={node_selector[label_key]}", (patch,)
+        )
 
 
 def _term_fixes(
     required_affinity: NodeSelector, term_index: int, term: NodeSelectorTerm, node: Node
-) -> Iterator[FixSteps]:
+) -> Iterator[Steps]:
     """Remove or relax the unmatched expressions of one term."""
     term_fields = ("matchExpressions", term.match_expressions), ("matchFields", term.match_fields)
     unmatched_requirements = [
@@ -144,8 +150,8 @@ def _term_fixes(
     requirement_count = len(term.match_expressions) + len(term.match_fields)
     if unmatched_requirements and len(unmatched_requirements) < requirement_count:
         yield tuple(
-            FixStep(
-                "selector-drop",
+            ChangeStep(
+                FixKind.SELECTOR_DROP,
                 f"Remove node affinity {_requirement_text(requirement)}",
                 (PodPatch((remove_op("spec", *_TERMS_PATH, term_index, term_field, requirement_index),)),),
             )
@@ -154,7 +160,7 @@ def _term_fixes(
     elif len(required_affinity.node_selector_terms) == 1:
         patch = PodPatch((remove_op("spec", *_TERMS_PATH[:3]),))
         cost_factor = max(1, len(unmatched_requirements))
-        yield (FixStep("selector-drop", f"Remove {_affinity_text(term)}", (patch,), cost_factor=cost_factor),)
+        yield (ChangeStep(FixKind.SELECTOR_DROP, f"Remove {_affinity_text(term)}", (patch,), cost_factor=cost_factor),)
     relaxed = (_relax_requirement(term_index, *unmatched, node) for unmatched in unmatched_requirements)
     relaxed_steps = tuple(filter(None, relaxed))
     if relaxed_steps and len(relaxed_steps) == len(unmatched_requirements):
@@ -163,7 +169,7 @@ def _term_fixes(
 
 def _relax_requirement(
     term_index: int, term_field: str, requirement_index: int, requirement: NodeSelectorRequirement, node: Node
-) -> FixStep | None:
+) -> ChangeStep | None:
     """Widen an expression to admit the node's value."""
     label_value = node.metadata.labels.get(requirement.key)
     if term_field != "matchExpressions" or label_value is None:
@@ -176,11 +182,11 @@ def _relax_requirement(
         fix_text = f"Change node affinity to {requirement.key} {requirement.operator} {bound}"
         operation = replace_op([str(bound)], *path)
         if _FRACTION.fullmatch(requirement.values[0]) and abs(float(requirement.values[0]) - bound) < 1:
-            return FixStep(
-                "typo",
+            return ChangeStep(
+                FixKind.TYPO,
                 fix_text,
                 (PodPatch((operation,)),),
-                note="the rule starts to match nodes, as Gt and Lt only accept integers",
+                consequence="the rule starts to match nodes, as Gt and Lt only accept integers",
             )
     elif requirement.operator == "In":
         fix_text = f"Allow {requirement.key}={label_value} in the node affinity"
@@ -190,7 +196,7 @@ def _relax_requirement(
         operation = remove_op(*path, requirement.values.index(label_value))
     else:
         return None
-    return FixStep("selector-relax", fix_text, (PodPatch((operation,)),))
+    return ChangeStep(FixKind.SELECTOR_RELAX, fix_text, (PodPatch((operation,)),))
 
 
 def _nearest_bound(requirement: NodeSelectorRequirement, label_value: str) -> int | None:
@@ -250,12 +256,12 @@ def _missing_labels(spec: PodSpec, node: Node) -> dict[str, str]:
     return {}
 
 
-def label_node_step(node: Node, node_row: int | None, labels: dict[str, str]) -> FixStep:
+def label_node_step(node: Node, node_row: int | None, labels: dict[str, str]) -> ChangeStep:
     """Set labels on a node. Overwriting a value is disruptive."""
     label_pairs = [f"{label_key}={label_value}" for label_key, label_value in labels.items()]
     overwrites = any(label_key in node.metadata.labels for label_key in labels)
-    return FixStep(
-        "label-node",
+    return ChangeStep(
+        FixKind.LABEL_NODE,
         f"Label {node.name} with {' and '.join(label_pairs)}",
         (ObjectPatch(Reference("Node", "", node.name), add_labels(node, labels)),),
         cost_factor=len(labels),

@@ -11,8 +11,9 @@ import numpy as np
 from kschedctl.causes.nodes.node_affinity_fixes import is_managed_label, selects_pool, selects_value
 from kschedctl.causes.pools.lost_groups import retired_pools
 from kschedctl.causes.steps.context import FixContext
-from kschedctl.causes.steps.edits import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
-from kschedctl.causes.steps.kinds import Risk
+from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
+from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.constraints import Toleration
 from kschedctl.objects.json_patch import Operation, add_with_parents, remove_op
 from kschedctl.objects.node import Node, Taint
@@ -55,29 +56,29 @@ def is_reserving_taint(taint: Taint) -> bool:
     return is_known or is_managed_label(taint.key) or taint.key.endswith(("dedicated", "not-ready"))
 
 
-def node_name_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
+def node_name_fixes(context: FixContext, node_rows: Ints) -> Iterator[ChangeStep]:
     """Remove `spec.nodeName`."""
     node_name = context.document["spec"].get("nodeName")
     if node_name:
         patch = PodPatch((remove_op("spec", "nodeName"),))
-        yield FixStep("selector-drop", f"Remove nodeName: {node_name}", (patch,), risk=Risk.TRADE_OFF)
+        yield ChangeStep(FixKind.SELECTOR_DROP, f"Remove nodeName: {node_name}", (patch,), risk=Risk.TRADE_OFF)
 
 
-def uncordon_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
+def uncordon_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
     """Uncordon one of the closest nodes. In a pool that is being replaced, that ranks below a new node."""
     retired = retired_pools(context.cluster.nodes.objects)
     for node_row in context.closest_rows(node_rows, _MAX_NODES).tolist():
         node = context.cluster.nodes.objects[node_row]
         operations = (remove_op("spec", "unschedulable"), *_taint_removals(node, CORDON_TAINT))
         edit = ObjectPatch(_node_reference(node), operations)
-        step = FixStep("uncordon", f"Uncordon {node.name}", (edit,), node_row=node_row)
+        step = ChangeStep(FixKind.UNCORDON, f"Uncordon {node.name}", (edit,), node_row=node_row)
         if (pool := node_pool(node)) in retired:
             note = f"only a stopgap if pool {pool} is being retired"
-            step = msgspec.structs.replace(step, cost_factor=2, note=note)
+            step = msgspec.structs.replace(step, cost_factor=2, consequence=note)
         yield (step,)
 
 
-def taint_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
+def taint_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
     """Tolerate or remove taints, or repair the faults that they signal."""
     rows_by_taints: dict[tuple[Taint, ...], list[int]] = {}
     for node_row in node_rows.tolist():
@@ -105,16 +106,16 @@ def untolerated_taints(context: FixContext, node: Node) -> tuple[Taint, ...]:
     )
 
 
-def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -> Iterator[FixStep]:
+def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -> Iterator[ChangeStep]:
     for taint in blocking_taints:
         toleration = Toleration(
             key=taint.key, operator="Equal" if taint.value else "Exists", value=taint.value, effect=taint.effect
         )
         operation = add_with_parents(context.document, msgspec.to_builtins(toleration), "spec", "tolerations", "-")
-        step = FixStep("toleration", f"Tolerate {taint}", (PodPatch((operation,)),))
+        step = ChangeStep(FixKind.TOLERATION, f"Tolerate {taint}", (PodPatch((operation,)),))
         if not _is_own_pool(context, taint):
             note = "uses nodes that are reserved for other workloads"
-            step = msgspec.structs.replace(step, risk=Risk.DISRUPTIVE, note=note)
+            step = msgspec.structs.replace(step, risk=Risk.DISRUPTIVE, consequence=note)
         yield step
 
 
@@ -138,18 +139,22 @@ def _is_own_pool(context: FixContext, taint: Taint) -> bool:
     return taint.key in device_resources or (bool(selected_mask.any()) and all(has_taint_per_node))
 
 
-def _taint_removal_steps(node: Node, blocking_taints: tuple[Taint, ...], node_row: int) -> Iterator[FixStep]:
+def _taint_removal_steps(node: Node, blocking_taints: tuple[Taint, ...], node_row: int) -> Iterator[ChangeStep]:
     for taint_key in dict.fromkeys(taint.key for taint in blocking_taints if taint.key in _FAULT_REPAIRS):
         # A fault usually sets a NoSchedule and a NoExecute taint, and one repair removes both.
         edit = ObjectPatch(_node_reference(node), _taint_removals(node, taint_key))
-        yield FixStep(
-            "node-repair", f"{_FAULT_REPAIRS[taint_key]} {node.name}", (edit,), node_row=node_row, dedup_key=taint_key
+        yield ChangeStep(
+            FixKind.NODE_REPAIR,
+            f"{_FAULT_REPAIRS[taint_key]} {node.name}",
+            (edit,),
+            node_row=node_row,
+            dedup_key=taint_key,
         )
     for taint_index, taint in reversed(list(enumerate(node.spec.taints))):
         if taint not in blocking_taints or taint.key in _FAULT_REPAIRS:
             continue
         edit = ObjectPatch(_node_reference(node), (remove_op("spec", "taints", taint_index),))
-        yield FixStep("taint", f"Remove taint {taint} from {node.name}", (edit,), node_row=node_row)
+        yield ChangeStep(FixKind.TAINT, f"Remove taint {taint} from {node.name}", (edit,), node_row=node_row)
 
 
 def _taint_removals(node: Node, taint_key: str) -> tuple[Operation, ...]:

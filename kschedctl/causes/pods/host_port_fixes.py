@@ -6,7 +6,9 @@ from collections.abc import Iterator
 from typing import Final
 
 from kschedctl.causes.steps.context import FixContext
-from kschedctl.causes.steps.edits import FixStep, PodPatch
+from kschedctl.causes.steps.edits import PodPatch
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import Operation, remove_op
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.cache.host_ports import HostPort
@@ -14,7 +16,7 @@ from kschedctl.scheduler.cache.host_ports import HostPort
 _MAX_SETS: Final = 4
 
 
-def host_port_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
+def host_port_fixes(context: FixContext, node_rows: Ints) -> Iterator[ChangeStep]:
     """Remove each set of ports that conflicts on some node."""
     conflicts = {port: context.rows.port_conflicts(port)[node_rows] for port in context.record.pod_class.ports}
     if not conflicts:
@@ -26,7 +28,7 @@ def host_port_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
         yield _remove_ports_step(context, set(ports))
 
 
-def _remove_ports_step(context: FixContext, ports: set[HostPort]) -> FixStep:
+def _remove_ports_step(context: FixContext, ports: set[HostPort]) -> ChangeStep:
     """Remove hostPorts, or hostNetwork if it implies them."""
     operations: list[Operation] = []
     needs_host_network = False
@@ -39,7 +41,7 @@ def _remove_ports_step(context: FixContext, ports: set[HostPort]) -> FixStep:
         operations.append(remove_op("spec", "hostNetwork"))
     ports_text = " and ".join(f"{number}/{protocol}" for _, protocol, number in sorted(ports))
     fix_text = f"Remove hostNetwork (port {ports_text})" if needs_host_network else f"Remove hostPort {ports_text}"
-    return FixStep("host-port", fix_text, (PodPatch(tuple(operations)),), cost_factor=len(ports))
+    return ChangeStep(FixKind.HOST_PORT, fix_text, (PodPatch(tuple(operations)),), cost_factor=len(ports))
 
 
 def _port_locations(context: FixContext, ports: set[HostPort]) -> Iterator[tuple[str, int, int]]:

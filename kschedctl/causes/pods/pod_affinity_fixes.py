@@ -8,7 +8,9 @@ from typing import Final
 
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.costs import COSTS, cheapest_first
-from kschedctl.causes.steps.edits import FixStep, FixSteps, PodPatch
+from kschedctl.causes.steps.edits import PodPatch
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.constraints import PodAffinityTerm
 from kschedctl.objects.json_patch import add_op, add_with_parents, remove_op
 from kschedctl.objects.phrases import format_names
@@ -23,7 +25,7 @@ _KINDS: Final = (("podAffinity", "pod affinity"), ("podAntiAffinity", "pod anti-
 _MAX_COMBINATIONS: Final = 12
 
 
-def pod_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
+def pod_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
     """Make required terms preferred or change their topology key, fewest terms first."""
     term_fixes = list(_fixes_per_term(context))
     for term_count in range(1, len(term_fixes) + 1):
@@ -31,7 +33,7 @@ def pod_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep
             yield from islice(cheapest_first(chosen_term_fixes, COSTS), _MAX_COMBINATIONS)
 
 
-def _fixes_per_term(context: FixContext) -> Iterator[list[FixSteps]]:
+def _fixes_per_term(context: FixContext) -> Iterator[list[Steps]]:
     """Yield the candidates for each required term."""
     affinity = context.spec.affinity
     if affinity is None:
@@ -48,16 +50,20 @@ def _fixes_per_term(context: FixContext) -> Iterator[list[FixSteps]]:
                 "podAffinityTerm": context.document["spec"]["affinity"][affinity_field][_REQUIRED][term_index],
             }
             add_preferred = add_with_parents(context.document, preferred_term, *term_path[:3], _PREFERRED, "-")
-            make_preferred = FixStep("affinity-drop", fix_text, (PodPatch((remove_op(*term_path), add_preferred)),))
-            term_fixes: list[FixSteps] = [(make_preferred,)]
+            make_preferred = ChangeStep(
+                FixKind.AFFINITY_DROP, fix_text, (PodPatch((remove_op(*term_path), add_preferred)),)
+            )
+            term_fixes: list[Steps] = [(make_preferred,)]
             if affinity_field == "podAffinity" and (namespaces := _namespaces_with_matches(context, term)):
                 patch = PodPatch((add_op([*term.namespaces, *namespaces], *term_path, "namespaces"),))
                 fix_text = f"Add {format_names(namespaces)} to the namespaces of the {rule_text}"
-                term_fixes.append((FixStep("typo", fix_text, (patch,), note="the pod follows the pods there"),))
+                term_fixes.append(
+                    (ChangeStep(FixKind.TYPO, fix_text, (patch,), consequence="the pod follows the pods there"),)
+                )
             for other_key in _other_topology_keys(term.topology_key, wider=affinity_field == "podAffinity"):
                 patch = PodPatch((add_op(other_key, *term_path, "topologyKey"),))
                 fix_text = f"Change the {rule_text} from {current_key} to {other_key}"
-                term_fixes.append((FixStep("affinity-relax", fix_text, (patch,)),))
+                term_fixes.append((ChangeStep(FixKind.AFFINITY_RELAX, fix_text, (patch,)),))
             yield term_fixes
 
 

@@ -8,8 +8,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from kschedctl.causes.steps.context import FixContext
-from kschedctl.causes.steps.edits import FixStep, FixSteps, ObjectCreation, ObjectPatch, PodPatch, Reference
-from kschedctl.causes.steps.kinds import Risk
+from kschedctl.causes.steps.edits import ObjectCreation, ObjectPatch, PodPatch, Reference
+from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.core import PriorityClass
 from kschedctl.objects.json_patch import add_op, add_with_parents, remove_op
 from kschedctl.objects.meta import ObjectMeta
@@ -22,7 +23,7 @@ _DAEMON_PRIORITY = 1_000_000
 _MAX_USER_PRIORITY = 1_000_000_000
 
 
-def priority_fixes(context: FixContext) -> Iterator[FixStep]:
+def priority_fixes(context: FixContext) -> Iterator[ChangeStep]:
     """Use a higher PriorityClass, lowest first. System classes are never suggested.
 
     A DaemonSet pod cannot move, so for it this is the usual fix, with a new class if none exists.
@@ -47,7 +48,7 @@ def priority_fixes(context: FixContext) -> Iterator[FixStep]:
             remove_op("spec", key) for key in ("priority", "preemptionPolicy") if key in context.document["spec"]
         ]
         fix_text = f"Use PriorityClass {priority_class.name} ({priority_class.value})"
-        step = FixStep("priority", fix_text, (PodPatch(tuple(operations)),), dedup_key="class")
+        step = ChangeStep(FixKind.PRIORITY, fix_text, (PodPatch(tuple(operations)),), dedup_key="class")
         if new_class is not None:
             step = replace(
                 step,
@@ -57,15 +58,15 @@ def priority_fixes(context: FixContext) -> Iterator[FixStep]:
         yield replace(step, cost_factor=0.5, risk=Risk.TRADE_OFF) if is_daemon else step
 
 
-def profile_fixes(context: FixContext) -> Iterator[FixStep]:
+def profile_fixes(context: FixContext) -> Iterator[ChangeStep]:
     """Use another profile of the same scheduler."""
     for scheduler_name in context.session.scheduler.frameworks:
         if scheduler_name != context.record.pod.spec.scheduler_name:
             operation = add_with_parents(context.document, scheduler_name, "spec", "schedulerName")
-            yield FixStep("profile", f"Set schedulerName: {scheduler_name}", (PodPatch((operation,)),))
+            yield ChangeStep(FixKind.PROFILE, f"Set schedulerName: {scheduler_name}", (PodPatch((operation,)),))
 
 
-def scheduling_gate_fixes(context: FixContext) -> Iterator[FixStep]:
+def scheduling_gate_fixes(context: FixContext) -> Iterator[ChangeStep]:
     """Remove the pod's scheduling gates."""
     gates = context.spec.scheduling_gates
     if gates:
@@ -75,10 +76,12 @@ def scheduling_gate_fixes(context: FixContext) -> Iterator[FixStep]:
             "this is normal for a queued pod, and it then fits. If it stays gated, check the logs of the "
             f"controller for {gate_domains}; do not remove the gate by hand"
         )
-        yield FixStep("gate", fix_text, (PodPatch((remove_op("spec", "schedulingGates"),)),), note=note)
+        yield ChangeStep(
+            FixKind.GATE, fix_text, (PodPatch((remove_op("spec", "schedulingGates"),)),), consequence=note
+        )
 
 
-def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node]) -> Iterator[FixSteps]:
+def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node]) -> Iterator[Steps]:
     """Yield changes that might make a feasible node score highest."""
     preferred_path = ("spec", "affinity", "nodeAffinity", "preferredDuringSchedulingIgnoredDuringExecution", "-")
     hostname = node.metadata.labels.get(HOSTNAME)
@@ -87,11 +90,15 @@ def preference_fixes(document: Any, node: Node, competing_nodes: Sequence[Node])
         operation = add_with_parents(document, {"weight": 100, "preference": term}, *preferred_path)
         fix_text = f"Add a preferred node affinity for {node.name} (weight 100)"
         edits = (PodPatch((operation,)),)
-        yield (FixStep("affinity-relax", fix_text, edits, note="favors one node by name", risk=Risk.TRADE_OFF),)
+        yield (
+            ChangeStep(
+                FixKind.AFFINITY_RELAX, fix_text, edits, consequence="favors one node by name", risk=Risk.TRADE_OFF
+            ),
+        )
     if competing_nodes:
         yield tuple(
-            FixStep(
-                "cordon",
+            ChangeStep(
+                FixKind.CORDON,
                 f"Cordon {competing_node.name}",
                 (ObjectPatch(Reference("Node", "", competing_node.name), (add_op(True, "spec", "unschedulable"),)),),
             )

@@ -8,10 +8,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.admission.refused_fields import containers_by_path, resource_setting
-from kschedctl.causes.base import BlockCause, FixCandidate, Remark, named
+from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts, pods_by_owner
 from kschedctl.causes.owners import in_workload
 from kschedctl.causes.reasons import ReasonGroup
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.suspect import REQUIRED
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.json_patch import pointer
@@ -72,7 +73,7 @@ class Preempted(BlockCause, frozen=True, kw_only=True):
         """See `BlockCause.own_settings`."""
         return iter(dict.fromkeys([*self.preemption.settings, *replace(self.symptom, remarks=()).settings()]))
 
-    def candidates(self) -> Iterator[FixCandidate]:
+    def candidates(self) -> Iterator[ChangeStep]:
         """See `BlockCause.candidates`."""
         return self.symptom.candidates()
 

@@ -11,7 +11,9 @@ from msgspec.structs import replace
 
 from kschedctl.causes.nodes.node_affinity_fixes import is_managed_label, label_node_step
 from kschedctl.causes.steps.context import FixContext
-from kschedctl.causes.steps.edits import FixStep, PodPatch
+from kschedctl.causes.steps.edits import PodPatch
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.constraints import TopologySpreadConstraint
 from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, remove_op
 from kschedctl.objects.meta import LabelSelector
@@ -23,7 +25,7 @@ from kschedctl.workloads.replica_sets import HASH_LABEL
 _CONSTRAINTS_FIELD: Final = "topologySpreadConstraints"
 
 
-def spread_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
+def spread_fixes(context: FixContext, node_rows: Ints) -> Iterator[ChangeStep]:
     """Relax each DoNotSchedule constraint that rejects some of the nodes."""
     hard_constraint_counts: tuple[HardConstraintCounts, ...] | None = context.pre_filter_phase.states.get(PLUGIN_NAME)
     if not hard_constraint_counts:
@@ -57,7 +59,7 @@ def _relax_constraint(
     constraint_index: int,
     constraint_counts: HardConstraintCounts,
     node_rows: Ints,
-) -> Iterator[FixStep]:
+) -> Iterator[ChangeStep]:
     spread_description = f"the spread over {constraint.topology_key}"
     constraint_path = ("spec", _CONSTRAINTS_FIELD, constraint_index)
     domain_codes = constraint_counts.constraint.column.codes[node_rows]
@@ -66,8 +68,8 @@ def _relax_constraint(
     for skew in np.unique(excess_skews)[:2].tolist():
         fix_text = f"Raise maxSkew to {skew} for {spread_description}"
         cost_factor = 1 + 0.1 * (skew - constraint.max_skew)
-        yield FixStep(
-            "spread-relax",
+        yield ChangeStep(
+            FixKind.SPREAD_RELAX,
             fix_text,
             (PodPatch((add_op(skew, *constraint_path, "maxSkew"),)),),
             cost_factor=round(cost_factor, 2),
@@ -78,7 +80,7 @@ def _relax_constraint(
         fix_text = f"Lower minDomains to {max(domain_count, 1)} for {spread_description}"
         note = f"replicas may run in fewer than {constraint.min_domains} domains; to keep that rule, add a domain"
         patch = PodPatch((add_op(max(domain_count, 1), *constraint_path, "minDomains"),))
-        yield FixStep("spread-relax", fix_text, (patch,), note=note)
+        yield ChangeStep(FixKind.SPREAD_RELAX, fix_text, (patch,), consequence=note)
     for policy_field, current_policy in (
         ("nodeTaintsPolicy", constraint.node_taints_policy),
         ("nodeAffinityPolicy", constraint.node_affinity_policy or "Honor"),
@@ -87,16 +89,16 @@ def _relax_constraint(
             fix_text = f"Set {policy_field}: Honor for {spread_description}"
             patch = PodPatch((add_op("Honor", *constraint_path, policy_field),))
             # It also holds in the next outage, so it ranks above the repair of a node.
-            yield FixStep("spread-relax", fix_text, (patch,), cost_factor=0.7)
+            yield ChangeStep(FixKind.SPREAD_RELAX, fix_text, (patch,), cost_factor=0.7)
     needs_hash_key = HASH_LABEL in context.record.pod.labels and HASH_LABEL not in constraint.match_label_keys
     if needs_hash_key:
         fix_text = f"Set matchLabelKeys: [{HASH_LABEL}] for {spread_description}"
         operation = add_with_parents(context.document, HASH_LABEL, *constraint_path, "matchLabelKeys", "-")
-        yield FixStep("spread-relax", fix_text, (PodPatch((operation,)),))
+        yield ChangeStep(FixKind.SPREAD_RELAX, fix_text, (PodPatch((operation,)),))
     yield _schedule_anyway(context, [constraint_index])
 
 
-def _schedule_anyway(context: FixContext, constraint_indexes: list[int]) -> FixStep:
+def _schedule_anyway(context: FixContext, constraint_indexes: list[int]) -> ChangeStep:
     constraints = context.spec.topology_spread_constraints
     operations: list[Operation] = []
     for constraint_index in constraint_indexes:
@@ -107,10 +109,12 @@ def _schedule_anyway(context: FixContext, constraint_indexes: list[int]) -> FixS
         constraints[constraint_index].topology_key for constraint_index in constraint_indexes
     )
     fix_text = f"Set whenUnsatisfiable: {SCHEDULE_ANYWAY} for the spread over {topology_keys_text}"
-    return FixStep("spread-drop", fix_text, (PodPatch(tuple(operations)),), cost_factor=len(constraint_indexes))
+    return ChangeStep(
+        FixKind.SPREAD_DROP, fix_text, (PodPatch(tuple(operations)),), cost_factor=len(constraint_indexes)
+    )
 
 
-def _override_defaults(context: FixContext) -> Iterator[FixStep]:
+def _override_defaults(context: FixContext) -> Iterator[ChangeStep]:
     """Override the scheduler's default constraints, which apply only to pods that have none."""
     default_constraints = getattr(context.framework.profile.args(PLUGIN_NAME), "default_constraints", ())
     selector = LabelSelector(match_labels=dict(context.record.pod.labels))
@@ -121,12 +125,12 @@ def _override_defaults(context: FixContext) -> Iterator[FixStep]:
     if constraints:
         operation = add_with_parents(context.document, constraints, "spec", _CONSTRAINTS_FIELD)
         fix_text = "Override the scheduler's default spread constraints with ScheduleAnyway"
-        yield FixStep("spread-drop", fix_text, (PodPatch((operation,)),))
+        yield ChangeStep(FixKind.SPREAD_DROP, fix_text, (PodPatch((operation,)),))
 
 
 def _label_fixes(
     context: FixContext, rejecting_constraints: list[HardConstraintCounts], node_rows: Ints
-) -> Iterator[FixStep]:
+) -> Iterator[ChangeStep]:
     """Label a node that lacks the topology key."""
     for constraint_counts in rejecting_constraints:
         constraint = constraint_counts.constraint
@@ -142,4 +146,6 @@ def _label_fixes(
             fix_text = f"If {constraint.topology_key} is the right key, label {node.name} with its value{others_text}"
             note = f"simulated with {domain_value}" if len(domain_values) else f"simulated for {node.name} only"
             step = label_node_step(node, row, {constraint.topology_key: domain_value})
-            yield replace(step, text=fix_text, is_manual=True, note=f"spreading will rely on these labels; {note}")
+            yield replace(
+                step, text=fix_text, is_manual=True, consequence=f"spreading will rely on these labels; {note}"
+            )

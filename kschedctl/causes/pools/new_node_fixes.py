@@ -12,8 +12,9 @@ from msgspec.structs import replace
 from kschedctl.causes.nodes.taint_fixes import untolerated_taints
 from kschedctl.causes.pools.lost_groups import failed_zones, retired_pools
 from kschedctl.causes.steps.context import FixContext
-from kschedctl.causes.steps.edits import FixStep, ObjectCreation
-from kschedctl.causes.steps.kinds import Risk
+from kschedctl.causes.steps.edits import ObjectCreation
+from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.dra import ResourceSlice
 from kschedctl.objects.karpenter import NodePool
@@ -41,7 +42,7 @@ _MAX_NODE_TYPES: Final = 4
 _STORAGE_PLUGINS: Final = ("VolumeBinding", "VolumeZone")
 
 
-def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> Iterator[FixStep]:
+def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> Iterator[ChangeStep]:
     """Add one node of each suitable type. Verification raises the count to cover all replicas.
 
     None is added in a zone that has failed or is being evacuated: it has all the `closed_nodes` nodes, and no other
@@ -104,7 +105,7 @@ def add_nodes_text(source_node: Node, new_node_count: int, *, continues: bool = 
 
 def _add_nodes_step(
     context: FixContext, templates: list[tuple[Node, Node]], is_zonal: bool, new_node_count: int
-) -> FixStep:
+) -> ChangeStep:
     """Add nodes round-robin from `templates`, each a new node and the existing node that it copies."""
     edits, additions, locations = [], [], []
     for index, (template, source_node) in enumerate(templates[:new_node_count]):
@@ -119,8 +120,8 @@ def _add_nodes_step(
     fix_text = add_nodes_text(templates[0][1], new_node_count)
     if is_zonal and locations:
         fix_text += f" in {', '.join(locations)}"
-    step = FixStep(
-        "new-node",
+    step = ChangeStep(
+        FixKind.NEW_NODE,
         fix_text,
         tuple(edits),
         changes=tuple(additions),
@@ -130,11 +131,15 @@ def _add_nodes_step(
     healthy_zones = _healthy_zones(context)
     zones = [_zone(template) for template, _ in templates[:new_node_count]]
     if doubtful_zones := [zone for zone in zones if zone and zone not in healthy_zones]:
-        return replace(step, cost_factor=2, risk=Risk.TRADE_OFF, note=f"only if zone {doubtful_zones[0]} is available")
+        return replace(
+            step, cost_factor=2, risk=Risk.TRADE_OFF, consequence=f"only if zone {doubtful_zones[0]} is available"
+        )
     if _needs_devices(context):
-        return replace(step, cost_factor=2, risk=Risk.TRADE_OFF, note="nodes with these devices can be expensive")
+        return replace(
+            step, cost_factor=2, risk=Risk.TRADE_OFF, consequence="nodes with these devices can be expensive"
+        )
     if locations and _volume_topology(context):
-        return replace(step, note="adds cost; the pod's volumes require that location")
+        return replace(step, consequence="adds cost; the pod's volumes require that location")
     return step
 
 
@@ -147,15 +152,15 @@ def _needs_devices(context: FixContext) -> bool:
     return bool(context.spec.resource_claims) or any(map(names_accelerator, context.requests))
 
 
-def add_nodes_like(context: FixContext, node_rows: Ints, new_node_count: int, text_suffix: str) -> FixStep | None:
+def add_nodes_like(context: FixContext, node_rows: Ints, new_node_count: int, text_suffix: str) -> ChangeStep | None:
     """Add nodes of the smallest suitable type among `node_rows`. `text_suffix` is appended to the text."""
     type_rows = _distinct_node_types(context, _suitable_rows(context, node_rows))
     if not type_rows:
         return None
     source_node = context.cluster.nodes.objects[type_rows[0]]
     node_creation = ObjectCreation(_new_node_objects(context, source_node, source_node, new_node_count))
-    return FixStep(
-        "new-node",
+    return ChangeStep(
+        FixKind.NEW_NODE,
         add_nodes_text(source_node, new_node_count) + text_suffix,
         (node_creation,),
         cost_factor=new_node_count,

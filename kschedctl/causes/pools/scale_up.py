@@ -8,12 +8,14 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.results import AutoscalerName, NoScaleUpCode, NoScaleUpReason, pool_title
-from kschedctl.causes.base import BlockCause, ComparisonCause, FixCandidate, Remark, named
+from kschedctl.causes.base import BlockCause, ComparisonCause, Remark, named
 from kschedctl.causes.comparisons.nodes import allocatable_amount, request_fields
 from kschedctl.causes.facts import PodFacts, is_movable
 from kschedctl.causes.inherited import FieldSources
 from kschedctl.causes.owners import in_workload
 from kschedctl.causes.reasons import narrow
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.objects.json_patch import add_op, split_pointer
 from kschedctl.objects.phrases import format_names, lower_first
 from kschedctl.objects.pod_requests import CPU
@@ -129,13 +131,13 @@ class NewNodeTooSmall(PoolDoesNotGrow, frozen=True, kw_only=True):
         pool = pool_title(self.reason.autoscaler, self.reason.pool)
         return f"Request at most {self._amounts}, or give {pool} a larger instance type"
 
-    def candidates(self) -> Iterator[FixCandidate]:
+    def candidates(self) -> Iterator[ChangeStep]:
         """See `BlockCause.candidates`."""
         if self.request and self.request.object:
             amount = format_resource_amount(*self.reason.shortages[0])
             text = f"Lower the cpu request to {amount}, which a new node has free"
-            patch = (add_op(amount, *split_pointer(self.request.path)),)
-            yield FixCandidate(text, self.request.object, patch, kind="request")
+            operation = add_op(amount, *split_pointer(self.request.path))
+            yield patch_step(FixKind.REQUEST, text, self.request.object, operation)
 
 
 def _too_small_for_new_nodes(cause: BlockCause, facts: PodFacts) -> NewNodeTooSmall | None:

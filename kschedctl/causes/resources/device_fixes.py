@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from kschedctl.causes.steps.context import FixContext
-from kschedctl.causes.steps.edits import FixStep
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.volumes.claim_sources import ClaimSource, resource_claim_source
 from kschedctl.objects.dra import ResourceClaim
 from kschedctl.objects.json_patch import add_op, remove_op
@@ -16,7 +17,7 @@ from kschedctl.scheduler.dra.requests import MAX_DEVICES
 _MAX_COUNTS: Final = 6
 
 
-def device_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
+def device_fixes(context: FixContext, node_rows: Ints) -> Iterator[ChangeStep]:
     """Request fewer devices, or remove a condition."""
     claim_name_by_entry = {s.name: s.resource_claim_name for s in context.record.pod.status.resource_claim_statuses}
     for pod_claim in context.spec.resource_claims:
@@ -26,7 +27,7 @@ def device_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixStep]:
             yield from _relax_claim(claim, resource_claim_source(context, pod_claim, claim))
 
 
-def _relax_claim(claim: ResourceClaim, claim_source: ClaimSource) -> Iterator[FixStep]:
+def _relax_claim(claim: ResourceClaim, claim_source: ClaimSource) -> Iterator[ChangeStep]:
     for request_index, request in enumerate(claim.spec.devices.requests):
         request_path = ("spec", "devices", "requests", request_index, "exactly")
         exact_request = request.exactly
@@ -37,21 +38,23 @@ def _relax_claim(claim: ResourceClaim, claim_source: ClaimSource) -> Iterator[Fi
             cost_factor = round(0.5 + (exact_request.count - device_count) / exact_request.count, 2)
             fix_text = f"Lower {request_label} from {exact_request.count} to {device_count}"
             edits = claim_source.edits(add_op(device_count, *request_path, "count"))
-            yield FixStep("devices", fix_text, edits, cost_factor=cost_factor, dedup_key=f"count of {request_label}")
+            yield ChangeStep(
+                FixKind.DEVICES, fix_text, edits, cost_factor=cost_factor, dedup_key=f"count of {request_label}"
+            )
         if exact_request.allocation_mode == "All":
             edits = claim_source.edits(
                 add_op("ExactCount", *request_path, "allocationMode"), add_op(1, *request_path, "count")
             )
-            yield FixStep("devices", f"Lower {request_label} from all devices to 1", edits)
+            yield ChangeStep(FixKind.DEVICES, f"Lower {request_label} from all devices to 1", edits)
         if exact_request.selectors:
             edits = claim_source.edits(remove_op(*request_path, "selectors"))
-            yield FixStep("devices", f"Remove the selectors from {request_label}", edits)
+            yield ChangeStep(FixKind.DEVICES, f"Remove the selectors from {request_label}", edits)
         if exact_request.capacity is not None:
             edits = claim_source.edits(remove_op(*request_path, "capacity"))
-            yield FixStep("devices", f"Remove the capacity from {request_label}", edits)
+            yield ChangeStep(FixKind.DEVICES, f"Remove the capacity from {request_label}", edits)
     if claim.spec.devices.constraints:
         edits = claim_source.edits(remove_op("spec", "devices", "constraints"))
-        yield FixStep("devices", f"Remove the constraints from {claim_source.label}", edits)
+        yield ChangeStep(FixKind.DEVICES, f"Remove the constraints from {claim_source.label}", edits)
 
 
 def _smaller_counts(device_count: int) -> list[int]:

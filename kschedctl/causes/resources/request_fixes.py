@@ -10,8 +10,9 @@ import numpy as np
 from msgspec.structs import replace
 
 from kschedctl.causes.steps.context import FixContext
-from kschedctl.causes.steps.edits import FixStep, FixSteps, ObjectPatch, PodPatch, Reference
-from kschedctl.causes.steps.kinds import Risk, risk_of_reduction
+from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
+from kschedctl.causes.steps.kinds import FixKind, Risk, risk_of_reduction
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.containers import Container, ResourceRequirements
 from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, apply_patch
 from kschedctl.objects.pod import PodSpec
@@ -23,7 +24,7 @@ _UNITS = ((2**30, "Gi"), (2**20, "Mi"), (2**10, "Ki"))
 _HUGEPAGES_PREFIXES = ("hugepages-",)
 
 
-def resource_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
+def resource_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
     """Change node settings, or lower each set of insufficient requests to fit the closest node."""
     yield from _node_setting_fixes(context, node_rows)
     for short_resources, node_row in _best_rows(context, node_rows):
@@ -32,7 +33,7 @@ def resource_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
             max_request = int(_max_suggested_request(context, resource_name)[node_row])
             step = lower_request_step(context, resource_name, max_request)
             if step is not None and max_request < context.free(resource_name)[node_row]:
-                step = replace(step, note=f"{step.note}; leaves 10% of the node for system pods")
+                step = replace(step, consequence=f"{step.consequence}; leaves 10% of the node for system pods")
             steps.append(step)
         if all(steps):
             yield tuple(filter(None, steps))
@@ -46,7 +47,7 @@ def _max_suggested_request(context: FixContext, resource_name: str) -> Ints:
     return context.free(resource_name).clip(0, allocatable_amounts)
 
 
-def lower_request_step(context: FixContext, resource_name: str, max_request: int) -> FixStep | None:
+def lower_request_step(context: FixContext, resource_name: str, max_request: int) -> ChangeStep | None:
     """Lower a request to at most `max_request`. Return None if that is impossible or would remove a request."""
     if resource_name in ("memory", "ephemeral-storage"):
         max_request -= max_request % 2**20
@@ -68,13 +69,13 @@ def lower_request_step(context: FixContext, resource_name: str, max_request: int
         for owner, _, new in request_cuts
     )
     _, old_amount, new_amount = min(request_cuts, key=lambda cut: cut[2] / cut[1])
-    reduction_percent = max(1, round(100 * (1 - new_amount / old_amount)))
-    return FixStep(
-        "request",
+    percent = max(1, round(100 * (1 - new_amount / old_amount)))
+    return ChangeStep(
+        FixKind.REQUEST,
         f"Lower the {resource_name} request to {new_requests_text}",
         (PodPatch(operations),),
         cost_factor=round(0.5 + 1.5 * (1 - max_request / request), 2),
-        note=f"{reduction_percent}% less than {quantity_text(resource_name, old_amount)}, so check actual usage",
+        consequence=f"{percent}% less than {quantity_text(resource_name, old_amount)}, so check actual usage",
         dedup_key=resource_name,
         risk=Risk.DISRUPTIVE
         if _request_must_equal_limit(resource_name)
@@ -82,7 +83,7 @@ def lower_request_step(context: FixContext, resource_name: str, max_request: int
     )
 
 
-def _node_setting_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSteps]:
+def _node_setting_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]:
     """Suggest a higher pod limit, or the device plugin for a resource that no node advertises."""
     nodes = context.cluster.nodes
 
@@ -94,13 +95,17 @@ def _node_setting_fixes(context: FixContext, node_rows: Ints) -> Iterator[FixSte
     for node_row in context.closest_rows(full_node_rows[nodes.allowed_pods[full_node_rows] > 0], 1).tolist():
         needed_max_pods = int(context.rows.pod_count[node_row]) + 1
         fix_text = f"Raise the kubelet's maxPods on {nodes.names[node_row]} to at least {needed_max_pods}"
-        yield (FixStep("pod-limit", fix_text, allocatable(node_row, "pods", needed_max_pods), node_row=node_row),)
+        yield (
+            ChangeStep(FixKind.POD_LIMIT, fix_text, allocatable(node_row, "pods", needed_max_pods), node_row=node_row),
+        )
     for resource_name, request in context.requests.items():
         if "/" in resource_name and not context.allocatable(resource_name).any():
             node_row = int(node_rows[context.free("cpu")[node_rows].argmax()])
             fix_text = f"Install or repair the device plugin for {resource_name}"
             yield (
-                FixStep("device-plugin", fix_text, allocatable(node_row, resource_name, request), node_row=node_row),
+                ChangeStep(
+                    FixKind.DEVICE_PLUGIN, fix_text, allocatable(node_row, resource_name, request), node_row=node_row
+                ),
             )
 
 

@@ -6,13 +6,18 @@ from collections.abc import Iterator
 from typing import Final
 
 from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
-from kschedctl.causes.base import FixCandidate, named
+from kschedctl.admission.rejection import RequiredValues
+from kschedctl.causes.base import named
 from kschedctl.causes.stages.base import StageCause
+from kschedctl.causes.steps.edits import PodPatch
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.suspect import value_text
 from kschedctl.objects.json_patch import pointer, split_pointer
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.report_object import Setting
 from kschedctl.products.sidecar_injectors import injector_of
+from kschedctl.whatif.changes.object_changes import AddObject
 
 _FIELD_BY_MISSING_KIND: Final = {
     "ServiceAccount": "serviceAccountName",
@@ -40,12 +45,12 @@ class AdmissionDenied(StageCause, frozen=True, kw_only=True):
         blocker = self.reason.blocker
         return blocker.name if blocker and blocker.kind == "Container" else ""
 
-    def candidates(self) -> Iterator[FixCandidate]:
+    def candidates(self) -> Iterator[ChangeStep]:
         """Set the values that the rule demands."""
         if values := self.reason.required_values:
             fields = format_names([f"{split_pointer(path)[-1]}: {value_text(value)}" for path, value in values])
             note = "check that the value is right for these pods"
-            yield FixCandidate(f"Set {fields}", named(self.workload), note=note, pod_values=values)
+            yield ChangeStep(FixKind.SETTING, f"Set {fields}", (_pod_patch(values),), consequence=note)
 
 
 class InvalidPod(AdmissionDenied, frozen=True, kw_only=True):
@@ -131,16 +136,13 @@ class MissingReference(AdmissionDenied, frozen=True, kw_only=True):
                 yield Setting(path=pointer("spec", _FIELD_BY_MISSING_KIND[missing.kind]))
             yield Setting(object=named(missing), path="", value="")
 
-    def candidates(self) -> Iterator[FixCandidate]:
+    def candidates(self) -> Iterator[ChangeStep]:
         """Create a ServiceAccount. Any other kind needs values that only its owner knows."""
         if (missing := self.reason.blocker) and missing.kind == "ServiceAccount":
             metadata = {"name": missing.name, "namespace": missing.namespace}
-            yield FixCandidate(
-                f"Create ServiceAccount {missing.namespace}/{missing.name}",
-                named(missing),
-                kind="new-service-account",
-                manifest={"apiVersion": "v1", "kind": missing.kind, "metadata": metadata},
-            )
+            addition = AddObject({"apiVersion": "v1", "kind": missing.kind, "metadata": metadata})
+            text = f"Create ServiceAccount {missing.namespace}/{missing.name}"
+            yield ChangeStep(FixKind.NEW_SERVICE_ACCOUNT, text, changes=(addition,))
 
 
 class PodSecurityViolated(AdmissionDenied, frozen=True, kw_only=True):
@@ -152,11 +154,11 @@ class PodSecurityViolated(AdmissionDenied, frozen=True, kw_only=True):
     )
     is_lasting = True
 
-    def candidates(self) -> Iterator[FixCandidate]:
+    def candidates(self) -> Iterator[ChangeStep]:
         """Add the fields that the restricted level demands."""
         if values := self.reason.required_values:
             text = "Set the restricted level's securityContext"
-            yield FixCandidate(text, named(self.workload), kind="security-context", pod_values=values)
+            yield ChangeStep(FixKind.SECURITY_CONTEXT, text, (_pod_patch(values),))
 
 
 class PolicyDenied(AdmissionDenied, frozen=True, kw_only=True):
@@ -172,3 +174,7 @@ class WebhookUnavailable(AdmissionDenied, frozen=True, kw_only=True):
     """The API server cannot call a webhook that must not be skipped."""
 
     usual_hint = "Restore the Service and pods behind that webhook; the controller then retries"
+
+
+def _pod_patch(values: RequiredValues) -> PodPatch:
+    return PodPatch(tuple({"op": "add", "path": path, "value": value} for path, value in values))

@@ -12,7 +12,9 @@ from msgspec.structs import replace
 
 from kschedctl.causes.facts import index_workloads
 from kschedctl.causes.near_misses import Vocabulary, near_misses
-from kschedctl.causes.steps.edits import FixStep, FixSteps, PodPatch
+from kschedctl.causes.steps.edits import PodPatch
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.json_patch import to_document
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.tolerations import is_tolerated
@@ -73,10 +75,10 @@ class FixContext:
         return index_workloads(self.session)
 
     @cached_property
-    def _typos(self) -> FixSteps:
+    def _typos(self) -> Steps:
         return typo_steps(self.pod, self.session)
 
-    def typo_steps(self, *sections: str) -> FixSteps:
+    def typo_steps(self, *sections: str) -> Steps:
         """Return the corrections of all near misses in some fields of the spec, or in any."""
         paths = tuple(f"/spec/{section}" for section in sections or [""])
         return tuple(step for step in self._typos if step.evidence[0].path.startswith(paths))
@@ -210,10 +212,12 @@ class FixContext:
         return np.array(sorted_rows[:max_rows], np.int64)
 
 
-def typo_steps(pod: Pod, session: Session) -> FixSteps:
+def typo_steps(pod: Pod, session: Session) -> Steps:
     """Return a step for each value in a pod's spec that names nothing in the cluster, but nearly does."""
     suspects = near_misses(WorkloadKey("Pod", pod.namespace, pod.name), pod.spec, ("spec",), Vocabulary(session))
-    return tuple(FixStep("typo", each.text, (PodPatch(each.operations),), evidence=each.evidence) for each in suspects)
+    return tuple(
+        ChangeStep(FixKind.TYPO, each.text, (PodPatch(each.operations),), evidence=each.evidence) for each in suspects
+    )
 
 
 def as_unbound_pod(pod: Pod | PodRecord) -> Pod:

@@ -1,19 +1,11 @@
-"""The steps of a candidate for one pod, and their edits to API objects."""
+"""The edits with which the screen tries a step for one pod, without the controllers that would make them."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TYPE_CHECKING
-
 from msgspec import Struct
 
-from kschedctl.causes.steps.kinds import FIX_KINDS, Risk
 from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.meta import TopLevel
-
-if TYPE_CHECKING:
-    from kschedctl.causes.suspect import SuspectField
-    from kschedctl.whatif.changes.changes import Change
 
 
 class Reference(Struct, frozen=True):
@@ -74,57 +66,11 @@ class ControllerEffect(Struct, frozen=True):
 
 
 class PodEviction(Struct, frozen=True):
-    """Evicts the pod with ID `pod`. `is_recreated` is whether its controller replaces it."""
+    """Evicts the pod with ID `pod`, or a pending one. `is_recreated` is whether its controller replaces it."""
 
-    pod: int
+    pod: int | None
     target: Reference
     is_recreated: bool
 
 
 Edit = PodPatch | ObjectPatch | ObjectCreation | ObjectReplacement | ControllerEffect | PodEviction
-
-
-class FixStep(Struct, frozen=True):
-    """One change that is part of a fix.
-
-    Attributes:
-        kind: A key of `FIX_KINDS`.
-        text: An instruction, such as `Uncordon n6`.
-        edits: What it does to the API objects that the screen sees.
-        cost_factor: A multiplier for its cost.
-        node_row: The only node that it can help, if there is just one.
-        changes: Its public changes, if `edits` only show their effect.
-        note: Its consequence, if that differs from its kind's.
-        dedup_key: Only the cheapest fix of each topic is reported. Defaults to the text.
-        risk: Its risk, if that differs from its kind's.
-        is_manual: Whether only the user knows a value, so that there is no command.
-        evidence: What shows that the settings which it changes are at fault.
-        with_node_count: Returns the same change for another number of new nodes.
-    """
-
-    kind: str
-    text: str
-    edits: tuple[Edit, ...]
-    cost_factor: float = 1.0
-    node_row: int | None = None
-    changes: tuple[Change, ...] = ()
-    note: str = ""
-    dedup_key: str = ""
-    risk: Risk | None = None
-    is_manual: bool = False
-    evidence: tuple[SuspectField, ...] = ()
-    with_node_count: Callable[[int], FixStep] | None = None
-
-
-FixSteps = tuple[FixStep, ...]
-"""Changes that are applied together."""
-
-
-def highest_risk(steps: FixSteps) -> Risk:
-    """Return the highest risk among the changes."""
-    return max(step.risk or FIX_KINDS[step.kind].risk for step in steps)
-
-
-def pod_patches(steps: FixSteps) -> list[list[Operation]]:
-    """Return the patches of the pod itself, in order."""
-    return [list(edit.operations) for step in steps for edit in step.edits if isinstance(edit, PodPatch)]

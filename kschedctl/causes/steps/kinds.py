@@ -2,12 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from enum import Flag, IntEnum, auto
-from typing import Final, Literal, NamedTuple
-
-Proof = Literal["passes", "some-orders", "partial", "one-pod", "assumed"]
-"""How far a fix is verified."""
+from enum import Flag, IntEnum, StrEnum, auto
+from typing import Final, Self
 
 
 class Risk(IntEnum):
@@ -37,95 +33,147 @@ class Trait(Flag):
     """It evicts or preempts other pods."""
 
 
-class FixKind(NamedTuple):
-    """The relative effort of a kind of fix, its risk, and its usual consequence."""
+class FixKind(StrEnum):
+    """A kind of fix, with its relative effort, its least risk and its usual consequence.
+
+    A step can override the last two, and a trial can raise the risk. `device-drop` is never suggested, but cost files
+    may name it.
+    """
 
     cost: float
     risk: Risk
     consequence: str
-    traits: Trait = Trait.NONE
+    traits: Trait
 
+    def __new__(cls, name: str, cost: float, risk: Risk, consequence: str, traits: Trait = Trait.NONE) -> Self:
+        """Make a member that equals its name in reports."""
+        kind = str.__new__(cls, name)
+        kind._value_ = name
+        kind.cost = cost
+        kind.risk = risk
+        kind.consequence = consequence
+        kind.traits = traits
+        return kind
 
-FIX_KINDS: Final[Mapping[str, FixKind]] = {
-    "wait": FixKind(0.5, Risk.SAFE, "no change is needed", Trait.MANUAL),
-    "autoscale": FixKind(
-        0.5, Risk.SAFE, "no action is needed. Without --autoscale, only existing nodes count for the verdict"
-    ),
-    "revert": FixKind(0.6, Risk.TRADE_OFF, "undoes that change"),
-    "setting": FixKind(1.2, Risk.TRADE_OFF, "first find out why it is set"),
-    "typo": FixKind(0.8, Risk.TRADE_OFF, "changes the placement if it was not a typo"),
-    "uncordon": FixKind(
-        1, Risk.TRADE_OFF, "opens it to all pods, so first find out why it is cordoned", Trait.CAPACITY
-    ),
-    "cordon": FixKind(1, Risk.DISRUPTIVE, "no new pod can use a cordoned node"),
-    "node-repair": FixKind(1.5, Risk.SAFE, "the taint is removed once that is resolved", Trait.ASSUMED | Trait.MANUAL),
-    "gate": FixKind(
+    WAIT = ("wait", 0.5, Risk.SAFE, "no change is needed", Trait.MANUAL)
+    AUTOSCALE = (
+        "autoscale",
+        0.5,
+        Risk.SAFE,
+        "no action is needed. Without --autoscale, only existing nodes count for the verdict",
+    )
+    REVERT = ("revert", 0.6, Risk.TRADE_OFF, "undoes that change")
+    SETTING = ("setting", 1.2, Risk.TRADE_OFF, "first find out why it is set")
+    TYPO = ("typo", 0.8, Risk.TRADE_OFF, "changes the placement if it was not a typo")
+    UNCORDON = (
+        "uncordon",
+        1,
+        Risk.TRADE_OFF,
+        "opens it to all pods, so first find out why it is cordoned",
+        Trait.CAPACITY,
+    )
+    CORDON = ("cordon", 1, Risk.DISRUPTIVE, "no new pod can use a cordoned node")
+    NODE_REPAIR = (
+        "node-repair",
+        1.5,
+        Risk.SAFE,
+        "the taint is removed once that is resolved",
+        Trait.ASSUMED | Trait.MANUAL,
+    )
+    GATE = (
+        "gate",
         1.5,
         Risk.SAFE,
         "scheduling then starts; the controller's status or logs show what it waits for",
         Trait.ASSUMED | Trait.MANUAL,
-    ),
-    "device-plugin": FixKind(
-        1.5, Risk.SAFE, "if it stands for hardware, a node must have that", Trait.ASSUMED | Trait.MANUAL
-    ),
-    "rollout": FixKind(1.5, Risk.TRADE_OFF, "one replica fewer during rollouts"),
-    "new-node": FixKind(1.8, Risk.SAFE, "adds cost", Trait.CAPACITY),
-    "pool-limit": FixKind(1.8, Risk.TRADE_OFF, "adds cost"),
-    "quota": FixKind(1.8, Risk.SAFE, "ask the quota's owner"),
-    "new-service-account": FixKind(
-        2, Risk.TRADE_OFF, "the pods may also need its roles, pull secrets and cloud identity", Trait.ASSUMED
-    ),
-    "security-context": FixKind(
+    )
+    DEVICE_PLUGIN = (
+        "device-plugin",
+        1.5,
+        Risk.SAFE,
+        "if it stands for hardware, a node must have that",
+        Trait.ASSUMED | Trait.MANUAL,
+    )
+    ROLLOUT = ("rollout", 1.5, Risk.TRADE_OFF, "one replica fewer during rollouts")
+    NEW_NODE = ("new-node", 1.8, Risk.SAFE, "adds cost", Trait.CAPACITY)
+    POOL_LIMIT = ("pool-limit", 1.8, Risk.TRADE_OFF, "adds cost")
+    QUOTA = ("quota", 1.8, Risk.SAFE, "ask the quota's owner")
+    NEW_SERVICE_ACCOUNT = (
+        "new-service-account",
+        2,
+        Risk.TRADE_OFF,
+        "the pods may also need its roles, pull secrets and cloud identity",
+        Trait.ASSUMED,
+    )
+    SECURITY_CONTEXT = (
+        "security-context",
         2,
         Risk.TRADE_OFF,
         "an image that runs as root or needs capabilities then fails, so test it first",
         Trait.ASSUMED | Trait.COMPLIES,
-    ),
-    "scale-up": FixKind(2, Risk.TRADE_OFF, "the application must support the extra replica"),
-    "pdb": FixKind(2, Risk.TRADE_OFF, "one replica can be down at a time"),
-    "toleration": FixKind(2, Risk.TRADE_OFF, "the pod can use any node with this taint"),
-    "spread-relax": FixKind(2, Risk.TRADE_OFF, "replicas may be spread less evenly"),
-    "selector-relax": FixKind(2.5, Risk.DISRUPTIVE, "the pod can run on nodes that it excluded"),
-    "label-node": FixKind(2.5, Risk.TRADE_OFF, "other pods will rely on the label, so it must be true"),
-    "min-count": FixKind(3, Risk.TRADE_OFF, "the group can start with fewer pods"),
-    "topology-key": FixKind(3, Risk.TRADE_OFF, "the pods may be farther apart", Trait.MANUAL),
-    "spread-add": FixKind(2, Risk.TRADE_OFF, "a replica stays pending if its domain is full"),
-    "spread-drop": FixKind(3, Risk.TRADE_OFF, "spreading is no longer guaranteed"),
-    "selector-drop": FixKind(3, Risk.DISRUPTIVE, "the pod can run on nodes that it excluded"),
-    "affinity-relax": FixKind(2.5, Risk.DISRUPTIVE, "weakens the placement rule"),
-    "affinity-drop": FixKind(3, Risk.DISRUPTIVE, "the rule is no longer guaranteed"),
-    "host-port": FixKind(3, Risk.DISRUPTIVE, "clients lose access through the node's port"),
-    "profile": FixKind(
-        3, Risk.TRADE_OFF, "the current profile's placement rules no longer apply, so check why it has them"
-    ),
-    "taint": FixKind(3, Risk.DISRUPTIVE, "opens a reserved node to all pods"),
-    "claim": FixKind(3, Risk.TRADE_OFF, "the PVC binds to that volume"),
-    "move": FixKind(3, Risk.TRADE_OFF, "", Trait.CAPACITY | Trait.DISPLACES),
-    "request": FixKind(4, Risk.TRADE_OFF, "check actual usage first", Trait.CAPACITY),
-    "priority": FixKind(4, Risk.DISRUPTIVE, "outranks other workloads from now on", Trait.CAPACITY | Trait.DISPLACES),
-    "storage-class": FixKind(4, Risk.TRADE_OFF, "performance and price may differ"),
-    "new-volume": FixKind(
-        4, Risk.TRADE_OFF, "the PVC binds to an empty volume, which needs a disk on that node", Trait.MANUAL
-    ),
-    "new-class": FixKind(4, Risk.SAFE, "needs a provisioner", Trait.ASSUMED | Trait.MANUAL),
-    "devices": FixKind(4, Risk.DISRUPTIVE, "the pod gets fewer or different devices"),
-    "undo": FixKind(4.5, Risk.TRADE_OFF, "undoes a change that may be meant"),
-    "scale-down": FixKind(
-        5, Risk.DISRUPTIVE, "takes replicas from another workload", Trait.CAPACITY | Trait.DISPLACES
-    ),
-    "pod-limit": FixKind(5, Risk.TRADE_OFF, "needs free pod IPs and a kubelet restart", Trait.MANUAL),
-    "volume-limit": FixKind(
-        5, Risk.DISRUPTIVE, "volumes fail to attach unless the instance type supports it", Trait.MANUAL
-    ),
-    "evict": FixKind(6, Risk.DISRUPTIVE, "", Trait.CAPACITY | Trait.DISPLACES),
-    "new-claim": FixKind(7, Risk.DISRUPTIVE, "the pod starts without its data"),
-    "device-drop": FixKind(8, Risk.DISRUPTIVE, ""),
-    "data-loss": FixKind(10, Risk.DISRUPTIVE, "its data is lost"),
-}
-"""A step can override the risk and the consequence. That of an eviction comes from its simulation.
+    )
+    SCALE_UP = ("scale-up", 2, Risk.TRADE_OFF, "the application must support the extra replica")
+    PDB = ("pdb", 2, Risk.TRADE_OFF, "one replica can be down at a time")
+    TOLERATION = ("toleration", 2, Risk.TRADE_OFF, "the pod can use any node with this taint")
+    SPREAD_RELAX = ("spread-relax", 2, Risk.TRADE_OFF, "replicas may be spread less evenly")
+    SELECTOR_RELAX = ("selector-relax", 2.5, Risk.DISRUPTIVE, "the pod can run on nodes that it excluded")
+    LABEL_NODE = ("label-node", 2.5, Risk.TRADE_OFF, "other pods will rely on the label, so it must be true")
+    MIN_COUNT = ("min-count", 3, Risk.TRADE_OFF, "the group can start with fewer pods")
+    TOPOLOGY_KEY = ("topology-key", 3, Risk.TRADE_OFF, "the pods may be farther apart", Trait.MANUAL)
+    SPREAD_ADD = ("spread-add", 2, Risk.TRADE_OFF, "a replica stays pending if its domain is full")
+    SPREAD_DROP = ("spread-drop", 3, Risk.TRADE_OFF, "spreading is no longer guaranteed")
+    SELECTOR_DROP = ("selector-drop", 3, Risk.DISRUPTIVE, "the pod can run on nodes that it excluded")
+    AFFINITY_RELAX = ("affinity-relax", 2.5, Risk.DISRUPTIVE, "weakens the placement rule")
+    AFFINITY_DROP = ("affinity-drop", 3, Risk.DISRUPTIVE, "the rule is no longer guaranteed")
+    HOST_PORT = ("host-port", 3, Risk.DISRUPTIVE, "clients lose access through the node's port")
+    PROFILE = (
+        "profile",
+        3,
+        Risk.TRADE_OFF,
+        "the current profile's placement rules no longer apply, so check why it has them",
+    )
+    TAINT = ("taint", 3, Risk.DISRUPTIVE, "opens a reserved node to all pods")
+    CLAIM = ("claim", 3, Risk.TRADE_OFF, "the PVC binds to that volume")
+    MOVE = ("move", 3, Risk.TRADE_OFF, "", Trait.CAPACITY | Trait.DISPLACES)
+    REQUEST = ("request", 4, Risk.TRADE_OFF, "check actual usage first", Trait.CAPACITY)
+    PRIORITY = (
+        "priority",
+        4,
+        Risk.DISRUPTIVE,
+        "outranks other workloads from now on",
+        Trait.CAPACITY | Trait.DISPLACES,
+    )
+    STORAGE_CLASS = ("storage-class", 4, Risk.TRADE_OFF, "performance and price may differ")
+    NEW_VOLUME = (
+        "new-volume",
+        4,
+        Risk.TRADE_OFF,
+        "the PVC binds to an empty volume, which needs a disk on that node",
+        Trait.MANUAL,
+    )
+    NEW_CLASS = ("new-class", 4, Risk.SAFE, "needs a provisioner", Trait.ASSUMED | Trait.MANUAL)
+    DEVICES = ("devices", 4, Risk.DISRUPTIVE, "the pod gets fewer or different devices")
+    UNDO = ("undo", 4.5, Risk.TRADE_OFF, "undoes a change that may be meant")
+    SCALE_DOWN = (
+        "scale-down",
+        5,
+        Risk.DISRUPTIVE,
+        "takes replicas from another workload",
+        Trait.CAPACITY | Trait.DISPLACES,
+    )
+    POD_LIMIT = ("pod-limit", 5, Risk.TRADE_OFF, "needs free pod IPs and a kubelet restart", Trait.MANUAL)
+    VOLUME_LIMIT = (
+        "volume-limit",
+        5,
+        Risk.DISRUPTIVE,
+        "volumes fail to attach unless the instance type supports it",
+        Trait.MANUAL,
+    )
+    EVICT = ("evict", 6, Risk.DISRUPTIVE, "", Trait.CAPACITY | Trait.DISPLACES)
+    NEW_CLAIM = ("new-claim", 7, Risk.DISRUPTIVE, "the pod starts without its data")
+    DEVICE_DROP = ("device-drop", 8, Risk.DISRUPTIVE, "")
+    DATA_LOSS = ("data-loss", 10, Risk.DISRUPTIVE, "its data is lost")
 
-`device-drop` is never suggested, but cost files may name it.
-"""
 
 HOST_PORT_MOVES: Final = "adds cost; the pod moves, so clients of its host port on the old node lose access"
 """The consequence of new nodes for a rollout whose pods have host ports."""
@@ -133,7 +181,7 @@ HOST_PORT_MOVES: Final = "adds cost; the pod moves, so clients of its host port 
 
 def has_trait(kind: str, trait: Trait) -> bool:
     """Return whether a kind of fix has a trait. A report of another release may name an unknown kind."""
-    return kind in FIX_KINDS and trait in FIX_KINDS[kind].traits
+    return any(trait in known.traits for known in FixKind if known == kind)
 
 
 def risk_of_reduction(old_amount: int, new_amount: int) -> Risk:

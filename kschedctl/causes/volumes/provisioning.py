@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kschedctl.causes.base import BlockCause, ComparisonCause, FixCandidate, named
+from kschedctl.causes.base import BlockCause, ComparisonCause, named
 from kschedctl.causes.facts import PodFacts
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep, patch_step
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.node import Node
 from kschedctl.objects.report_object import NamedObject
@@ -159,12 +161,12 @@ class NoCapacityPublished(ComparisonCause, frozen=True, kw_only=True):
             "some, add them to the input"
         )
 
-    def candidates(self) -> Iterator[FixCandidate]:
+    def candidates(self) -> Iterator[ChangeStep]:
         """See `BlockCause.candidates`."""
         if self.owner and not self.publishes_any:
             text = f"Set storageCapacity: false in CSIDriver {self.owner.name}, unless it is meant to publish capacity"
-            yield FixCandidate(
-                text, self.owner, (add_op(False, "spec", "storageCapacity"),), "gives up capacity checks"
+            yield patch_step(
+                FixKind.SETTING, text, self.owner, add_op(False, "spec", "storageCapacity"), "gives up capacity checks"
             )
 
 

@@ -8,7 +8,9 @@ from msgspec.structs import replace
 
 from kschedctl.admission.defaults import DEFAULT_CLASS_ANNOTATION
 from kschedctl.causes.steps.context import FixContext
-from kschedctl.causes.steps.edits import ControllerEffect, FixStep, ObjectCreation, PodPatch, Reference
+from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, PodPatch, Reference
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.storage import (
@@ -78,7 +80,7 @@ def claim_name_patch(context: FixContext, claim_use: ClaimUse, claim: str) -> Po
     return PodPatch((add_op(claim, "spec", "volumes", index, "persistentVolumeClaim", "claimName"),))
 
 
-def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> FixStep:
+def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> ChangeStep:
     """Create a StorageClass. Only the user knows its provisioner, so there is no command."""
     provisioner = next((c.provisioner for c in provisioning_classes(catalog)), "csi.example.com")
     storage_class = StorageClass(
@@ -88,12 +90,12 @@ def create_storage_class_step(class_name: str, catalog: StorageCatalog) -> FixSt
         provisioner=provisioner,
         volume_binding_mode=WAIT_FOR_FIRST_CONSUMER,
     )
-    return FixStep(
-        "new-class",
+    return ChangeStep(
+        FixKind.NEW_CLASS,
         f"Create StorageClass {class_name}",
         (ObjectCreation((storage_class,)),),
         cost_factor=1.1 if provisioning_classes(catalog) else 0.5,  # a class that exists is known to work
-        note="assumes a working provisioner and WaitForFirstConsumer",
+        consequence="assumes a working provisioner and WaitForFirstConsumer",
     )
 
 

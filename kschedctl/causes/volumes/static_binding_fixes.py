@@ -6,8 +6,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from kschedctl.causes.steps.context import FixContext
-from kschedctl.causes.steps.edits import ControllerEffect, FixStep, ObjectCreation, ObjectPatch, Reference
-from kschedctl.causes.steps.kinds import Risk, risk_of_reduction
+from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, ObjectPatch, Reference
+from kschedctl.causes.steps.kinds import FixKind, Risk, risk_of_reduction
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.suspect import value_text
 from kschedctl.causes.volumes.claim_sources import ClaimSource
 from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op, replace_op, to_document
@@ -36,7 +37,7 @@ _MAX_VOLUMES: Final = 5
 
 def volume_match_fixes(
     context: FixContext, claim: PersistentVolumeClaim, claim_source: ClaimSource, node_rows: Ints
-) -> Iterator[FixStep]:
+) -> Iterator[ChangeStep]:
     """Yield fixes that keep the PVC's StorageClass."""
     class_name = claim_class_name(claim)
     class_volumes = [
@@ -58,16 +59,16 @@ def volume_match_fixes(
         yield from _create_local_volume(context, claim, labels, node_rows)
 
 
-def _match_volume(context: FixContext, claim: PersistentVolumeClaim, source: ClaimSource) -> Iterator[FixStep]:
+def _match_volume(context: FixContext, claim: PersistentVolumeClaim, source: ClaimSource) -> Iterator[ChangeStep]:
     """Give the PVC the mode of an available volume that differs from it in no other way."""
     for miss in near_misses(claim, context.cluster.objects, _MAX_VOLUMES):
         if miss.field in ("accessModes", "volumeMode") and miss.volume.spec.claim_ref is None:
             value = to_document(miss.volume)["spec"].get(miss.field, "Filesystem")
-            yield FixStep(
-                "claim",
+            yield ChangeStep(
+                FixKind.CLAIM,
                 f"Set {miss.field}: {value_text(value)} in {source.label}, as PV {miss.volume.name} has",
                 source.edits((replace_op if miss.field == "accessModes" else add_op)(value, "spec", miss.field)),
-                note=source.note or "recreates the unbound PVC, which gets the data of that PV",
+                consequence=source.note or "recreates the unbound PVC, which gets the data of that PV",
                 dedup_key=f"mode of {claim.name}",
             )
 
@@ -81,29 +82,29 @@ def _is_released(context: FixContext, volume: PersistentVolume) -> bool:
     return pvc is None or bool(claim_ref.uid and pvc.metadata.uid and claim_ref.uid != pvc.metadata.uid)
 
 
-def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> FixStep:
+def _clear_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> ChangeStep:
     volume_reference, operation = (Reference("PersistentVolume", "", volume.name), remove_op("spec", "claimRef"))
     mark_available_op = add_with_parents(to_document(volume), "Available", "status", "phase")
     claim_ref = volume.spec.claim_ref
     is_same_claim = claim_ref is not None and claim_ref.namespace == claim.namespace and claim_ref.name == claim.name
-    return FixStep(
-        "claim",
+    return ChangeStep(
+        FixKind.CLAIM,
         f"Clear the claimRef of released PersistentVolume {volume.name}",
         (
             ObjectPatch(volume_reference, (operation,)),
             ControllerEffect(ObjectPatch(volume_reference, (mark_available_op,))),
         ),
         risk=None if is_same_claim else Risk.DISRUPTIVE,
-        note="the pod gets the data of the previous PVC",
+        consequence="the pod gets the data of the previous PVC",
     )
 
 
-def _label_volume(volume: PersistentVolume, missing_labels: Mapping[str, str]) -> FixStep:
+def _label_volume(volume: PersistentVolume, missing_labels: Mapping[str, str]) -> ChangeStep:
     edit = ObjectPatch(Reference("PersistentVolume", "", volume.name), add_labels(volume, missing_labels))
     label_pairs = [f"{key}={value}" for key, value in missing_labels.items()]
     fix_text = f"Label PersistentVolume {volume.name} with {' and '.join(label_pairs)}"
     note = "the pod gets a volume that may be meant for another workload"
-    return FixStep("claim", fix_text, (edit,), cost_factor=0.9, risk=Risk.DISRUPTIVE, note=note)
+    return ChangeStep(FixKind.CLAIM, fix_text, (edit,), cost_factor=0.9, risk=Risk.DISRUPTIVE, consequence=note)
 
 
 def _shrink_claim(
@@ -111,7 +112,7 @@ def _shrink_claim(
     claim: PersistentVolumeClaim,
     claim_source: ClaimSource,
     class_volumes: Sequence[PersistentVolume],
-) -> Iterator[FixStep]:
+) -> Iterator[ChangeStep]:
     """Shrink the PVC to an available volume or to the provisioner's capacity."""
     requested_bytes, class_name = storage_bytes(claim.spec.resources.requests), claim_class_name(claim)
     size_text_by_bytes = {
@@ -124,11 +125,11 @@ def _shrink_claim(
     smaller_sizes = sorted((size for size in size_text_by_bytes if 0 < size < requested_bytes), reverse=True)
     for size_bytes in smaller_sizes[:_MAX_SIZES]:
         operation = add_op(size_text_by_bytes[size_bytes], "spec", "resources", "requests", "storage")
-        yield FixStep(
-            "claim",
+        yield ChangeStep(
+            FixKind.CLAIM,
             f"Lower the size of {claim_source.label} to {size_text_by_bytes[size_bytes]}",
             claim_source.edits(operation),
-            note=claim_source.note or "recreates the unbound PVC with less storage",
+            consequence=claim_source.note or "recreates the unbound PVC with less storage",
             risk=risk_of_reduction(requested_bytes, size_bytes),
             dedup_key=f"size of {claim.name}",
         )
@@ -136,7 +137,7 @@ def _shrink_claim(
 
 def _create_local_volume(
     context: FixContext, claim: PersistentVolumeClaim, labels: dict[str, str], node_rows: Ints
-) -> Iterator[FixStep]:
+) -> Iterator[ChangeStep]:
     """Create a local PersistentVolume on one of the closest nodes."""
     for node_row in context.closest_rows(node_rows, _MAX_NODES).tolist():
         node = context.cluster.nodes.objects[node_row]
@@ -160,8 +161,8 @@ def _create_local_volume(
             status=PersistentVolumeStatus(phase="Available"),
         )
         labels_suffix = "".join(f" and label {key}={value}" for key, value in labels.items())
-        yield FixStep(
-            "new-volume",
+        yield ChangeStep(
+            FixKind.NEW_VOLUME,
             f"Create a {requested_storage} local PersistentVolume on {node.name} "
             f"with StorageClass {claim_class_name(claim)}" + labels_suffix,
             (ObjectCreation((volume,)),),

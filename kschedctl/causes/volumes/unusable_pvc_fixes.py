@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from kschedctl.causes.steps.context import FixContext
-from kschedctl.causes.steps.edits import ControllerEffect, FixStep, ObjectCreation, ObjectReplacement, PodPatch
-from kschedctl.causes.steps.kinds import Risk
+from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, ObjectReplacement, PodPatch
+from kschedctl.causes.steps.kinds import FixKind, Risk
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.volumes.claim_sources import claim_from_stateful_set, is_stateful_set_claim
 from kschedctl.causes.volumes.pvc_helpers import (
     create_storage_class_step,
@@ -26,18 +27,18 @@ from kschedctl.scheduler.volumes.claims import ClaimUse, claim_class_name
 from kschedctl.workloads.generated_claims import ephemeral_claim
 
 
-def missing_claim_fixes(context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog) -> Iterator[FixStep]:
+def missing_claim_fixes(context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog) -> Iterator[ChangeStep]:
     """Create a missing PVC, or correct its name."""
     is_from_stateful_set = is_stateful_set_claim(context, claim_use.key.name)
     if is_from_stateful_set and (template_claim := claim_from_stateful_set(context, claim_use.key.name)) is not None:
         yield _wait_for_claim(template_claim, "StatefulSet")
     for storage_class in provisioning_classes(catalog):
         claim = new_claim(claim_use.key.namespace, claim_use.key.name, storage_class.name, None)
-        yield FixStep(
-            "claim",
+        yield ChangeStep(
+            FixKind.CLAIM,
             f"Create PVC {claim.name} with StorageClass {storage_class.name}",
             (ObjectCreation((claim,)), *provisioning_effects(claim, storage_class)),
-            note="the volume starts empty; 1Gi is assumed",
+            consequence="the volume starts empty; 1Gi is assumed",
             dedup_key=f"claim {claim.name}",
         )
     if not provisioning_classes(catalog) and "standard" not in catalog.classes:
@@ -45,12 +46,12 @@ def missing_claim_fixes(context: FixContext, claim_use: ClaimUse, catalog: Stora
         claim = new_claim(claim_use.key.namespace, claim_use.key.name, "standard", None)
         fix_text = f"If the cluster has no PVC {claim.name}, create it and a StorageClass for it"
         edits, note = ((*step.edits, ObjectCreation((claim,))), "the volume starts empty")
-        yield replace(step, text=fix_text, edits=edits, note=note, risk=Risk.TRADE_OFF)
+        yield replace(step, text=fix_text, edits=edits, consequence=note, risk=Risk.TRADE_OFF)
     if not is_from_stateful_set:
         yield from context.typo_steps(f"volumes/{volume_index(context, claim_use)}/")
 
 
-def missing_ephemeral_fixes(context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog) -> Iterator[FixStep]:
+def missing_ephemeral_fixes(context: FixContext, claim_use: ClaimUse, catalog: StorageCatalog) -> Iterator[ChangeStep]:
     """Wait for an ephemeral volume's PVC, or change its StorageClass."""
     if (claim := _claim_from_template(context, claim_use)) is None:
         return
@@ -63,12 +64,14 @@ def missing_ephemeral_fixes(context: FixContext, claim_use: ClaimUse, catalog: S
         edited_claim = replace(claim, spec=replace(claim.spec, storage_class_name=storage_class.name))
         edits = (PodPatch((add_op(storage_class.name, *path),)), ControllerEffect(ObjectCreation((edited_claim,))))
         fix_text = f"Use StorageClass {storage_class.name} for volume {claim_use.volume}"
-        yield FixStep("storage-class", fix_text, edits, dedup_key=f"class of {claim_use.volume}")
+        yield ChangeStep(FixKind.STORAGE_CLASS, fix_text, edits, dedup_key=f"class of {claim_use.volume}")
 
 
-def _wait_for_claim(claim: PersistentVolumeClaim, controller_name: str) -> FixStep:
+def _wait_for_claim(claim: PersistentVolumeClaim, controller_name: str) -> ChangeStep:
     note, dedup_key = f"the {controller_name} controller creates it", f"claim {claim.name}"
-    return FixStep("wait", f"Wait for PVC {claim.name}", (ObjectCreation((claim,)),), note=note, dedup_key=dedup_key)
+    return ChangeStep(
+        FixKind.WAIT, f"Wait for PVC {claim.name}", (ObjectCreation((claim,)),), consequence=note, dedup_key=dedup_key
+    )
 
 
 def _claim_from_template(context: FixContext, claim_use: ClaimUse) -> PersistentVolumeClaim | None:
@@ -82,16 +85,16 @@ def _claim_from_template(context: FixContext, claim_use: ClaimUse) -> Persistent
 
 def delete_conflicting_claim(
     context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim, reason: str
-) -> Iterator[FixStep]:
+) -> Iterator[ChangeStep]:
     """Delete a PVC whose name conflicts with the pod's ephemeral volume."""
     replacement_claim = _claim_from_template(context, claim_use)
     if replacement_claim is not None:
-        yield FixStep(
-            "claim",
+        yield ChangeStep(
+            FixKind.CLAIM,
             f"Delete the conflicting PVC {claim.name}",
             (ObjectReplacement(replacement_claim),),
             changes=(delete_claim(claim),),
-            note=f"{reason}, and its data is lost; renaming the pod or the volume avoids that",
+            consequence=f"{reason}, and its data is lost; renaming the pod or the volume avoids that",
             risk=Risk.DISRUPTIVE,
             dedup_key=f"claim {claim.name}",
         )
@@ -99,18 +102,18 @@ def delete_conflicting_claim(
 
 def recreate_claim(
     claim_use: ClaimUse, claim: PersistentVolumeClaim, catalog: StorageCatalog, reason: str
-) -> Iterator[FixStep]:
+) -> Iterator[ChangeStep]:
     """Recreate an unusable PVC under the same name."""
     for storage_class in provisioning_classes(catalog, claim_class_name(claim)):
         if claim_use.ephemeral and storage_class.name != claim_class_name(claim):
             continue
         replacement_claim = new_claim(claim.namespace, claim.name, storage_class.name, claim)
-        yield FixStep(
-            "claim",
+        yield ChangeStep(
+            FixKind.CLAIM,
             f"Recreate PVC {claim.name} with StorageClass {storage_class.name}",
             (ObjectReplacement(replacement_claim),),
             changes=(delete_claim(claim),) if claim_use.ephemeral else (),  # its controller recreates it
-            note=f"{reason}, and the new volume starts empty",
+            consequence=f"{reason}, and the new volume starts empty",
             risk=Risk.DISRUPTIVE,
             dedup_key=f"claim {claim.name}",
         )

@@ -8,7 +8,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.steps.context import FixContext
-from kschedctl.causes.steps.edits import FixStep, ObjectCreation, ObjectPatch, ObjectReplacement, Reference
+from kschedctl.causes.steps.edits import ObjectCreation, ObjectPatch, ObjectReplacement, Reference
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
 from kschedctl.causes.volumes.claim_sources import (
     ClaimSource,
     claim_from_stateful_set,
@@ -44,14 +46,14 @@ _CLASS_NOTE: Final = "recreates the unbound PVC on different storage"
 
 def valid_claim_fixes(
     context: FixContext, claim_use: ClaimUse, claim: PersistentVolumeClaim, node_rows: Ints, catalog: StorageCatalog
-) -> Iterator[FixStep]:
+) -> Iterator[ChangeStep]:
     """Change a PVC's class or size, provide a volume for it, or replace it."""
     claim_source = volume_claim_source(context, claim_use, claim)
     if not claim.spec.volume_name:
         class_name = claim_class_name(claim)
         is_static = bool(static_volumes(class_name, context.cluster.objects))  # such PVs need no StorageClass object
         if not is_static and (corrected_name := closest_name(class_name, catalog.classes)):
-            yield replace(_change_class(claim, claim_source, catalog.classes[corrected_name]), kind="typo")
+            yield replace(_change_class(claim, claim_source, catalog.classes[corrected_name]), kind=FixKind.TYPO)
         elif class_name and class_name not in catalog.classes and not is_static:
             yield create_storage_class_step(class_name, catalog)
         yield from volume_match_fixes(context, claim, claim_source, node_rows)
@@ -63,13 +65,13 @@ def valid_claim_fixes(
             empty_claim = new_claim(claim.namespace, f"{claim.name}-new", storage_class.name, claim)
             fix_text = f"Replace PVC {claim.name} with an empty one of StorageClass {storage_class.name}"
             edits = ObjectCreation((empty_claim,)), claim_name_patch(context, claim_use, empty_claim.name)
-            yield FixStep("new-claim", fix_text, edits)
+            yield ChangeStep(FixKind.NEW_CLAIM, fix_text, edits)
     elif claim_source.template is None and not _is_used_by_other_pods(context, claim_use):
         step, own_class = delete_claim_and_data(context, claim), catalog.classes.get(claim_class_name(claim))
         yield step if own_class is None else _after_waiting_class(step, own_class)
 
 
-def _after_waiting_class(step: FixStep, storage_class: StorageClass) -> FixStep:
+def _after_waiting_class(step: ChangeStep, storage_class: StorageClass) -> ChangeStep:
     """Recreate an Immediate StorageClass first, or the new volume may be as far from the pod as the old one."""
     if storage_class.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER or storage_class.provisioner == NO_PROVISIONER:
         return step
@@ -88,18 +90,18 @@ def _is_used_by_other_pods(context: FixContext, claim_use: ClaimUse) -> bool:
     return any(context.cluster.pods.records[pod_id].full_name != context.record.full_name for pod_id in user_ids)
 
 
-def _change_class(claim: PersistentVolumeClaim, claim_source: ClaimSource, storage_class: StorageClass) -> FixStep:
+def _change_class(claim: PersistentVolumeClaim, claim_source: ClaimSource, storage_class: StorageClass) -> ChangeStep:
     operation = add_with_parents(to_document(claim), storage_class.name, "spec", "storageClassName")
-    return FixStep(
-        "storage-class",
+    return ChangeStep(
+        FixKind.STORAGE_CLASS,
         f"Use StorageClass {storage_class.name} for {claim_source.label}",
         (*claim_source.edits(operation), *provisioning_effects(claim, storage_class)),
-        note=claim_source.note if claim_source.template else _CLASS_NOTE,
+        consequence=claim_source.note if claim_source.template else _CLASS_NOTE,
         dedup_key=f"class of {claim_source.label}",
     )
 
 
-def delete_claim_and_data(context: FixContext, claim: PersistentVolumeClaim) -> FixStep:
+def delete_claim_and_data(context: FixContext, claim: PersistentVolumeClaim) -> ChangeStep:
     """Delete a bound PVC and its pending pod, so that the StatefulSet recreates both."""
     pod = Reference("Pod", claim.namespace, context.pod.name)
     recreated_claim = claim_from_stateful_set(context, claim.name) or replace(
@@ -108,11 +110,12 @@ def delete_claim_and_data(context: FixContext, claim: PersistentVolumeClaim) -> 
         spec=replace(claim.spec, volume_name=""),
         status=PersistentVolumeClaimStatus(phase="Pending"),
     )
-    return FixStep(
-        "data-loss",
+    return ChangeStep(
+        FixKind.DATA_LOSS,
         f"Delete PVC {claim.name} and its data",
         (ObjectReplacement(recreated_claim),),
         changes=(delete_claim(claim), Delete(pod.path)),
-        note=f"the replica starts empty, and {claim.spec.volume_name} is deleted unless its reclaim policy is Retain",
+        consequence=f"the replica starts empty, and {claim.spec.volume_name} is deleted "
+        f"unless its reclaim policy is Retain",
         dedup_key=f"claim {claim.name}",
     )

@@ -24,7 +24,8 @@ from kschedctl.reports.model import (
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.simulate.model import ClosedNode, ResourceLoad
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
-from kschedctl.reports.suggest.remedies import REMEDIES_DOC, RemedyReport
+from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport
+from kschedctl.reports.suggest.stored import question_fixes
 
 
 class AskedPod(ReportObject, frozen=True):
@@ -116,6 +117,11 @@ class Capacity(DiagnosedReport, frozen=True, kw_only=True):
     not_counted: Annotated[list[ClosedNode], doc("Nodes excluded from load, sorted by name.")]
     rooms: NodeCapacitiesField = field(default_factory=list)
     fragmentation: FragmentationField = None
+
+    @property
+    def fixes_for_question(self) -> list[FixReport]:
+        """The fixes that were sought for all that fails."""
+        return question_fixes(self.fixes, self.remedies)
 
     def brief(self) -> Capacity:
         """Return a copy without per-node data."""

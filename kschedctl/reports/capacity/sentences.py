@@ -10,8 +10,7 @@ from kschedctl.reports.capacity.model import AutoscalerReach, Capacity, Target
 from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.cause.chains import only_root, root_cause
 from kschedctl.reports.sentences import join_names
-from kschedctl.reports.suggest.remedies import remedy_rows
-from kschedctl.reports.suggest.sentences import action_rows
+from kschedctl.reports.suggest.sentences import action_rows, question_rows
 from kschedctl.simulation.stages import BlockCode
 
 MAX_WORKLOAD_COLUMNS: Final = 4
@@ -88,8 +87,8 @@ def notes(report: Capacity) -> list[tuple[str, str]]:
         note_rows.append(("bottleneck", f"{report.blocking} is the first workload that no longer fits"))
     misses_target = report.target is not None and report.target.missing > 0
     root = only_root(report.blocked_workloads) if misses_target or not report.sets else None
-    if report.remedies:
-        note_rows += remedy_rows(report.remedies, [root_cause(root)] if root else ())
+    if report.fixes_for_question:
+        note_rows += question_rows(report.fixes_for_question, [root_cause(root)] if root else ())
     elif root and root.next_step:
         note_rows += action_rows(root_cause(root), [])
     elif report.blocked_by_quota and (misses_target or not report.sets):

@@ -32,6 +32,8 @@ from kschedctl.reports.grouping import grouped
 from kschedctl.reports.header import header_line
 from kschedctl.reports.model import Blocked
 from kschedctl.reports.output_media import UNLIMITED, OutputMedium
+from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.reports.suggest.sentences import question_rows
 from kschedctl.reports.summary import Problem, cause_facts, step_rows
 from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table
 from kschedctl.reports.tone import Tone
@@ -111,9 +113,16 @@ def _page_summary(report: Check, risks: Sequence[WorkloadRisk]) -> FactList:
     worst, group = risks[0], report.groups[risks[0].group]
     state = f"{sentences.EFFECT_LABELS[worst.effect]} {sentences.risk_text(worst)}"
     problem = Problem(group.facts[:1], worst.title, state=state, hint=group.next_step, cause=group.diagnosis)
-    (label, step), *rest = list(step_rows([problem], group.remedies[:1])) or [("", "")]
+    (label, step), *rest = _steps(problem, group.fixes_for_question[:1]) or [("", "")]
     steps = [(label, step if worst.title in step else f"{worst.title}: {step}"), *rest] if step else []
     return FactList([*cause_facts([problem]), *FactList.from_pairs(steps).facts])
+
+
+def _steps(problem: Problem, fixes: Sequence[FixReport]) -> list[tuple[str, str]]:
+    """A group has one cause, so a fix that removes it needs no further advice."""
+    if fixes and fixes[0].removes_cause:
+        return question_rows(fixes, [problem.cause])
+    return list(step_rows([problem], fixes))
 
 
 def _fitting_groups(report: Check, groups: Iterable[Sequence[WorkloadRisk]]) -> Iterator[list[Fact]]:
@@ -136,11 +145,13 @@ def _group_facts(report: Check, risks: Sequence[WorkloadRisk], *, is_brief: bool
         effect = "" if same[0].effect is worst.effect else f", {sentences.EFFECT_LABELS[same[0].effect]}"
         lines.append(f"same cause{effect}: {format_names([risk.title for risk in same], 1 if is_brief else 10)}")
     problem = Problem(group.facts[: 2 if is_brief else None], hint=group.next_step, cause=group.diagnosis)
-    steps = list(step_rows([problem], group.remedies[: 1 if is_brief else None]))
+    steps = _steps(problem, group.fixes_for_question[: 1 if is_brief else None])
     # A risk below --fail-on is not in `blocked`, and a workload's entry there is only that of its worst risk.
     entry = Blocked(workload=worst.workload, cause=worst.cause)
     listed = [own for own in report.blocked_workloads if (own.workload, own.during) == (worst.workload, worst.event)]
-    rows = setting_rows(listed or with_evidence([entry], report.findings, report.fixes if group.remedies else ()))
+    rows = setting_rows(
+        listed or with_evidence([entry], report.findings, report.fixes if group.fixes_for_question else ())
+    )
     if is_brief:  # only the worst cause has the lines for its settings
         settings = [row for row in rows if row[0] != CHANGED_LABEL and worst is report.risks[0]]
         rows = [*settings, *[row for row in rows if row[0] == CHANGED_LABEL][:1]]

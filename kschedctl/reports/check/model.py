@@ -18,8 +18,9 @@ from kschedctl.reports.model import (
     failure,
 )
 from kschedctl.reports.simulate.model import Load
-from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
-from kschedctl.reports.suggest.remedies import RemedyReport
+from kschedctl.reports.suggest.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport
+from kschedctl.reports.suggest.model import RemedyReport
+from kschedctl.reports.suggest.stored import question_fixes
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
 
@@ -75,6 +76,12 @@ class RiskGroup(ReportObject, frozen=True, kw_only=True):
     diagnosis: Annotated[RootCause | None, doc("The cause as data, if the scheduler rejects the pods.")] = None
     next_step: Annotated[str, doc("The advice if no fix is verified. May be empty.")] = ""
     remedies: Annotated[list[RemedyReport], doc("Fixes that remove these risks, best first.")] = []
+    fixes: Annotated[list[FixReport], OWN_FIXES_DOC] = []
+
+    @property
+    def fixes_for_question(self) -> list[FixReport]:
+        """The fixes that were sought for all that fails."""
+        return question_fixes(self.fixes, self.remedies)
 
 
 class PoolReserve(ReportObject, frozen=True, kw_only=True):

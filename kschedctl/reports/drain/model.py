@@ -34,8 +34,8 @@ from kschedctl.reports.simulate.model import (
 )
 from kschedctl.reports.simulate.pod_groups import GroupOfPods
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
-from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.reports.suggest.remedies import REMEDIES_DOC, RemedyReport
+from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport, SuggestionReport
+from kschedctl.reports.suggest.stored import question_fixes, workload_fixes
 from kschedctl.reports.upgrade.model import UpgradeReport
 
 TreatmentName = Literal["evict", "delete", "refuse", "daemon", "static", "finished", "ending"]
@@ -161,6 +161,17 @@ class Drain(DiagnosedReport, frozen=True, kw_only=True):
     scale_down: Annotated[
         list[ScaleDownReport], doc("What keeps the autoscaler, if any, from removing each of the first 20 nodes.")
     ] = []
+    pdb_fixes: Annotated[list[FixReport], doc("The fixes for each blocking PDB alone.")] = []
+
+    @property
+    def fixes_for_question(self) -> list[FixReport]:
+        """The fixes that were sought for all that fails."""
+        return question_fixes(self.fixes, self.remedies)
+
+    @property
+    def fixes_for_pdbs(self) -> list[FixReport]:
+        """The fixes that were sought for single PDBs."""
+        return workload_fixes(self.pdb_fixes, self.suggestions)
 
     @property
     def undecided(self) -> bool:

@@ -8,6 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.causes.filter_wording import SEVERAL_BUDGETS
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.reports.cause.chains import root_problem
 from kschedctl.reports.document import NEXT_STEP_LABEL, Fact
@@ -16,9 +17,7 @@ from kschedctl.reports.grouping import grouped
 from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate.model import PendingGroup
 from kschedctl.reports.simulate.problems import pod_problems
-from kschedctl.reports.suggest.fixes import not_verified
-from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.reports.suggest.remedies import has_change, is_complete
+from kschedctl.reports.suggest.fixes import FixReport, is_complete, not_verified
 from kschedctl.reports.summary import Problem, cause_facts, step_rows
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.stages import BlockCode
@@ -67,7 +66,7 @@ def drain_fixes(report: Drain) -> Iterator[tuple[str, str]]:
         *_nodes_to_keep(report),
         *replacements,
     ]
-    yield from step_rows(problems, report.remedies)
+    yield from step_rows(problems, report.fixes_for_question)
     yield from ((NEXT_STEP_LABEL, not_verified(text)) for text in _lasting_advice(report))
 
 
@@ -118,14 +117,17 @@ def _pdb_facts(pdb: HeldByBudget) -> list[str]:
     return [f"PDB {pdb.budget} {main}", f"it keeps {join_names(pdb.pods)} from being evicted", *others, *waiting]
 
 
-def _pdb_fixes(pdb: HeldByBudget, report: Drain) -> list[SuggestionReport]:
-    is_changed = has_change(report.remedies, f"PodDisruptionBudget {pdb.budget}")
-    return [] if is_changed else [fix for fix in report.suggestions if fix.unblocks == pdb.budget]
+def _pdb_fixes(pdb: HeldByBudget, report: Drain) -> list[FixReport]:
+    return [] if _changing(pdb, report.fixes_for_question[:1]) else _changing(pdb, report.fixes_for_pdbs)
+
+
+def _changing(pdb: HeldByBudget, fixes: Sequence[FixReport]) -> list[FixReport]:
+    return [fix for fix in fixes if any(step.subject == f"PodDisruptionBudget {pdb.budget}" for step in fix.steps)]
 
 
 def _with_advice(problem: Problem, pdbs: Sequence[HeldByBudget], report: Drain) -> Problem:
     """Add the fixes of the first PDB, and the advice for those that have none."""
-    fixed = {fix.unblocks for fix in report.suggestions}
+    fixed = {pdb.budget for pdb in pdbs if _changing(pdb, report.fixes_for_pdbs)}
     # The root's step replaces the advice to find out why pods are not ready.
     roots = {problem.key for problem in _roots_of_pdbs(report) if problem.cause and problem.cause.next_step}
     fixed |= {
@@ -184,7 +186,8 @@ def _nodes_to_keep(report: Drain) -> Iterator[Problem]:
     workloads = {
         group.workload
         for group in report.pending
-        if not group.suggestions and any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in group.reasons)
+        if not group.fixes_for_workload
+        and any(reason.cause.code == CauseCode.VOLUME_TOPOLOGY for reason in group.reasons)
     }
     nodes = sorted({pod.node for pod in report.pods if pod.workload in workloads and pod.placed_on is None})
     if 0 < len(nodes) < len(report.nodes):
@@ -198,7 +201,7 @@ def _lasting_advice(report: Drain) -> Iterator[str]:
     """Yield the advice that holds beside a verified fix."""
     is_self_inflicted = any(group.cause and group.cause.code == CauseCode.CORDONED for group in report.pending)
     has_batch = report.deadlocks and report.nodes[1:] and not report.upgrade
-    if is_self_inflicted and has_batch and is_complete(report.remedies):
+    if is_self_inflicted and has_batch and is_complete(report.fixes_for_question):
         yield "If the nodes return, try one at a time instead: --replace --max-surge 0 --max-unavailable 1"
     if report.treated("refuse"):
         yield "Ask the owners of the pods without a controller to move them, or to agree to --force"
@@ -207,7 +210,7 @@ def _lasting_advice(report: Drain) -> Iterator[str]:
             "If the drained nodes are being retired, delete them once they are empty. "
             "If not, the wait ends when you uncordon them"
         )
-        is_offered = any(change.kind == "spread-relax" for remedy in report.remedies for change in remedy.changes)
+        is_offered = any(FixKind.SPREAD_RELAX in fix.kinds for fix in report.fixes_for_question)
         if not is_offered and all(pod.avoided_by_honor for pod in report.waits_for_removal):
             yield (
                 "To avoid the wait, set nodeTaintsPolicy: Honor in the spread constraint before draining "
@@ -218,9 +221,9 @@ def _lasting_advice(report: Drain) -> Iterator[str]:
 def _before_draining(pending_group: PendingGroup) -> PendingGroup:
     """Say that a spread constraint has to change first, as pods that are already pending keep the old one."""
     fixes = [
-        replace(fix, text=f"{fix.text} before draining")
-        if any(change.kind in ("spread-relax", "spread-drop") for change in fix.changes)
+        fix.reworded(f"{fix.steps[0].text} before draining")
+        if FixKind.SPREAD_RELAX in fix.kinds or FixKind.SPREAD_DROP in fix.kinds
         else fix
-        for fix in pending_group.suggestions
+        for fix in pending_group.fixes_for_workload
     ]
-    return replace(pending_group, suggestions=fixes)
+    return replace(pending_group, fixes=fixes)

@@ -29,8 +29,8 @@ from kschedctl.reports.model import (
 )
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
-from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.reports.suggest.remedies import REMEDIES_DOC, RemedyReport
+from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport, SuggestionReport
+from kschedctl.reports.suggest.stored import question_fixes, workload_fixes
 from kschedctl.scheduler.framework.rejection_cause import Cause
 from kschedctl.workloads import WorkloadKey
 
@@ -415,6 +415,16 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
     ] = []
     kueue: Annotated[KueueDecision | None, doc("Kueue's decision, if the pod's workload is in a queue.")] = None
     cause: Annotated[RootCause | None, doc("For an unschedulable pod: the setting that is responsible.")] = None
+
+    @property
+    def fixes_for_question(self) -> list[FixReport]:
+        """The fixes that were sought for all that fails."""
+        return question_fixes(self.fixes, (self.shortfall or self).remedies)
+
+    @property
+    def fixes_for_workload(self) -> list[FixReport]:
+        """The fixes that were sought for this workload alone."""
+        return workload_fixes(self.fixes, self.suggestions)
 
     @property
     def needs_preemption(self) -> bool:

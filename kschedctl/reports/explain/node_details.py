@@ -7,8 +7,10 @@ from typing import Annotated
 
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.document import Block, FactList, Section, TextLines
+from kschedctl.reports.suggest.fixes import OWN_FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.reports.suggest.sentences import fix_rows
+from kschedctl.reports.suggest.stored import workload_fixes
 from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.scheduler.framework.rejection_cause import CauseCode, is_redundant_cordon_taint
@@ -37,11 +39,10 @@ class NodeStory(ReportObject, frozen=True, kw_only=True):
     helps: Annotated[
         list[SuggestionReport], doc("Verified fixes that make the node feasible or, if it already is, make it win.")
     ]
+    fixes: Annotated[list[FixReport], OWN_FIXES_DOC] = []
 
 
-def build_node_details(
-    decision: Decision, node_name: str, compared_node: str | None, fixes: list[SuggestionReport]
-) -> NodeStory:
+def build_node_details(decision: Decision, node_name: str, compared_node: str | None) -> NodeStory:
     """Build the details for a node. Call this before the cluster changes."""
     cluster = decision.cluster
     node_row = cluster.nodes.row_of[node_name]
@@ -62,7 +63,7 @@ def build_node_details(
         total=total_score,
         beside=compared_node,
         points=plugin_scores,
-        helps=fixes,
+        helps=[],
     )
 
 
@@ -138,9 +139,9 @@ def node_detail_blocks(node_details: Sequence[NodeStory]) -> Iterator[Block]:
             blocks.append(TextLines(details.reasons))
         if details.points:
             blocks.append(_plugin_scores_table(details))
-        if details.helps:
+        if fixes := workload_fixes(details.fixes, details.helps):
             label = "next step" if details.reasons else "to win"
-            blocks.append(FactList.from_pairs(fix_rows(details.helps, label, show_node=bool(details.reasons))))
+            blocks.append(FactList.from_pairs(fix_rows(fixes, label, show_node=bool(details.reasons))))
         elif details.reasons:
             blocks.append(FactList.from_pairs([("note", "no low-risk fix was found")]))
         yield Section(details.verdict, blocks)

@@ -17,8 +17,7 @@ from kschedctl.reports.explain.resource_shortage import request_with_decimal_suf
 from kschedctl.reports.explain.shortfalls import record_rows
 from kschedctl.reports.next_steps import caveat_steps
 from kschedctl.reports.sentences import join_names, pod_notes
-from kschedctl.reports.suggest.remedies import remedy_rows
-from kschedctl.reports.suggest.sentences import action_rows, fix_rows, with_leading_clause
+from kschedctl.reports.suggest.sentences import action_rows, fix_rows, question_rows, with_leading_clause
 from kschedctl.reports.verdicts import caveat_facts
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
@@ -68,8 +67,8 @@ def _preemption_rows(report: Explanation, *, show_all: bool) -> Iterator[tuple[s
 
 def pod_steps(report: Explanation) -> list[tuple[str, str]]:
     """Return the next step and the fixes as alternatives, the preferred one first."""
-    if report.remedies:
-        return list(remedy_rows(report.remedies))
+    if report.fixes_for_question:
+        return question_rows(report.fixes_for_question)
     if report.needs_preemption and (rows := _steps_without_eviction(report)):
         return rows
     if report.scheduled:
@@ -78,14 +77,14 @@ def pod_steps(report: Explanation) -> list[tuple[str, str]]:
     cause = (
         (report.cause or cause_of_reasons(report.reasons)) if has_cause and not report.cluster.unevaluated else None
     )
-    return action_rows(cause, report.suggestions[:_MAX_SUGGESTIONS], specific_hint(report))
+    return action_rows(cause, report.fixes_for_workload[:_MAX_SUGGESTIONS], specific_hint(report))
 
 
 def _steps_without_eviction(report: Explanation) -> list[tuple[str, str]]:
     fixes = [
         fix
-        for fix in report.suggestions
-        if not fix.preempts and all(change.kind not in _EVICTING_FIX_KINDS for change in fix.changes)
+        for fix in report.fixes_for_workload
+        if fix.placement and not fix.placement.preempts and set(fix.kinds).isdisjoint(_EVICTING_FIX_KINDS)
     ]
     timing_text = "the pod is created" if report.queue is None else "kube-scheduler next tries the pod"
     leading_clause = f"Decide whether that eviction is acceptable. If not, before {timing_text}"
@@ -97,7 +96,7 @@ def specific_hint(report: Explanation) -> str:
     if report.outcome == "NoProfile" and report.cause is not None:
         return report.cause.next_step
     if report.group is not None and report.outcome == "Unschedulable" and not report.needs_preemption:
-        return "" if report.suggestions else _GROUP_HINT
+        return "" if report.fixes_for_workload else _GROUP_HINT
     if report.blocked_by is not None and report.blocked_by.unset_fields:
         return report.blocked_by.advice()
     if (blocker := report.blocked_by) is not None and blocker.kind not in (None, "Pod"):
@@ -112,7 +111,7 @@ def specific_hint(report: Explanation) -> str:
         return f"Correct the request's unit to {decimal_quantity}. If {decimal_quantity}i is right, add a larger node"
     if step := _move_step(report):
         return step
-    if report.advice and not (report.cause and report.cause.next_step) and not report.suggestions:
+    if report.advice and not (report.cause and report.cause.next_step) and not report.fixes_for_workload:
         return report.advice
     return STEP_BY_OUTCOME.get(report.outcome, "")
 
@@ -133,7 +132,9 @@ def _move_step(report: Explanation) -> str:
     cause = report.cause
     if cause is None or cause.code != CauseCode.INSUFFICIENT_RESOURCE or cause.decisive or cause.object:
         return ""
-    has_better_fix = any(fix.risk == "safe" or fix.moves for fix in report.suggestions)
+    has_better_fix = any(
+        fix.risk == "safe" or (fix.placement and fix.placement.evicts) for fix in report.fixes_for_workload
+    )
     if report.needs_preemption or report.predecessors or has_better_fix:
         return ""
     missing = _sole_shortages(report)
@@ -223,10 +224,10 @@ def _constraint_notes(report: Explanation) -> list[str]:
 
 def _fix_uses_another_node(report: Explanation) -> bool:
     """Check whether the first fix is about an existing node other than the closest one."""
-    fix = next((fix for fix in report.suggestions if fix.risk != "disruptive"), None)
-    if fix is None or report.closest is None or report.closest.node in fix.nodes:
+    placement = next((fix.placement for fix in report.fixes_for_workload if fix.risk != "disruptive"), None)
+    if placement is None or report.closest is None or report.closest.node in placement.nodes:
         return False
-    return any(node.name == fix.node for node in report.nodes)
+    return any(node.name == placement.node for node in report.nodes)
 
 
 def _closest_adds_detail(report: Explanation, closest_node_name: str) -> bool:

@@ -111,4 +111,4 @@ def _unscheduled_problem(report: Explanation) -> Problem:
     )
     if report.needs_preemption:  # the simulation of a fix counts that as a success
         return replace(problem, steps=pod_steps(report)[:1], outlasts_fix=True)
-    return replace(problem, hint=specific_hint(report), cause=cause, fixes=report.suggestions[:1])
+    return replace(problem, hint=specific_hint(report), cause=cause, fixes=report.fixes_for_workload[:1])

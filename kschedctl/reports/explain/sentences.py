@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.findings.subjects import NO_NODES
 from kschedctl.objects.phrases import nodes_phrase, plural
 from kschedctl.reports.cause.build import cause_of_reasons
@@ -54,7 +55,7 @@ def cause_lines(report: Explanation, *, with_detail: bool = False) -> list[str]:
     lines = cause.lines(with_detail=with_detail)
     if spared := pod_spared_by_never_policy(report):
         lines.append(f"preemptionPolicy: Never keeps it from evicting the lower-priority pod {spared.pod}")
-    elif any(change.kind == "wait" for fix in report.suggestions[:1] for change in fix.changes):
+    elif any(FixKind.WAIT in fix.kinds for fix in report.fixes_for_workload[:1]):
         lines[0] += ", until terminating pods are gone"
     return lines
 

@@ -19,7 +19,7 @@ from kschedctl.reports.model import ClusterSummary
 from kschedctl.reports.next_steps import caveat_steps
 from kschedctl.reports.node_names import NamedNode
 from kschedctl.reports.sentences import schedulable_count_text, together_lines
-from kschedctl.reports.suggest.remedies import RemedyReport
+from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.summary import Problem, by_cause, cause_facts, step_rows
 from kschedctl.reports.table import CellKind, Column, Row, Table
 from kschedctl.reports.tone import Tone
@@ -50,7 +50,7 @@ def root_report(reports: Sequence[Explanation]) -> Explanation | None:
     """Return the first report if the others only follow from it, as its group or one more replica does."""
     first, *others = reports
     if first.group is not None and all(report.group == first.group for report in others):
-        return min(reports, key=lambda report: (not report.suggestions, report.scheduled))
+        return min(reports, key=lambda report: (not report.fixes_for_workload, report.scheduled))
     follows = (
         (
             report.shortfall.blocked_by.code in CONSEQUENCES
@@ -70,7 +70,7 @@ def root_report(reports: Sequence[Explanation]) -> Explanation | None:
     return first if is_root and name.startswith(min(workloads)[1]) else None
 
 
-def summary_document(reports: Sequence[Explanation], remedies: Sequence[RemedyReport] = ()) -> ReportDocument:
+def summary_document(reports: Sequence[Explanation], fixes: Sequence[FixReport] = ()) -> ReportDocument:
     """Group the failures of pods that were named by cause. If there are none, list each pod's node."""
     evaluated = [report for report in reports if report.shortfall is None]
     total = total_document(evaluated or reports, has_groups=any(report.group for report in reports))
@@ -84,7 +84,7 @@ def summary_document(reports: Sequence[Explanation], remedies: Sequence[RemedyRe
         problems = [problem for report in reports for problem in report_problems(report)]
         problems = _rooted(problems, reports)
         tone = Tone.NO if any(report.verdict == "no" for report in reports) else Tone.MIXED
-        blocks = _problem_blocks(problems, [*step_rows(problems, remedies), *caveat_rows])
+        blocks = _problem_blocks(problems, [*step_rows(problems, fixes), *caveat_rows])
     document = ReportDocument(
         Headline(tone, total.verdict.text),
         lead_lines=total.lead_lines,
@@ -125,9 +125,9 @@ def stuck_document(
     problems: Sequence[Problem],
     cluster: ClusterSummary,
     lead_lines: Sequence[str],
-    remedies: Sequence[RemedyReport] | None,
+    fixes: Sequence[FixReport] | None,
 ) -> ReportDocument:
-    """List the stuck workloads of a cluster by cause. Without `remedies`, the `reports` follow and have the steps."""
+    """List the stuck workloads of a cluster by cause. Without `fixes`, the `reports` follow and have the steps."""
     count = len({problem.name for problem in problems})
     headline = f"{plural(count, 'workload')} {'is' if count == 1 else 'are'} short of "
     headline += plural(sum(problem.pods for problem in problems), "pod")
@@ -135,11 +135,11 @@ def stuck_document(
         headline = f"{plural(count, 'rollout')} {'is' if count == 1 else 'are'} stuck"
     problems = _rooted(problems, reports)
     rows = []
-    if remedies is not None:
+    if fixes is not None:
         first = named_workload(by_cause(problems)[0][0].title)
         command = f"explain {quote(f'{first.kind.lower()}/{first.name}')} -n {quote(first.namespace or '')}"
         rows = [
-            *step_rows(problems, remedies),
+            *step_rows(problems, fixes),
             *since_rows(reports),
             ("details", follow_up_command(command if first.kind in _EXPLAINED_KINDS else "explain -o wide", cluster)),
             *caveat_facts(caveat for caveat in cluster.caveats if caveat.may_change_answer),

@@ -31,7 +31,7 @@ from kschedctl.reports.explain.waiting import cause_block, with_root_step
 from kschedctl.reports.header import header_line
 from kschedctl.reports.quota_increases import quota_refusal_facts
 from kschedctl.reports.suggest.fixes import not_verified
-from kschedctl.reports.suggest.remedies import remedy_rows
+from kschedctl.reports.suggest.sentences import question_rows
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_facts, with_findings
 
@@ -124,7 +124,7 @@ def shortfall_document(report: Explanation, shortfall: ShortfallReport, context:
     if reason.code == "job-failed":
         verdict = f"{title} has failed"
     elif reason.stage == "create" and is_surge(shortfall):
-        may_need_less = shortfall.quota_increases and not (shortfall.remedies or shortfall.too_large)
+        may_need_less = shortfall.quota_increases and not (report.fixes_for_question or shortfall.too_large)
         steps += [("", _WITHOUT_SURGE_STEP)] if may_need_less else []
         new_pods = f"{plural(shortfall.count, 'new pod')} {shortfall_state(report, shortfall)}"
         verdict = f"Rollout of {title} is stuck: {new_pods} ({plural(shortfall.ready, 'pod')} still ready)"
@@ -180,7 +180,7 @@ def shortfall_steps(
 ) -> list[tuple[str, str]]:
     """Return the verified fixes, or else what to change or where to look."""
     step = shortfall_advice(report, shortfall, format_change=not_verified)
-    return list(remedy_rows(shortfall.remedies[:max_fixes])) or [("next step", step)]
+    return list(question_rows(report.fixes_for_question[:max_fixes])) or [("next step", step)]
 
 
 def shortfall_advice(

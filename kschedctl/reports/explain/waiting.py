@@ -8,8 +8,7 @@ from kschedctl.reports.cause.chains import has_own_cause, only_root, root_cause,
 from kschedctl.reports.document import NEXT_STEP_LABEL, FactList
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.suggest.fixes import not_verified
-from kschedctl.reports.suggest.remedies import remedy_rows
-from kschedctl.reports.suggest.sentences import after_own_step
+from kschedctl.reports.suggest.sentences import after_own_step, question_rows
 from kschedctl.reports.summary import Problem, cause_facts
 
 
@@ -25,8 +24,8 @@ def with_root_step(report: Explanation, rows: Sequence[tuple[str, str]]) -> list
     """Put the root's step first. The report's own `rows` remain as alternatives if they are verified."""
     if (root := only_root(report.blocked_workloads)) is None or not root.next_step:
         return list(rows)
-    if report.remedies and root.workload in report.fixes[0].helps:
-        return list(remedy_rows(report.remedies))
+    if report.fixes_for_question and root.workload in report.fixes[0].helps:
+        return list(question_rows(report.fixes_for_question))
     cause = root_cause(root)
     if rows and any(fix.risk != "disruptive" for fix in report.fixes):
         return after_own_step(cause, rows[:1])

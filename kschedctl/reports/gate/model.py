@@ -20,8 +20,9 @@ from kschedctl.reports.model import (
     worst_answer,
 )
 from kschedctl.reports.simulate.model import Simulation
-from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
-from kschedctl.reports.suggest.remedies import REMEDIES_DOC, RemedyReport
+from kschedctl.reports.suggest.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport
+from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport
+from kschedctl.reports.suggest.stored import question_fixes
 from kschedctl.whatif.scenarios.rule_ids import RuleName
 
 
@@ -140,6 +141,12 @@ class ScenarioResult(ReportObject, frozen=True, dict=True):
     impact: Annotated[ChangeImpact | None, doc("What the change does. Null if there is nothing to compare.")] = None
     repository_sources: Annotated[list[RepositorySource], doc("The files behind rendered manifests.")] = []
     remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
+    fixes: Annotated[list[FixReport], OWN_FIXES_DOC] = []
+
+    @property
+    def fixes_for_question(self) -> list[FixReport]:
+        """The fixes that were sought for all that fails."""
+        return question_fixes(self.fixes, self.remedies)
 
     @property
     def is_default(self) -> bool:

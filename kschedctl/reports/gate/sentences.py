@@ -19,7 +19,7 @@ from kschedctl.reports.simulate.model import Simulation
 from kschedctl.reports.simulate.problems import note_rows, simulation_steps, stuck_rollouts
 from kschedctl.reports.simulate.sentences import rollout_state
 from kschedctl.reports.simulate.sentences import verdict as simulation_verdict
-from kschedctl.reports.suggest.remedies import is_complete
+from kschedctl.reports.suggest.fixes import is_complete
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.upgrade.document import WITHOUT_SURGE_SETTING
 from kschedctl.reports.verdicts import allow_flags, note_steps, qualified, unevaluated_steps
@@ -99,7 +99,9 @@ def advice_rows(scenario: ScenarioResult) -> list[tuple[str, str]]:
     workloads = None if about_all_pods else {finding.workload for finding in findings if finding.workload}
     # Say only how far the stuck rollouts got. A violation already quotes a rollout's own reason.
     rollout_rows = stuck_rollouts(simulation, workloads if findings else (), with_reasons=False)
-    unfixed = [each for each in scenario.blockers if each.stage != "create" or not is_complete(scenario.remedies)]
+    unfixed = [
+        each for each in scenario.blockers if each.stage != "create" or not is_complete(scenario.fixes_for_question)
+    ]
     return [
         *(("next step", text) for text in dict.fromkeys(each.next_step for each in unfixed) if text),
         *([("to accept", allow_flags(scenario.blockers))] if scenario.blockers else []),
@@ -119,9 +121,9 @@ def _step_rows(
         return [*(("next step", text) for text in caveat_steps(scenario.caveats)), *note_steps(scenario.caveats)]
     if scenario.simulated_answer() == "undecided" and (rows := unevaluated_steps(scenario.caveats)):
         return rows
-    has_steps = scenario.findings or scenario.remedies
-    rows = list(simulation_steps(simulation, workloads, scenario.remedies)) if has_steps else []
-    unfixed = [each for each in scenario.expectations if not (each.passed or is_complete(scenario.remedies))]
+    has_steps = scenario.findings or scenario.fixes_for_question
+    rows = list(simulation_steps(simulation, workloads, scenario.fixes_for_question)) if has_steps else []
+    unfixed = [each for each in scenario.expectations if not (each.passed or is_complete(scenario.fixes_for_question))]
     hints = [text for expectation in unfixed for text in _next_steps(expectation)]
     if not (hints or rows or scenario.blockers):
         # The simulation gives no advice for a pod that was already pending, which can still fail a gate.

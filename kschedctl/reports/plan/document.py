@@ -145,9 +145,9 @@ def _blocks(report: NodePlan) -> Iterator[Block]:
     yield FactList.from_pairs(_cause_rows(report))
     yield FactList(cause_facts(rooted([*refusals, *pending_problems(pending)], report.blocked_workloads)))
     yield FactList.from_pairs(setting_rows(report.blocked_workloads))
-    yield FactList.from_pairs([*waiting_rows, *step_rows(refusals, report.remedies)])
+    yield FactList.from_pairs([*waiting_rows, *step_rows(refusals, report.fixes_for_question)])
     if unplaceable_groups := [pending_group for pending_group in report.homeless if not pending_group.already_pending]:
-        steps = [] if report.remedies else [("next step", _catalog_advice(report, unplaceable_groups))]
+        steps = [] if report.fixes_for_question else [("next step", _catalog_advice(report, unplaceable_groups))]
         yield FactList.from_pairs([*_catalog_type_rows(report), *steps])
     if report.failed:
         simulate_command = failure_command(

@@ -30,7 +30,8 @@ from kschedctl.reports.simulate.model import (
     workload_failures,
 )
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
-from kschedctl.reports.suggest.remedies import REMEDIES_DOC, RemedyReport
+from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport
+from kschedctl.reports.suggest.stored import question_fixes
 
 
 class BoughtNodes(ReportObject, frozen=True):
@@ -100,6 +101,11 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
     fragmentation: FragmentationField = None
     trials: Annotated[int, doc("Number of node combinations simulated.")]
     all_tried: Annotated[bool, doc("Whether the search finished before its limit.")]
+
+    @property
+    def fixes_for_question(self) -> list[FixReport]:
+        """The fixes that were sought for all that fails."""
+        return question_fixes(self.fixes, self.remedies)
 
     def brief(self) -> NodePlan:
         """Return a copy without per-node data."""

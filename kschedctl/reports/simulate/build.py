@@ -375,7 +375,9 @@ def _explanation(pod: TrackedPod) -> Explanation | None:
     if inspection.cause:
         explanation = replace(explanation, cause=cause_report(inspection.cause))
     if inspection.suggestions:
-        explanation = replace(explanation, suggestions=inspection.suggestions, searched="briefly")
+        explanation = replace(
+            explanation, fixes=inspection.fixes, suggestions=inspection.suggestions, searched="briefly"
+        )
     return explanation
 
 

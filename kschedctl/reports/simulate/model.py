@@ -26,9 +26,9 @@ from kschedctl.reports.model import (
 from kschedctl.reports.quota_increases import QuotaIncrease
 from kschedctl.reports.simulate.allocation import AllocationSample
 from kschedctl.reports.simulate.pod_groups import GroupOfPods
-from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
-from kschedctl.reports.suggest.model import SuggestionReport
-from kschedctl.reports.suggest.remedies import REMEDIES_DOC, RemedyReport
+from kschedctl.reports.suggest.fixes import FIXES_DOC, OWN_FIXES_DOC, FixReport
+from kschedctl.reports.suggest.model import REMEDIES_DOC, RemedyReport, SuggestionReport
+from kschedctl.reports.suggest.stored import question_fixes, workload_fixes
 
 PlacementOutcome = OutcomeName | Literal["Refused"]
 OriginName = Literal["pending", "new", "displaced", "preempted", "daemon"]
@@ -121,6 +121,12 @@ class PendingGroup(CountedPods, frozen=True, kw_only=True):
     cause: Annotated[RootCause | None, doc("For outcome Unschedulable: the setting that is responsible.")] = None
     other_workloads: Annotated[list[str], doc("Kind/name of the further workloads in the group.")] = []
     workload_pods: Annotated[list[int], doc("The number of pods of `workload`, then of each further one.")] = []
+    fixes: Annotated[list[FixReport], OWN_FIXES_DOC] = []
+
+    @property
+    def fixes_for_workload(self) -> list[FixReport]:
+        """The fixes that were sought for this workload alone."""
+        return workload_fixes(self.fixes, self.suggestions)
 
 
 class NotCreatedGroup(CountedPods, frozen=True, kw_only=True):
@@ -367,6 +373,11 @@ class Simulation(DiagnosedReport, frozen=True, kw_only=True):
     note_kinds: Annotated[dict[str, str], doc("For some notes: `deletion`, or `unchanged` for no rollout.")] = {}
     remedies: Annotated[list[RemedyReport], REMEDIES_DOC] = []
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
+
+    @property
+    def fixes_for_question(self) -> list[FixReport]:
+        """The fixes that were sought for all that fails."""
+        return question_fixes(self.fixes, self.remedies)
 
     @property
     def left(self) -> int:

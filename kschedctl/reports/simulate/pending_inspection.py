@@ -19,6 +19,7 @@ from kschedctl.reports.explain.node_rejections import summarize_node_rejections
 from kschedctl.reports.explain.node_reports import node_reports
 from kschedctl.reports.explain.pod_spec_fields import with_field_paths
 from kschedctl.reports.explain.rejection_reasons import reason_groups
+from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.suggest.model import SuggestionReport
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
 from kschedctl.scheduler.cycle.evaluation import Evaluation
@@ -51,6 +52,7 @@ class Inspection(Struct, frozen=True):
     reasons: list[ReasonGroup]
     nodes: list[NodeReport] = []
     suggestions: list[SuggestionReport] = []
+    fixes: list[FixReport] = []
     origins: Origins = Origins()
     symptom: BlockCause | None = None
     cause: BlockCause | None = None
@@ -95,7 +97,13 @@ class Inspector:
         origins = trace_origins(reasons, pod, decision.cluster.objects)
         symptom = self._symptom(decision, reasons, origins) if reasons else None
         return Inspection(
-            decision.outcome.value, decision.advice(), reasons, nodes, [], origins, symptom, explanation=explanation
+            decision.outcome.value,
+            decision.advice(),
+            reasons,
+            nodes,
+            origins=origins,
+            symptom=symptom,
+            explanation=explanation,
         )
 
     def _symptom(self, decision: Decision, reasons: list[ReasonGroup], origins: Origins) -> BlockCause | None:

@@ -8,7 +8,9 @@ from typing import Annotated
 from kschedctl.objects.pod_groups import PodGroup
 from kschedctl.objects.report_object import ReportObject, doc
 from kschedctl.reports.document import Block
+from kschedctl.reports.suggest.fixes import OWN_FIXES_DOC, FixReport
 from kschedctl.reports.suggest.model import SuggestionReport
+from kschedctl.reports.suggest.stored import workload_fixes
 from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
 from kschedctl.scheduler.cache.pod_group_members import GroupKey, GroupMembers
 from kschedctl.scheduler.cache.state import ClusterState
@@ -30,6 +32,12 @@ class GroupOfPods(ReportObject, frozen=True, kw_only=True):
     suggestions: Annotated[
         list[SuggestionReport], doc("Fixes for the final cluster state. Only the first groups have them.")
     ]
+    fixes: Annotated[list[FixReport], OWN_FIXES_DOC] = []
+
+    @property
+    def fixes_for_workload(self) -> list[FixReport]:
+        """The fixes that were sought for this workload alone."""
+        return workload_fixes(self.fixes, self.suggestions)
 
     @property
     def satisfied(self) -> bool:

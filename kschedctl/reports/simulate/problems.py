@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.filter_wording import STEP_BY_OUTCOME, kueue_next_step
 from kschedctl.causes.reasons import main_reason
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.phrases import lower_first, plural
 from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.cause.chains import changed_by, rooted, title_of
@@ -20,7 +21,7 @@ from kschedctl.reports.sentences import join_names
 from kschedctl.reports.simulate import sentences
 from kschedctl.reports.simulate.model import NotCreatedGroup, PendingGroup, RefusedGroup, Simulation
 from kschedctl.reports.simulate.other_schedulers import pending_message
-from kschedctl.reports.suggest.remedies import RemedyReport
+from kschedctl.reports.suggest.fixes import FixReport
 from kschedctl.reports.summary import Problem, step_rows
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.simulation.stages import BlockCode
@@ -49,7 +50,7 @@ def pending_problems(groups: Iterable[PendingGroup]) -> Iterator[Problem]:
             is_background=group.already_pending,
             hint=hint if is_advised else "",
             cause=cause if is_advised else None,
-            fixes=group.suggestions,
+            fixes=group.fixes_for_workload,
         )
         names = [group.workload, *group.other_workloads]
         for name, count in zip(names, group.workload_pods or [group.count], strict=False):
@@ -118,11 +119,11 @@ def pod_problems(
             [f"PodGroup {group.name} needs {plural(group.min_count or 0, 'pod')} at once: {group.message}"],
             kind="gang",
             pods=group.wanted,
-            fixes=[replace(fix, text=f"{group.name}: {fix.text}") for fix in group.suggestions[:1]]
-            + group.suggestions[1:],
+            fixes=[fix.reworded(f"{group.name}: {fix.steps[0].text}") for fix in group.fixes_for_workload[:1]]
+            + group.fixes_for_workload[1:],
         )
         for group in report.groups
-        if (group.min_count and not group.satisfied) or group.suggestions
+        if (group.min_count and not group.satisfied) or group.fixes_for_workload
     ]
     problems = [
         *uncreated_problems(not_created, increases, {rollout.workload for rollout in rollouts}),
@@ -201,17 +202,17 @@ def unexplained_groups(report: Simulation, codes: Container[str] = ("priority-cl
 
 
 def simulation_steps(
-    report: Simulation, workloads: Collection[str] | None = None, remedies: Sequence[RemedyReport] = ()
+    report: Simulation, workloads: Collection[str] | None = None, fixes: Sequence[FixReport] = ()
 ) -> Iterator[tuple[str, str]]:
-    """Yield a simulation's fixes. A gate passes the `workloads` of its findings, and its own `remedies`."""
-    remedies = remedies or report.remedies
+    """Yield a simulation's fixes. A gate passes the `workloads` of its findings, and its own `fixes`."""
+    fixes = fixes or report.fixes_for_question
     pending = unexplained_groups(report, ("priority-class-missing", "limit-range-rejected"))  # these have a step
     pending = [group for group in pending if _includes_any_workload(group, workloads, report)]
     names = {name for group in pending for name in (group.workload, *group.other_workloads)}
     names |= {"", *(workloads or ())}
     problems = pod_problems(report, pending, None if workloads is None else names)
-    rows = list(step_rows(problems, remedies))
-    if remedies and volume_conflicts(report) and [each.kind for each in remedies[0].changes] == ["rollout"]:
+    rows = list(step_rows(problems, fixes))
+    if fixes and volume_conflicts(report) and fixes[0].kinds == [FixKind.ROLLOUT]:
         rows[0] = NEXT_STEP_LABEL, f"or {lower_first(rows[0][1])}"  # it follows the blocker's step
     yield from rows
     yield from ((NEXT_STEP_LABEL, step) for step in caveat_steps(report.cluster.caveats) if report.fits)

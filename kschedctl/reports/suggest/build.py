@@ -1,150 +1,215 @@
-"""Build the reports of suggested fixes."""
+"""Report a fix: as steps to read, and as the changes and commands behind them."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
-from kschedctl.advice.change_commands import Definitions
-from kschedctl.advice.change_step import ChangeStep
-from kschedctl.advice.patch_target import PatchTarget
-from kschedctl.advice.pdb_steps import PdbFix
-from kschedctl.advice.screen import Suggestion
-from kschedctl.advice.verifier import PodDisplacement, Verification
-from kschedctl.advice.workload_changes import ONE_POD_NOTE, change_in, change_step, consequences, is_for_one_pod
-from kschedctl.causes.steps.costs import fix_cost
-from kschedctl.causes.steps.edits import (
-    ControllerEffect,
-    Edit,
-    ObjectCreation,
-    ObjectPatch,
-    ObjectReplacement,
-    PodEviction,
-    PodPatch,
-    Reference,
-    highest_risk,
-)
-from kschedctl.causes.steps.kinds import Trait, has_trait
-from kschedctl.objects.json_patch import describe_operation, to_document
-from kschedctl.objects.kinds import KIND_BY_TYPE
-from kschedctl.objects.meta import TopLevel
-from kschedctl.reports.suggest.model import ChangeReport, EditReport, MoveReport, SuggestionReport, TargetReference
-from kschedctl.whatif.changes.changes import Delete
-from kschedctl.whatif.changes.object_changes import reference_key
+from kschedctl.advice.change_commands import Definitions, change_target
+from kschedctl.advice.fix import Fix, FixScope
+from kschedctl.causes.pools.new_node_fixes import add_nodes_text
+from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.kinds import FixKind, Trait
+from kschedctl.causes.steps.step import ChangeStep, highest_risk
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.meta import ObjectMeta
+from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.report_object import NamedObject, Setting
+from kschedctl.objects.well_known import ZONE
+from kschedctl.reports.suggest.fixes import Correction, FixChange, FixPlacement, FixReport, RemedyChange, RemedyNodes
+from kschedctl.whatif.changes.autoscaler_changes import SetPoolLimit
+from kschedctl.whatif.changes.change_entries import change_entry
+from kschedctl.whatif.changes.changes import AddNode, Change, Delete
+from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
+from kschedctl.workloads import WorkloadKey
+
+_MAX_SHARED_SETTINGS: Final = 6
 
 
-def suggestion_reports(
-    suggestions: Sequence[Suggestion], patch_target: PatchTarget, definitions: Definitions
-) -> list[SuggestionReport]:
-    """Report the fixes that can be made in the objects that define the pod."""
-    return [
-        SuggestionReport(
-            text=fix.text,
-            cost=fix.cost,
-            node=fix.verification.node,
-            nodes=list(fix.verification.nodes),
-            preempts=list(fix.verification.victims),
-            moves=[_move_report(displacement) for displacement in fix.verification.evicted_pods],
-            needs_new_pod=patch_target.needs_new_pod(fix.changes),
-            changes=_change_reports(fix, patch_target, definitions),
-            commands=_commands(step, definitions),
-            risk=str(fix.risk),
-            consequence="; ".join(consequences(fix, patch_target, step.changes)),
-            remaining=fix.verification.unscheduled_replicas,
-            one_pod_only=is_for_one_pod(fix, patch_target),
-            change_in=change_in(fix, patch_target),
-            depends_on_order=fix.verification.depends_on_order,
-            may_be_refused=definitions.may_refuse(step.changes),
-        )
-        for fix in suggestions
-        if patch_target.can_apply(fix.changes)
-        for step in [change_step(fix, patch_target, definitions)]
-        if not definitions.refuses(step.changes)
-    ]
-
-
-def _commands(step: ChangeStep, definitions: Definitions) -> list[str]:
-    """Return a step's commands. If one does harm without those before it, they stop at the first failure."""
-    commands = [command for each in step.commands(definitions) for command in each]
-    deletes = any(isinstance(each, Delete) and reference_key(each.reference).kind != "Pod" for each in step.changes)
-    return [" && ".join(commands)] if commands and (deletes or step.kind == "pdb") else commands
-
-
-def pdb_fix_report(fix: PdbFix, definitions: Definitions) -> SuggestionReport:
-    """Report a fix with the PDB that it unblocks."""
-    steps = (fix.step.as_candidate(),)
-    verification = Verification(fix.nodes[0], tuple(fix.nodes), unscheduled_replicas=0)
-    suggestion = Suggestion(steps, fix_cost(steps), verification, highest_risk(steps))
-    namespace, _, name = fix.pdb.partition("/")
-    target = PatchTarget(Reference("PodDisruptionBudget", namespace, name))
-    (report,) = suggestion_reports([suggestion], target, definitions)
-    return replace(report, commands=_commands(fix.step, definitions), change_in=fix.managed_by, unblocks=fix.pdb)
-
-
-def mark_verified_for_one_pod(fix: SuggestionReport) -> SuggestionReport:
-    """Mark a fix that was verified for one pod, although it is reported for several."""
-    return replace(fix, remaining=None, one_pod_only=True, consequence=f"{fix.consequence}; {ONE_POD_NOTE}")
-
-
-def _move_report(displacement: PodDisplacement) -> MoveReport:
-    return MoveReport(
-        pod=displacement.pod,
-        source=displacement.source,
-        returns=displacement.is_recreated,
-        target=displacement.target_node or displacement.new_node,
-        may_come_first=displacement.fits_if_replaced_first,
+def fix_report(fix: Fix) -> FixReport:
+    """Report a fix."""
+    steps: list[RemedyChange] = []
+    changes: list[FixChange] = []
+    corrections: list[Correction] = []
+    for part in fix.parts or [fix]:
+        definitions = part.definitions
+        assert definitions is not None
+        steps += _step_reports(part, definitions)
+        if part.scope != "workload" or definitions.can_make(part.changes):
+            changes += (change for step in part.steps for change in _change_reports(step, definitions))
+            corrections += (correction for step in part.steps for correction in _corrections(step, part, definitions))
+    is_for_workload = fix.scope == "workload"
+    return FixReport(
+        text=_with_places(fix.steps) if is_for_workload else ". ".join(step.text for step in steps),
+        proof=fix.proof,
+        risk=str(fix.risk),
+        helps=list(map(_named, sorted(fix.helps))),
+        corrects=corrections,
+        changes=[
+            change
+            for index, change in enumerate(changes)
+            if "autoscale" not in change.entry or change not in changes[:index]
+        ],
+        scenario=fix.scenario,
+        scope=fix.scope,
+        steps=steps,
+        kinds=[kind.value for kind in fix.kinds],
+        harms=list(fix.harms),
+        removes_cause=fix.removes_cause,
+        remaining=sorted(map(str, fix.remaining)),
+        depends_on_order=fix.depends_on_order,
+        may_be_refused=fix.may_be_refused,
+        placement=_placement(fix) if is_for_workload else None,
     )
 
 
-def _change_reports(fix: Suggestion, patch_target: PatchTarget, definitions: Definitions) -> list[ChangeReport]:
-    patches = {target: iter(patch_target.patches(fix.changes, target) or ()) for target in patch_target.targets}
+def _placement(fix: Fix) -> FixPlacement:
+    result = fix.verification
+    return FixPlacement(
+        node=result.node,
+        nodes=list(result.nodes),
+        preempts=list(result.victims),
+        evicts=[displacement.pod for displacement in result.evicted_pods],
+        cost=fix.cost,
+    )
+
+
+def _step_reports(fix: Fix, definitions: Definitions) -> list[RemedyChange]:
+    """Equal steps for several workloads become one, and so do all new nodes."""
+    steps_by_text = group_pairs((step.text, step) for step in fix.steps if step.text)
     return [
-        ChangeReport(
-            kind=step.kind,
-            text=step.text,
-            note=step.note,
-            manual=step.is_manual or has_trait(step.kind, Trait.MANUAL) or step.kind in ("new-node", "autoscale"),
-            edits=[report for edit in step.edits for report in _edit_reports(edit, patches, definitions)],
-        )
-        for step in fix.changes
+        *_new_nodes([step for step in fix.steps if not step.text], definitions),
+        *(_step_report(equal_steps, definitions, fix.scope) for equal_steps in steps_by_text.values()),
     ]
 
 
-def _edit_reports(
-    edit: Edit, patches: Mapping[Reference, Iterator[list[dict[str, Any]]]], definitions: Definitions
-) -> Iterator[EditReport]:
-    match edit:
-        case PodPatch():
-            for target, remaining in patches.items():
-                yield _edit_report(target, file=definitions.file_of(target), patch=next(remaining))
-        case ObjectPatch(target, operations):
-            yield _edit_report(target, file=definitions.file_of(target), patch=list(map(dict, operations)))
-        case ObjectCreation(objects):
-            for api_object in objects:
-                yield _edit_report(_object_reference(api_object), added=to_document(api_object))
-        case ObjectReplacement(api_object):
-            yield _edit_report(_object_reference(api_object), added=to_document(api_object), deleted=True)
-        case ControllerEffect():
-            pass
-        case PodEviction():
-            yield _edit_report(edit.target, deleted=True)
+def _corrections(step: ChangeStep, fix: Fix, definitions: Definitions) -> Iterator[Correction]:
+    """Yield the settings that a step corrects, for each workload that it is known to be for."""
+    if Trait.COMPLIES in step.kind.traits:
+        return
+    if Trait.CAPACITY in step.kind.traits and step.kind != FixKind.UNCORDON and not step.evidence:
+        return
+    settings = [
+        Setting(
+            object=_named(each.owner),
+            path=each.path,
+            value=each.now,
+            before=each.before,
+            source=each.source,
+            label=each.label,
+        )
+        if each.source
+        else Setting(object=_named(each.owner), path=each.path, value=each.now or None)
+        for each in step.evidence
+    ] or [
+        Setting(object=_named(target), path=operation["path"].removesuffix("/-"))
+        for change in step.changes
+        if (target := change_target(change)) is not None
+        for operation in definitions.as_patch(change)
+    ]
+    is_for_all = len(fix.helps) == 1 or not fix.steps[1:]
+    by_owner = {_named(key): list[Setting]() for key in sorted(step.workloads or (fix.helps if is_for_all else ()))}
+    shared = [each for each in settings if each.object not in by_owner][:_MAX_SHARED_SETTINGS]
+    for setting in settings:
+        if setting.object in by_owner:
+            by_owner[setting.object].append(setting)
+    for workload, own in by_owner.items():
+        yield from (Correction(workload=workload, setting=each) for each in (*own, *shared))
 
 
-def _edit_report(
-    target: Reference,
-    *,
-    file: str | None = None,
-    patch: list[dict[str, Any]] | None = None,
-    added: dict[str, Any] | None = None,
-    deleted: bool = False,
-) -> EditReport:
-    reference = TargetReference(kind=target.kind, namespace=target.namespace or None, name=target.name)
-    words = [describe_operation(operation) for operation in patch or []]
-    return EditReport(target=reference, file=file, patch=patch or [], words=words, added=added, deleted=deleted)
+def _named(key: WorkloadKey | Reference) -> NamedObject:
+    return NamedObject(kind=key.kind, namespace=key.namespace or None, name=key.name)
 
 
-def _object_reference(api_object: TopLevel) -> Reference:
-    kind = KIND_BY_TYPE[type(api_object)]
-    return Reference(kind.kind, api_object.namespace if kind.namespaced else "", api_object.name)
+def _change_reports(step: ChangeStep, definitions: Definitions) -> list[FixChange]:
+    pairs = zip(step.changes, definitions.step_commands(step), strict=True)
+    return [_change_report(change, commands, definitions) for change, commands in pairs]
+
+
+def _change_report(change: Change, commands: list[str], definitions: Definitions) -> FixChange:
+    target = change_target(change)
+    if target is not None:
+        subject = _named(target)
+    elif isinstance(change, AddNode):
+        subject = NamedObject(
+            kind="NewNode", name=change.like or change.name or (change.template.name if change.template else "")
+        )
+    elif isinstance(change, SetPoolLimit):
+        subject = NamedObject(kind="NodeGroup", name=change.node_group)
+    else:
+        subject = NamedObject(kind="Option", name="--autoscale")
+    return FixChange(
+        object=subject,
+        file=definitions.file_of(target) if target and isinstance(change, JsonPatch) else None,
+        patch=list(map(dict, definitions.as_patch(change))),
+        commands=commands,
+        entry=dict(change_entry(definitions.as_sent(change))),
+    )
+
+
+def _with_places(steps: Sequence[ChangeStep]) -> str:
+    places = sorted({place for step in steps for place in step.places})
+    return f"{steps[0].text} in {format_names(places)}" if places else steps[0].text
+
+
+def _step_report(steps: Sequence[ChangeStep], definitions: Definitions, scope: FixScope) -> RemedyChange:
+    """Report one step, or the same step in several workloads."""
+    first = steps[0]
+    changes = [change for step in steps for change in _change_reports(step, definitions)]
+    commands = [command for change in changes for command in change.commands]
+    sources = [first.change_in]
+    if scope == "workload":
+        deleted = {reference_key(change.reference).kind for change in first.changes if isinstance(change, Delete)}
+        if commands and (deleted - {"Pod"} or first.kind is FixKind.PDB):  # one would do harm without those before it
+            commands = [" && ".join(commands)]
+    elif not first.workloads:  # a cause names the manifest of a workload, but not that of its quota or PDB
+        sources.append(format_names(sorted({change.file for change in changes if change.file}), 2))
+    effects = [first.effect, *(f"change it in {source}" for source in sources if source)]
+    return RemedyChange(
+        kind=first.kind.value,
+        text=first.text if scope == "workload" else _with_places(steps),
+        subject="" if steps[1:] else first.subject,
+        risk=str(highest_risk(steps)),
+        consequence="; ".join(filter(None, effects)),
+        commands=commands,
+    )
+
+
+def _new_nodes(steps: Sequence[ChangeStep], definitions: Definitions) -> Iterator[RemedyChange]:
+    """Add up the nodes of all steps, by type and zone."""
+    nodes = {node.name: node for node in definitions.cluster.all(Node)}
+    names_zones = len({node.metadata.labels.get(ZONE) for node in nodes.values()}) > 1
+    counts: dict[str, Counter[str]] = {}
+    for addition in (change for step in steps for change in step.changes if isinstance(change, AddNode)):
+        name = addition.like or addition.name.removesuffix(f"-{addition.labels.get(ZONE)}")
+        if addition.template is not None:
+            nodes[name] = replace(addition.template, metadata=ObjectMeta(name=name))
+        counts.setdefault(name, Counter())[addition.labels.get(ZONE, "")] += addition.count
+    phrases: list[str] = []
+    for name in sorted(counts, key=lambda name: NODE_POOL in nodes[name].metadata.labels):
+        count_by_zone = counts[name]
+        zones = sorted(filter(None, count_by_zone)) if names_zones else []
+        zone_text = f" in {zones[0]}" if len(zones) == 1 else ""
+        if zones[1:]:
+            zone_text = f": {', '.join(f'{count_by_zone[zone]} in {zone}' for zone in zones)}"
+        phrases.append(add_nodes_text(nodes[name], count_by_zone.total(), continues=bool(phrases)) + zone_text)
+    if phrases:
+        riskiest = max(steps, key=lambda step: highest_risk([step]))
+        yield RemedyChange(
+            kind="new-node",
+            text="; and ".join(phrases),
+            subject="",
+            risk=str(highest_risk(steps)),
+            consequence=riskiest.effect,
+            commands=[],
+            nodes=[
+                RemedyNodes(name, zone, count)
+                for name, count_by_zone in counts.items()
+                for zone, count in sorted(count_by_zone.items())
+            ],
+        )

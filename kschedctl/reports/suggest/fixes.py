@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Annotated, Any, Final
 
-from kschedctl.causes.steps.kinds import Proof
+from msgspec.structs import replace
+
+from kschedctl.advice.fix import FixScope, Proof
+from kschedctl.causes.steps.kinds import Trait, has_trait
+from kschedctl.objects.phrases import format_names
 from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
 
 
@@ -27,6 +32,36 @@ class Correction(ReportObject, frozen=True, kw_only=True):
     setting: Setting
 
 
+class RemedyNodes(ReportObject, frozen=True):
+    """Copies of one node in one zone."""
+
+    like: Annotated[str, doc("The existing node.")]
+    zone: Annotated[str, doc("Their zone. Empty if the node has none.")]
+    count: Annotated[int, doc("How many.")]
+
+
+class RemedyChange(ReportObject, frozen=True, kw_only=True):
+    """One step of a fix, to read."""
+
+    kind: Annotated[str, doc("The kind of fix, as named in a `--costs` file.")]
+    text: Annotated[str, doc("The change as an instruction.")]
+    subject: Annotated[str, doc("The workload, PDB or limit that it is for, if there is a single one.")]
+    risk: Annotated[str, doc("`safe`, `trade-off` or `disruptive`.")]
+    consequence: Annotated[str, doc("What to expect from it.")]
+    commands: Annotated[list[str], doc("Shell commands that make it, if kubectl can.")]
+    nodes: Annotated[list[RemedyNodes], doc("The nodes that it adds.")] = []
+
+
+class FixPlacement(ReportObject, frozen=True, kw_only=True):
+    """What a fix for one workload does for its pod."""
+
+    node: Annotated[str, doc("The pod's node after the fix.")]
+    nodes: Annotated[list[str], doc("All feasible nodes after the fix.")]
+    preempts: Annotated[list[str], doc("The running pods that are preempted.")]
+    evicts: Annotated[list[str], doc("The running pods that the fix removes from their nodes.")]
+    cost: Annotated[float, doc("The relative effort. Cheaper fixes come first, and harmful ones last.")]
+
+
 class FixReport(ReportObject, frozen=True, kw_only=True):
     """Changes that were simulated together, by asking the same question again."""
 
@@ -40,26 +75,69 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
     ]
     risk: Annotated[str, doc("`safe`, `trade-off` or, only with --suggest, `disruptive`.")]
     helps: Annotated[list[NamedObject], doc("The workloads that are no longer blocked.")]
-    changes: Annotated[list[FixChange], doc("The changes, in order. All of them are needed.")]
+    changes: Annotated[list[FixChange], doc("All changes, in order. Empty if the input lacks an object to change.")]
     corrects: Annotated[list[Correction], doc("What it corrects. Empty if it only makes up for capacity.")] = []
     scenario: Annotated[str | None, doc("In a gate, the only scenario that it was verified with.")] = None
+    scope: Annotated[
+        FixScope | None,
+        doc("Whether it was sought for the whole question or one workload, or restates the command's own result."),
+    ] = None
+    steps: Annotated[list[RemedyChange], doc("The changes as steps to read.")] = []
+    kinds: Annotated[list[str], doc("The kinds of fix that it has, as named in a `--costs` file.")] = []
+    harms: Annotated[list[str], doc("What its trial shows that it costs, such as a weaker policy.")] = []
+    removes_cause: Annotated[bool, doc("Whether what it was sought for passes, even if another problem remains.")] = (
+        False
+    )
+    remaining: Annotated[list[str], doc("The workloads that still lack pods.")] = []
+    depends_on_order: Annotated[bool, doc("Whether it works in some orders of events only.")] = False
+    may_be_refused: Annotated[bool, doc("Whether admission could not be decided for one of the changes.")] = False
+    placement: Annotated[FixPlacement | None, doc("If it is for one workload: where its pod goes.")] = None
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the question passes with it."""
+        return self.proof not in ("partial", "one-pod")
+
+    def reworded(self, text: str) -> FixReport:
+        """Return a fix of one step with another instruction."""
+        return replace(self, steps=[replace(self.steps[0], text=text)])
 
 
 FIXES_DOC: Final = doc(
     "Fixes for the whole question as lists of changes, the preferred one first. Empty if the command suggests none."
 )
-IF_ADMITTED: Final = "assuming that admission accepts the change"
 
 
-def proof_text(proof: Proof) -> str:
+ONE_POD_NOTE: Final = "verified for one pod only"
+OWN_FIXES_DOC: Final = doc("The fixes for this part of the report alone, the preferred one first.")
+
+
+def proof_text(fix: FixReport) -> str:
     """Say how far a fix is verified."""
-    return {
-        "passes": "verified by simulation",
-        "some-orders": "verified by simulation, but not in every order of events",
-        "partial": "verified by simulation for a part of the problem",
-        "one-pod": "verified for one pod only",
-        "assumed": "assuming that the repair works",
-    }[proof]
+    verified = "verified by simulation"
+    assumes_repair = any(has_trait(kind, Trait.ASSUMED) for kind in fix.kinds)
+    if fix.may_be_refused and not assumes_repair:
+        return "assuming that admission accepts the change"
+    if assumes_repair or fix.proof == "assumed":
+        return "assuming that the repair works"
+    if fix.proof == "one-pod":
+        return ONE_POD_NOTE
+    if fix.remaining and fix.scope != "workload":
+        return f"{verified}, except for {format_names(fix.remaining, 2)}"
+    if fix.proof == "partial":
+        verified += " for this cause" if fix.removes_cause else " for a part of the problem"
+    has_race = fix.depends_on_order or fix.proof == "some-orders"
+    return f"{verified}, but not in every order of events" if has_race else verified
+
+
+def is_fixed(fixes: Sequence[FixReport], workload: str) -> bool:
+    """Return whether the first fix for a question gets a workload its pods, so that it needs no advice of its own."""
+    return bool(fixes) and workload not in fixes[0].remaining
+
+
+def is_complete(fixes: Sequence[FixReport]) -> bool:
+    """Return whether the first fix makes the question pass."""
+    return bool(fixes) and fixes[0].is_complete
 
 
 def not_verified(advice: str) -> str:

@@ -1,10 +1,12 @@
-"""The report model of suggested fixes."""
+"""The models of `remedies` and `suggestions`, which repeat `fixes` for the scripts of earlier releases."""
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from typing import Annotated, Any, Final
 
+from kschedctl.advice.fix import Proof
 from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.reports.suggest.fixes import RemedyChange
 
 
 class TargetReference(ReportObject, frozen=True, kw_only=True):
@@ -70,3 +72,17 @@ class SuggestionReport(ReportObject, frozen=True, kw_only=True):
     depends_on_order: Annotated[bool, doc("Whether it works in some orders of events only.")] = False
     unblocks: Annotated[str, doc("namespace/name of the PDB that no longer blocks the drain, if any.")] = ""
     may_be_refused: Annotated[bool, doc("Whether admission could not be decided for one of the changes.")] = False
+
+
+class RemedyReport(ReportObject, frozen=True, kw_only=True):
+    """Changes that were verified together, by asking the same question again."""
+
+    changes: Annotated[list[RemedyChange], doc("The changes. All of them are needed.")]
+    complete: Annotated[bool, doc("Whether the question passes with them. If not, they fix a part of it.")]
+    remaining: Annotated[list[str], doc("The workloads that still lack pods.")] = []
+    depends_on_order: Annotated[bool, doc("Whether it passes in some orders of events only.")] = False
+    proof: Annotated[Proof | None, doc("In a failing `check`, how far they fix all of it, as in `fixes`.")] = None
+    may_be_refused: Annotated[bool, doc("Whether admission could not be decided for one of the changes.")] = False
+
+
+REMEDIES_DOC: Final = doc("Fixes for the whole question, best first. Empty if none was found.")

@@ -4,32 +4,33 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from kschedctl.causes.steps.kinds import Trait, has_trait
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.objects.json_patch import describe_operation
 from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.reports.cause.model import RootCause
 from kschedctl.reports.document import Block, FactList, Section, TextLines
-from kschedctl.reports.suggest.fixes import IF_ADMITTED, not_verified, proof_text
-from kschedctl.reports.suggest.model import SuggestionReport
+from kschedctl.reports.suggest.fixes import FixReport, RemedyChange, not_verified, proof_text
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _MAX_NAMES = 3
+_MAX_STEPS = 4
 _REPAIR_KINDS = frozenset({"pool-limit", "priority", "profile"})
 _LAST_RESORT_KINDS = frozenset({"request", "pod-limit"})
 
 
-def action_rows(cause: RootCause | None, fixes: Sequence[SuggestionReport], hint: str = "") -> list[tuple[str, str]]:
+def action_rows(cause: RootCause | None, fixes: Sequence[FixReport], hint: str = "") -> list[tuple[str, str]]:
     """Return the verified fixes. The advice follows if there is none, or if none changes the cause.
 
     A `hint` replaces the cause's own advice.
     """
     rows, advice = list(fix_rows(fixes)), hint or (cause.next_step if cause else "")
-    if advice in ("", *(fix.text for fix in fixes)):
+    if advice in ("", *(fix.steps[0].text for fix in fixes)):
         return rows
     if not rows:
         return [("next step", not_verified(advice))]
-    if cause and not hint and comes_first(cause, fixes[0].changes[0].kind):
+    if cause and not hint and comes_first(cause, fixes[0].kinds[0]):
         return after_own_step(cause, rows[:1])
-    kinds = {change.kind for fix in fixes if fix.risk != "disruptive" for change in fix.changes}
+    kinds = {kind for fix in fixes if fix.risk != "disruptive" for kind in fix.kinds}
     is_workaround = kinds <= _LAST_RESORT_KINDS or (cause and (hint or _outlasts(cause, kinds, fixes[0].risk)))
     if kinds.isdisjoint(_REPAIR_KINDS) and is_workaround:
         rows.append(("", not_verified(f"or {lower_first(advice)}")))
@@ -54,33 +55,50 @@ def after_own_step(cause: RootCause, rows: Sequence[tuple[str, str]]) -> list[tu
 
 
 def fix_rows(
-    fixes: Sequence[SuggestionReport], label: str = "next step", *, show_node: bool = True
+    fixes: Sequence[FixReport], label: str = "next step", *, show_node: bool = True
 ) -> Iterator[tuple[str, str]]:
     """Yield one row for each fix that is not disruptive.
 
     With `show_node`, name the node that a smaller request fits.
     """
     for index, fix in enumerate(fix for fix in fixes if fix.risk != "disruptive"):
-        node_clause = (
-            f" to fit {fix.node}"
-            if show_node and [fix_change.kind for fix_change in fix.changes] == ["request"]
-            else ""
-        )
-        effect_clause = f" ({_effect_text(fix)})" if fix.risk else ""
-        fix_text = f"or {lower_first(fix.text)}" if index else fix.text
-        yield "" if index else label, f"{fix_text}{node_clause}{effect_clause}"
+        row_label = "" if index else label
+        first, *others = fix.steps
+        if others:
+            yield row_label, f"{'or make' if index else 'Make'} these {len(fix.steps)} changes ({proof_text(fix)}):"
+            yield from (("", line) for line in _numbered_steps(fix.steps))
+            continue
+        text = f"or {lower_first(first.text)}" if index else first.text
+        if show_node and fix.placement and fix.kinds == [FixKind.REQUEST]:
+            text += f" to fit {fix.placement.node}"
+        effect = "; ".join(filter(None, [proof_text(fix), _effect_text(first)]))
+        yield row_label, f"{text} ({effect})" if fix.risk else text  # the first release rated no fix
 
 
-def _effect_text(fix: SuggestionReport) -> str:
-    """Describe what to expect. "verified" sets a simulated fix apart from general advice."""
-    is_verified = not fix.one_pod_only and not any(has_trait(change.kind, Trait.ASSUMED) for change in fix.changes)
-    proof = proof_text("some-orders" if fix.depends_on_order else "passes") if is_verified else ""
-    effect_phrases = [
-        IF_ADMITTED if fix.may_be_refused else proof,
-        fix.consequence if fix.risk == "safe" else f"{fix.risk}: {fix.consequence}",
-        fix.change_in and f"change it in {fix.change_in}",
-    ]
-    return "; ".join(filter(None, effect_phrases))
+def _numbered_steps(steps: Sequence[RemedyChange]) -> Iterator[str]:
+    shown = steps if len(steps) <= _MAX_STEPS else steps[: _MAX_STEPS - 1]
+    effects = list(map(_effect_text, shown))
+    for number, (step, effect) in enumerate(zip(shown, effects, strict=True)):
+        is_new_effect = effect and effect not in effects[:number]
+        yield f"{number + 1}. {step.text}{f' ({effect})' if is_new_effect else ''}"
+    if omitted := steps[len(shown) :]:
+        subjects = format_names(list(dict.fromkeys(step.subject or step.text for step in omitted)), 2)
+        yield f"{plural(len(omitted), 'more change')}, for {subjects}; see -o json"
+
+
+def _effect_text(step: RemedyChange) -> str:
+    return step.consequence if step.risk == "safe" else f"{step.risk}: {step.consequence}"
+
+
+def question_rows(fixes: Sequence[FixReport], causes: Iterable[RootCause | None] = ()) -> list[tuple[str, str]]:
+    """Return the first fix for a question, then its alternatives. One of the `causes` may add its own step."""
+    rows = list(fix_rows(fixes))
+    for cause in filter(None, causes if rows else ()):
+        if comes_first(cause, fixes[0].steps[0].kind):
+            return after_own_step(cause, rows)
+        if cause.recurs:
+            return [*rows, ("", not_verified(f"or {lower_first(cause.next_step)}"))]
+    return rows
 
 
 def with_leading_clause(rows: Iterable[tuple[str, str]], leading_clause: str) -> Iterator[tuple[str, str]]:
@@ -92,27 +110,35 @@ def with_leading_clause(rows: Iterable[tuple[str, str]], leading_clause: str) ->
         )
 
 
-def fix_sections(fixes: Sequence[SuggestionReport]) -> Iterator[Block]:
+def fix_sections(fixes: Sequence[FixReport]) -> Iterator[Block]:
     """Yield a section for each fix, with its consequence and commands."""
     for fix_number, fix in enumerate(fixes, 1):
-        node_text = f"{fix.node}, {plural(len(fix.nodes), 'node')} feasible" if fix.nodes[1:] else fix.node
-        rows = [("risk", fix.risk), ("effect", fix.consequence), ("change in", fix.change_in), ("node", node_text)]
-        facts = [*(row for row in rows if row[1]), ("cost", f"{fix.cost:g}"), *_manifest_edit_rows(fix)]
-        blocks: list[Block] = [FactList.from_pairs(facts)]
-        if fix.commands:
-            blocks.append(TextLines(fix.commands, no_wrap=True))
+        (step,) = fix.steps
+        placement = fix.placement
+        assert placement is not None
+        feasible = f", {plural(len(placement.nodes), 'node')} feasible" if placement.nodes[1:] else ""
+        rows = [
+            ("risk", fix.risk),
+            ("effect", step.consequence),
+            ("proof", "" if fix.proof == "passes" else proof_text(fix)),
+            ("node", placement.node + feasible),
+            ("cost", f"{placement.cost:g}"),
+        ]
+        blocks: list[Block] = [FactList.from_pairs([*(row for row in rows if row[1]), *_manifest_edit_rows(fix)])]
+        if step.commands:
+            blocks.append(TextLines(step.commands, no_wrap=True))
         risk_marker = "[disruptive] " if fix.risk == "disruptive" else ""
-        yield Section(f"{fix_number}. {risk_marker}{fix.text}", blocks)
+        yield Section(f"{fix_number}. {risk_marker}{step.text}", blocks)
 
 
-def _manifest_edit_rows(fix: SuggestionReport) -> Iterator[tuple[str, str]]:
+def _manifest_edit_rows(fix: FixReport) -> Iterator[tuple[str, str]]:
     """Describe the manifest edits that have no command."""
     names_by_edit: dict[tuple[str, str, str], list[str]] = {}
-    for edit in (edit for change in fix.changes for edit in change.edits):
-        if edit.file is not None and not any(edit.file in command for command in fix.commands):
-            namespace_prefix = f"{edit.target.namespace}/" if edit.target.namespace else ""
-            for edit_text in edit.words:
-                object_names = names_by_edit.setdefault((edit.file, edit.target.kind, edit_text), [])
-                object_names.append(f"{namespace_prefix}{edit.target.name}")
+    for edit in fix.changes:
+        if edit.file is not None and not any(edit.file in command for command in fix.steps[0].commands):
+            namespace_prefix = f"{edit.object.namespace}/" if edit.object.namespace else ""
+            for edit_text in map(describe_operation, edit.patch):
+                object_names = names_by_edit.setdefault((edit.file, edit.object.kind, edit_text), [])
+                object_names.append(f"{namespace_prefix}{edit.object.name}")
     for (file, kind, edit_text), object_names in names_by_edit.items():
         yield "edit", f"{file}, {kind} {format_names(object_names, _MAX_NAMES)}: {edit_text}"

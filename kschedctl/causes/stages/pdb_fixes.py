@@ -1,0 +1,230 @@
+"""The candidate fixes for PDBs that block a drain."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import permutations
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.causes.owners import deployment_source
+from kschedctl.causes.steps.edits import Reference
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.causes.suspect import SuspectField
+from kschedctl.objects.apps import Deployment, StatefulSet
+from kschedctl.objects.core import PodDisruptionBudget
+from kschedctl.objects.int_or_percent import scaled_value
+from kschedctl.objects.json_patch import Operation, add_op, remove_op, to_document
+from kschedctl.objects.kinds import object_key
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.phrases import lower_first
+from kschedctl.objects.selectors import parse_label_selector
+from kschedctl.objects.workload_autoscalers import ScaledObject
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
+from kschedctl.simulation.disruption_budgets import PdbState, split_by_scale
+from kschedctl.whatif.changes.changes import Delete
+from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
+from kschedctl.workloads.replica_bounds import ReplicaBounds
+from kschedctl.workloads.workload import WorkloadKey, replica_count, workload_key
+
+_CONTROLLER_LABELS: Final = ("batch.kubernetes.io/job-name", "job-name", "pod-template-generation")
+"""Labels that only the pods of Jobs and DaemonSets have."""
+
+
+def pdb_candidates(api_state: ApiState, pdb_state: PdbState, workload: TopLevel | None) -> list[list[ChangeStep]]:
+    """Return lists of candidates. The first verified one of each list is suggested."""
+    if pdb_state.needs_scale and not pdb_state.expected_pods:
+        return [list(fixes(api_state, pdb_state)) for fixes in (_selector_fixes, _absolute_min_available_fixes)]
+    pdb, scale_fixes, second_replica = pdb_state.source, [], None
+    if isinstance(workload, Deployment) and not _is_singleton(workload):
+        bounds, replicas = _active_bounds(api_state, workload), replica_count(workload) or 0
+        missing_count = max(1, pdb_state.desired_healthy - pdb_state.healthy + 1)
+        if not pdb_state.blocks_without(-missing_count):
+            scale_fixes = [_scale_up_fix(workload, bounds, replicas + missing_count)]
+        if (bounds.minimum if bounds else replicas) < 2:
+            second_replica = _scale_up_fix(workload, bounds, 2)
+    relax_fixes = list(_relax_fixes(pdb_state, second_replica))
+    if pdb_state.healthy >= pdb_state.expected_pods:
+        # With three replicas or more, one can be spared.
+        return [[*relax_fixes, *scale_fixes] if pdb_state.expected_pods > 2 else [*scale_fixes, *relax_fixes]]
+    fix_text = f"Set unhealthyPodEvictionPolicy: AlwaysAllow on PDB {pdb_state.name}"
+    note = "unready pods can always be evicted, so find out why they are unready; ready pods stay protected"
+    policy_fix = _patch_step(
+        FixKind.PDB, fix_text, pdb, [add_op("AlwaysAllow", "spec", "unhealthyPodEvictionPolicy")], note
+    )
+    # The policy is the narrower change, but on its own it leaves a PDB that blocks the next drain.
+    note = "this also unblocks drains when all pods are ready, with one replica down at a time"
+    return [[policy_fix, *scale_fixes], [replace(candidate, consequence=note) for candidate in relax_fixes]]
+
+
+def _relax_fixes(pdb_state: PdbState, second_replica: ChangeStep | None) -> Iterator[ChangeStep]:
+    """Loosen a PDB that needs all its pods, after `second_replica` if the workload can be down to one."""
+    if pdb_state.desired_healthy < pdb_state.expected_pods or not (pdb_state.expected_pods > 1 or second_replica):
+        return
+    spec = pdb_state.source.spec
+    # An autoscaler adds the replica with a delay, in which maxUnavailable would let a drain evict the only pod.
+    field, value = ("maxUnavailable", 1) if pdb_state.expected_pods > 1 else ("minAvailable", "50%")
+    old_field = "maxUnavailable" if spec.min_available is None else "minAvailable"
+    removals = [] if old_field == field else [remove_op("spec", old_field)]
+    text = f"Change PDB {pdb_state.name} to {field}: {value}{f' instead of {old_field}' * bool(removals)}"
+    fix = _patch_step(FixKind.PDB, text, pdb_state.source, [*removals, add_op(value, "spec", field)])
+    if second_replica:
+        fix = replace(
+            fix,
+            text=f"{second_replica.text}, and {lower_first(text)}",
+            consequence="the application must support a second replica, and one pod can be down at a time",
+            changes=(*second_replica.changes, *fix.changes),
+            change_in=_sources(second_replica, fix),
+            scaled=second_replica.scaled,
+            is_manual=second_replica.is_manual or fix.is_manual,  # one patch without the other would do harm
+        )
+    yield fix
+
+
+def _selector_fixes(api_state: ApiState, pdb_state: PdbState) -> Iterator[ChangeStep]:
+    """Exclude the pods that keep a PDB from counting the others, by a label that only they have."""
+    uncountable_pods, other_pods = split_by_scale(api_state, pdb_state)
+    pdb = pdb_state.source
+    if not (uncountable_pods and other_pods and pdb.spec.selector):
+        return
+    keys = set.intersection(*(set(pod.metadata.labels) for pod in uncountable_pods))
+    keys.difference_update(*(pod.metadata.labels for pod in other_pods))
+    for key in [*filter(keys.__contains__, _CONTROLLER_LABELS), *sorted(keys)][:1]:
+        expressions = [
+            *map(to_document, pdb.spec.selector.match_expressions),
+            {"key": key, "operator": "DoesNotExist"},
+        ]
+        yield _patch_step(
+            FixKind.PDB,
+            f"Narrow the selector of PDB {pdb_state.name} to pods without the label {key}",
+            pdb,
+            [add_op(expressions, "spec", "selector", "matchExpressions")],
+            "the PDB no longer covers the pods with that label",
+        )
+
+
+def _absolute_min_available_fixes(api_state: ApiState, pdb_state: PdbState) -> Iterator[ChangeStep]:
+    """Restate a rule that needs a replica count as the minAvailable that it means for the current pods."""
+    pdb, spec = pdb_state.source, pdb_state.source.spec
+    pods = api_state.candidate_pods(pdb.namespace, pdb_state.selector).values()
+    selected_pod_count = sum(pdb_state.selects(pod) and not (pod.is_terminal or pod.is_terminating) for pod in pods)
+    if spec.max_unavailable is None:
+        min_available, operations = (scaled_value(spec.min_available or 0, selected_pod_count, round_up=True), [])
+    else:
+        min_available = selected_pod_count - scaled_value(spec.max_unavailable, selected_pod_count, round_up=True)
+        operations = [remove_op("spec", "maxUnavailable")]
+    if 0 < min_available < selected_pod_count:  # 0 would remove the protection
+        fix_text = (
+            f"Change PDB {pdb_state.name} to minAvailable: "
+            f"{min_available}{' instead of maxUnavailable' * bool(operations)}"
+        )
+        note = f"a fixed number suits the current {selected_pod_count} pods, so update it when their count changes"
+        yield _patch_step(
+            FixKind.PDB, fix_text, pdb, [*operations, add_op(min_available, "spec", "minAvailable")], note
+        )
+
+
+def _is_singleton(deployment: Deployment) -> bool:
+    """Return whether a second replica might corrupt the first one's state."""
+    spec = deployment.spec
+    uses_recreate = spec.strategy is not None and spec.strategy.type == "Recreate"
+    has_data = any(volume.persistent_volume_claim for volume in spec.template.spec.volumes)
+    return has_data or (uses_recreate and replica_count(deployment) == 1)
+
+
+def _active_bounds(api_state: ApiState, deployment: Deployment) -> ReplicaBounds | None:
+    bounds = replica_bounds_by_workload(api_state).get(workload_key(deployment))
+    return None if bounds is None or bounds.paused else bounds
+
+
+def _scale_up_fix(deployment: Deployment, bounds: ReplicaBounds | None, count: int) -> ChangeStep:
+    """Keep at least `count` replicas, through the autoscaler if it would undo a change to `replicas`."""
+    if bounds is None:
+        text = f"Scale Deployment {deployment.full_name} to {count} replicas"
+        return replace(
+            _patch_step(FixKind.SCALE_UP, text, deployment, [add_op(count, "spec", "replicas")]),
+            scaled=workload_key(deployment),
+        )
+    source = bounds.source
+    suffix = "ReplicaCount" if isinstance(source, ScaledObject) else "Replicas"
+    fields = [f"min{suffix}", *([f"max{suffix}"] if count > bounds.maximum else [])]
+    text = f"Raise {' and '.join(fields)} of {type(source).__name__} {source.full_name} to {count}"
+    operations = [add_op(count, "spec", field) for field in fields]
+    return replace(_patch_step(FixKind.SCALE_UP, text, source, operations), scaled=workload_key(deployment))
+
+
+def _narrowed_selector(api_state: ApiState, pdb: PdbState) -> Iterator[ChangeStep]:
+    """Yield the selector of the only workload that a PDB is needed for, if it selects the pods of several."""
+    namespace = pdb.source.namespace
+    others = [each for each in api_state.all(PodDisruptionBudget) if each.namespace == namespace]
+    selectors = [parse_label_selector(each.spec.selector) for each in others if each.name != pdb.source.name]
+    pods = [pod for pod in api_state.candidate_pods(namespace, pdb.selector).values() if pdb.selects(pod)]
+    own = {api_state.workload_of(pod) for pod in pods if not any(s.matches(pod.metadata.labels) for s in selectors)}
+    workload = api_state.ownership.workload(own.pop()) if len(own) == 1 else None
+    if (
+        isinstance(workload, Deployment | StatefulSet)
+        and workload.spec.selector
+        and not pdb.source.metadata.controller
+    ):
+        key = WorkloadKey("PodDisruptionBudget", *object_key(pdb.source))
+        yield ChangeStep(
+            FixKind.PDB,
+            f"Narrow the selector of PDB {pdb.name} to the pods of {workload_key(workload)}",
+            changes=(
+                JsonPatch(Reference(*key).path, (add_op(to_document(workload.spec.selector), "spec", "selector"),)),
+            ),
+            consequence="the other pods keep their own PDBs",
+            evidence=(SuspectField(key, "/spec/selector"),),
+        )
+
+
+def overlap_candidates(api_state: ApiState, pdbs: Sequence[PdbState]) -> Iterator[ChangeStep]:
+    """Narrow a PDB that also selects the pods of another, or else delete one that another makes redundant."""
+    for pdb in pdbs:
+        yield from _narrowed_selector(api_state, pdb)
+    newest_first = sorted(pdbs, key=lambda pdb: pdb.source.metadata.creation_timestamp or "", reverse=True)
+    for spare, kept in permutations(newest_first, 2):
+        pods = api_state.candidate_pods(spare.source.namespace, spare.selector).values()
+        is_covered = all(kept.selects(pod) for pod in pods if spare.selects(pod))
+        is_as_strict = kept.expected_pods - kept.desired_healthy <= spare.expected_pods - spare.desired_healthy
+        if is_covered and is_as_strict and spare.source.metadata.controller is None:
+            key = WorkloadKey("PodDisruptionBudget", *object_key(spare.source))
+            source = deployment_source(spare.source)
+            step = ChangeStep(
+                FixKind.PDB,
+                f"Delete PDB {spare.name}, since {kept.name} protects the same pods",
+                changes=(Delete(Reference(*key).path),),
+                consequence=f"remove it from {source}" if source else "the other PDB still limits evictions",
+                evidence=(SuspectField(key, "/spec/selector"),),
+            )
+            yield step
+            break
+
+
+def _patch_step(
+    kind: FixKind, text: str, obj: TopLevel, operations: Sequence[Operation], note: str = ""
+) -> ChangeStep:
+    owner = obj.metadata.controller
+    return ChangeStep(
+        kind,
+        text,
+        changes=(JsonPatch(Reference(type(obj).__name__, obj.namespace, obj.name).path, tuple(operations)),),
+        consequence=note,
+        change_in=f"{owner.kind} {owner.name}" if owner else deployment_source(obj),
+        is_manual=owner is not None,
+    )
+
+
+def _sources(*steps: ChangeStep) -> str:
+    """Say where each of some patches belongs."""
+    if len({step.change_in for step in steps}) == 1:
+        return steps[0].change_in
+    return " and ".join(
+        f"{step.change_in} for the {reference_key(patch.reference).kind}"
+        for step in steps
+        for patch in step.changes
+        if step.change_in and isinstance(patch, JsonPatch)
+    )

@@ -1,0 +1,35 @@
+"""Report the nodes that `capacity` and `plan` have counted as a fix."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from kschedctl.advice.answers import CommandAnswer, answered
+from kschedctl.advice.change_commands import Definitions
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep
+from kschedctl.objects.phrases import plural
+from kschedctl.reports.model import Caveat
+from kschedctl.reports.suggest.build import fix_report
+from kschedctl.reports.suggest.fixes import FixReport
+from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.changes import AddNode
+from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.workload import WorkloadKey
+
+
+def node_fixes(
+    additions: Sequence[AddNode], helps: Iterable[WorkloadKey], caveats: Sequence[Caveat], cluster: Store
+) -> list[FixReport]:
+    """Report new nodes that a command has counted, unless an entry of `changes` cannot describe them."""
+    additions = [each for each in additions if each.count]
+    if not additions or any(each.csi_node for each in additions):
+        return []
+    step = ChangeStep(
+        FixKind.NEW_NODE, f"Add {plural(sum(each.count for each in additions), 'node')}", changes=tuple(additions)
+    )
+    answer = CommandAnswer(
+        passes=not any(caveat.blocks for caveat in caveats),
+        depends_on_order=any(caveat.code == "order-dependent" for caveat in caveats),
+    )
+    return [fix_report(answered((step,), helps, Definitions(ManifestSet(), cluster), answer))]
