@@ -201,10 +201,10 @@ def _shorten(selection: SelectedPods, reports: list[Explanation]) -> Explanation
     """Return the only report that the others follow from, or else a summary with a fix for all of them."""
     from kschedctl.operations.shortfalls import fixes_for_selection
     from kschedctl.reports.explain.pending_overview import explain_headline
-    from kschedctl.reports.explain.several import root_report, summary_document
+    from kschedctl.reports.explain.several import root_report, summary_document, with_shared_proofs
 
     if (root := root_report(reports)) is not None:
-        return root
+        return with_shared_proofs(root, reports) if root.fixes else root
     if selection.stuck is not None and selection.stuck.has_several_causes:
         return selection.stuck.overview_document(explain_headline, reports, has_details=False)
     has_failure = any(report.verdict == "no" for report in reports)

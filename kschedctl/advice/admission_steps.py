@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from itertools import groupby
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain, groupby
+from math import ceil
 from typing import Final
 
 from kschedctl.admission.limit_range import BrokenBound, apply_limit_ranges, limit_range_violations
@@ -16,6 +17,7 @@ from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.causes.suspect import SuspectField, Tokens
 from kschedctl.objects.core import LimitRange, ResourceQuota
 from kschedctl.objects.json_patch import (
+    Operation,
     add_op,
     add_with_parents,
     apply_patch,
@@ -26,7 +28,9 @@ from kschedctl.objects.json_patch import (
     value_at,
 )
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.quantity import Quantity
+from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.objects.units import format_quantity
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.tracked_pod import TrackedPod
@@ -77,31 +81,38 @@ def _quota_step(failures: Failures, quota: ResourceQuota, needed: Mapping[str, s
 
 
 def request_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Set the requests that a quota demands. A limit can stop the container, so no value is guessed for one."""
+    """Set the requests and limits that a quota demands, as the running pods have them.
+
+    A limit can stop the container, so only a request is guessed.
+    """
     for key, pod, workload in _refused_workloads(failures):
-        unset = [each.removeprefix("requests.") for each in pod.blocked.unset_fields] if pod.blocked else []
-        if not unset or not set(unset) <= set(_STARTING_REQUESTS):
-            continue
-        document, operations, evidence, names = trials.question.what_changed.document(key), [], [], []
-        spec = pod_template(workload).spec
-        for field, containers in (("initContainers", spec.init_containers), ("containers", spec.containers)):
-            for index, container in enumerate(containers):
-                path: Tokens = (*template_path(key.kind), "spec", field, index, "resources", "requests")
-                for name in (
-                    each for each in unset if each not in container.resources.requests | container.resources.limits
-                ):
-                    operations.append(add_with_parents(document, _STARTING_REQUESTS[name], *path, name))
-                    document = apply_patch(document, operations[-1:])
-                    evidence.append(SuspectField(key, pointer(*path)))
-                    names.append(container.name)
+        running = failures.definitions.cluster.descendant_pods(key)[:1]
+        document = trials.question.what_changed.document(key)
+        operations: list[Operation] = []
+        evidence: list[SuspectField] = []
+        containers_by_amount: dict[str, list[str]] = {}
+        is_guess = False
+        for path, container, side, name in _unset_amounts(workload, pod.blocked.unset_fields if pod.blocked else ()):
+            twins = (twin for old in running for twin in old.spec.all_containers if twin.name == container)
+            amount = next((getattr(twin.resources, side).get(name) for twin in twins), None)
+            is_guess |= amount is None
+            if not (amount := amount or (side == "requests" and _STARTING_REQUESTS.get(name))):
+                operations.clear()
+                break
+            operations.append(add_with_parents(document, amount, *path, side, name))
+            document = apply_patch(document, operations[-1:])
+            evidence.append(SuspectField(key, pointer(*path, side, name)))
+            containers_by_amount.setdefault(f"{side}.{name}: {amount}", []).append(container)
         if operations:
-            amounts = " and ".join(f"{name}: {_STARTING_REQUESTS[name]}" for name in unset)
+            names = format_names(list(dict.fromkeys(chain(*containers_by_amount.values()))), 2)
             yield (
                 ChangeStep(
                     FixKind.REQUEST,
-                    f"Request {amounts} for container {format_names(list(dict.fromkeys(names)), 2)}",
+                    f"Set {' and '.join(containers_by_amount)} for container {names}",
                     changes=tuple(patch_changes(Reference(*key), operations, failures.definitions)),
-                    consequence="these are starting values, so check actual usage",
+                    consequence="these are starting values, so check actual usage"
+                    if is_guess
+                    else "these are the values of its running pods",
                     workloads=frozenset([key]),
                     places=(str(key),),
                     evidence=tuple(evidence),
@@ -109,17 +120,31 @@ def request_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             )
 
 
-def limit_range_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
-    """Raise a request to the minimum of a LimitRange, or else widen the LimitRange to admit the pods.
+def _unset_amounts(workload: Workload, demanded: Sequence[str]) -> Iterator[tuple[Tokens, str, str, str]]:
+    """Yield the path of a container's resources, its name, and the side and resource that it lacks."""
+    for field, index, container in pod_template(workload).spec.indexed_containers():
+        path: Tokens = (*template_path(type(workload).__name__), "spec", field, index, "resources")
+        for entry in demanded:
+            side = "limits" if entry.startswith("limits.") else "requests"
+            name = entry.removeprefix(f"{side}.")
+            if name not in container.resources.limits and name not in getattr(container.resources, side):
+                yield path, container.name, side, name
 
-    A workload that has pods met the earlier LimitRange, and a lower limit could stop its containers.
+
+def limit_range_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
+    """Raise a request to the least that a LimitRange allows, or else widen the LimitRange to admit the pods.
+
+    If a running pod breaks a bound too, the LimitRange is what has changed. A lower limit could stop a container.
     """
     bounds: dict[tuple[Reference, Tokens], tuple[BrokenBound, Quantity | None]] = {}
     for key, _, workload in _refused_workloads(failures):
         ranges = [each for each in failures.results[0].api_state.all(LimitRange) if each.namespace == key.namespace]
-        for each in limit_range_violations(apply_limit_ranges(pod_template(workload).spec, ranges), ranges):
-            if each.rule[-2] == "min" and not failures.definitions.cluster.descendant_pods(key):
-                yield (_minimum_step(trials, key, each),)
+        running = failures.definitions.cluster.descendant_pods(key)[:1]
+        new_rules = {bound.rule for pod in running for bound in limit_range_violations(pod.spec, ranges)}
+        spec = apply_limit_ranges(pod_template(workload).spec, ranges)
+        for each in limit_range_violations(spec, ranges):
+            if each.rule not in new_rules and (step := _minimum_step(trials, key, each, spec)):
+                yield (step,)
             rule = Reference("LimitRange", key.namespace, each.limit_range.name), each.rule
             amounts = [each.amount, bounds.get(rule, (each, each.amount))[1]]
             widest = None if None in amounts else (min if each.rule[-2] == "min" else max)(filter(None, amounts))
@@ -132,9 +157,18 @@ def _bound_of(violation: BrokenBound) -> str:
     return str(value_at(to_document(violation.limit_range), pointer(*violation.rule)))
 
 
-def _minimum_step(trials: Trials, key: WorkloadKey, violation: BrokenBound) -> ChangeStep:
-    question, minimum = trials.question, _bound_of(violation)
-    *_, side, name = tokens = split_pointer(violation.field.path)
+def _minimum_step(trials: Trials, key: WorkloadKey, violation: BrokenBound, spec: PodSpec) -> ChangeStep | None:
+    question = trials.question
+    minimum = _bound_of(violation)
+    *parents, side, name = split_pointer(violation.field.path)
+    if violation.rule[-2] != "min":
+        limit = value_at(to_document(Pod(spec=spec)), pointer(*parents, "limits", name))
+        if violation.rule[-2] == "max" or limit is None:
+            return None
+        units = to_resource_units(name, parse_quantity(limit)) * 1000 / parse_quantity(minimum).milli_value()
+        minimum = f"{ceil(units)}m" if name == "cpu" else f"{ceil(units / 2**20)}Mi"
+        side = "requests"
+    tokens = (*parents, side, name)
     path = (*template_path(key.kind), *(int(each) if each.isdecimal() else each for each in tokens))
     operation = add_with_parents(question.what_changed.document(key), minimum, *path)
     return ChangeStep(
@@ -159,7 +193,7 @@ def _widening_step(target: Reference, violation: BrokenBound, amount: Quantity |
         changes=(JsonPatch(target.path, (operation,)),),
         subject=f"{target.path} {kind}.{name}",
         risk=Risk.TRADE_OFF,
-        consequence="relaxes it for the whole namespace, so ask its owner",
+        consequence="that holds for the whole namespace, so ask its owner",
     )
 
 

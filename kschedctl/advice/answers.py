@@ -102,7 +102,6 @@ def _combined(fixes: Sequence[Fix]) -> Fix:
     return Fix(
         tuple(step for part in parts for step in part.steps),
         trial_risk=max(fix.risk for fix in fixes),
-        harms=tuple(dict.fromkeys(harm for fix in fixes for harm in fix.harms)),
         reach=FixReach.CAUSE if all(fix.removes_cause for fix in fixes) else FixReach.PART,
         depends_on_order=any(fix.depends_on_order for fix in fixes),
         is_assumed=any(fix.is_assumed for fix in fixes),

@@ -114,8 +114,9 @@ class Definitions(Struct, frozen=True, dict=True):
 
     def step_commands(self, step: ChangeStep) -> list[list[str]]:
         """Return the commands of each change of a step."""
+        is_manual = all(part.needs_person for part in step.parts or [step])
         return [
-            [] if step.is_manual or change in step.manual else self.commands(change, step.changes[index + 1 :])
+            [] if is_manual or change in step.manual else self.commands(change, step.changes[index + 1 :])
             for index, change in enumerate(step.changes)
         ]
 

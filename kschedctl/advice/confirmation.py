@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.fix import Fix, FixReach, Verification, placed_on
-from kschedctl.advice.harms import placement_harms
+from kschedctl.advice.harms import judged
 from kschedctl.advice.question import FailedPart, PodToFix
 from kschedctl.advice.trials import MIN_RUNS, Trials
 from kschedctl.advice.workload_changes import change_step, in_workload_objects
@@ -68,10 +68,11 @@ class Confirmation:
     def confirm(self, fix: Fix) -> Fix | None:
         """Return the fix, with more nodes or another rollout strategy if it needs them.
 
-        Return None if it is refused, or changes the workload or evicts pods and still leaves a replica unscheduled.
+        Return None if it is refused or copies a typo, or if it changes the workload or evicts pods and still leaves a
+        replica unscheduled.
         """
         fix = self._with_risks(fix)
-        if self._is_refused(fix):
+        if self._is_ruled_out(fix):
             return None
         if self.blocked.is_in_group or fix.steps[0].kind == FixKind.GATE:
             return fix
@@ -123,6 +124,8 @@ class Confirmation:
         if failures is not None and (has_pods or (steps[-1].evidence and left == 0)):
             passes = not failures.any_left and self._trials.review(steps).passes
         elif blocked.workload.kind == "Pod" and not blocked.is_in_group:
+            if question.rival_count:
+                return FixReach.ONE_POD
             passes = question.is_about_one_pod  # the screen has asked all there is to ask
         elif left is None:
             return FixReach.ONE_POD
@@ -134,8 +137,12 @@ class Confirmation:
             return FixReach.QUESTION
         return FixReach.ONE_POD if blocked.has_twins else FixReach.CAUSE
 
-    def _is_refused(self, fix: Fix) -> bool:
-        return (step := self.step(fix)) is not None and self._trials.refuses((*self._earlier, step))
+    def _is_ruled_out(self, fix: Fix) -> bool:
+        if (step := self.step(fix)) is None:
+            return False
+        evidence = [field for part in fix.steps for field in part.evidence]
+        copies_typo = self._trials.question.what_changed.copies_typo(self.blocked.workload, step.changes, evidence)
+        return copies_typo or self._trials.refuses((*self._earlier, step))
 
     def _can_try(self, fix: Fix) -> bool:
         if (step := self.step(fix)) is None:
@@ -208,10 +215,15 @@ class Confirmation:
 
         # Further nodes take no more replicas each than were scheduled with the first, so fewer cannot do.
         scheduled = (self._replica_count or 0) - left(1)
-        if scheduled > 0 and not left(fewest := 1 + ceil(left(1) / scheduled)):
+        if (
+            scheduled > 0
+            and not self._trials.question.rival_count
+            and not left(fewest := 1 + ceil(left(1) / scheduled))
+        ):
             return tried(fewest)
         most = 1
-        while left(most) and most <= left(1) and (most < 4 or left(most) != left(most // 4)):
+        rivals = self._trials.question.rival_count
+        while left(most) and most <= left(1) + rivals and (most < 4 + rivals or left(most) != left(most // 4)):
             most *= 2
         return tried(bisect_left(range(most), True, 1, key=lambda count: left(count) == left(most)))
 
@@ -220,9 +232,9 @@ class Confirmation:
         step = self.step(fix)
         failures = self._trials.attempt([self.part], (*self._earlier, step)) if step else None
         result, key = failures.results[0] if failures else None, self.blocked.workload
-        # Finding all its pods is costly, and the new nodes that a pod may use anyway do it no harm.
-        if result is not None and step is not None and not step.evidence and step.kind != FixKind.NEW_NODE:
-            fix = replace(fix, harms=tuple(dict.fromkeys(placement_harms(self.blocked.pod, key, result))))
+        if result is not None and step is not None:
+            first = judged(fix.steps[0], step.changes, {key: self.blocked.pod}, self._definitions.cluster, result)
+            fix = replace(fix, steps=(first, *fix.steps[1:]))
         if result is None or not (own_pods := [pod for pod in result.tasks if pod.workload == key]):
             return self._unconfirmed(fix, evicts=any(each.kind in _EVICTING_KINDS for each in fix.steps))
         screened = fix.verification

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Literal
 
 from msgspec import Struct
 
-from kschedctl.causes.steps.kinds import FixKind, Risk, Trait
+from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, Trait
 from kschedctl.causes.steps.step import Steps, changes_of, highest_risk
 from kschedctl.objects.phrases import lower_first
 from kschedctl.workloads.workload import WorkloadKey
@@ -91,7 +91,6 @@ class Fix(Struct, frozen=True):
         cost: The relative effort, which ranks the fixes for one workload.
         verification: Where that workload's pod goes.
         trial_risk: The risk that its trials have shown.
-        harms: What they show that it costs, as clauses.
         reach: What passes with it.
         depends_on_order: Whether that holds in some orders of events only.
         is_assumed: Whether that rests on something which is not simulated.
@@ -108,7 +107,6 @@ class Fix(Struct, frozen=True):
     cost: float = 0
     verification: Verification = Verification("", ())
     trial_risk: Risk = Risk.SAFE
-    harms: tuple[str, ...] = ()
     reach: FixReach = FixReach.ONE_POD
     depends_on_order: bool = False
     is_assumed: bool = False
@@ -142,7 +140,12 @@ class Fix(Struct, frozen=True):
     @property
     def risk(self) -> Risk:
         """How much harm it can do."""
-        return max(highest_risk(self.steps), self.trial_risk, Risk.TRADE_OFF if self.harms else Risk.SAFE)
+        return max(highest_risk(self.steps), self.trial_risk)
+
+    @property
+    def harms(self) -> list[Harm]:
+        """What its trials show that it costs."""
+        return sorted({harm for step in self.steps for harm in step.harms})
 
     @property
     def is_complete(self) -> bool:
@@ -166,7 +169,8 @@ class Fix(Struct, frozen=True):
         """How far it is verified."""
         if not self.is_complete:
             return "one-pod" if self.reach is FixReach.ONE_POD else "partial"
-        if self.is_assumed or self.may_be_refused or any(Trait.ASSUMED in kind.traits for kind in self.kinds):
+        is_assumed = self.is_assumed or any(step.is_assumed for step in self.steps)
+        if is_assumed or self.may_be_refused or any(Trait.ASSUMED in kind.traits for kind in self.kinds):
             return "assumed"
         return "some-orders" if self.depends_on_order else "passes"
 

@@ -1,40 +1,183 @@
-"""Judge from a trial what a fix costs the workload that it helps."""
+"""Judge what a step costs, by comparing the trial that has it with the state before."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
+from operator import attrgetter
+from typing import Any, Final
 
+from msgspec.structs import replace
+
+from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
+from kschedctl.advice.change_commands import change_target
+from kschedctl.causes.comparisons.nodes import compare_labels
+from kschedctl.causes.nodes.managed_labels import is_managed_label
+from kschedctl.causes.steps.kinds import FixKind, Harm
+from kschedctl.causes.steps.step import ChangeStep, Steps
+from kschedctl.objects.karpenter import NodePool
+from kschedctl.objects.karpenter_labels import NODE_POOL
+from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.node import Node, Taint
+from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import ARCH
+from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.nodes import lasting_taints
 from kschedctl.simulation.store import Store
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.changes.changes import AddNode, Change
+from kschedctl.whatif.changes.object_changes import AddObject
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.daemon_set import matches_node
+from kschedctl.workloads.workload import replica_count
+
+_MAX_WORKLOADS: Final = 20
+"""A step for more workloads makes the same change in each."""
+_RULES: Final[Mapping[str, tuple[Harm, Callable[[Any], object]]]] = {
+    "Namespace": (Harm.POLICY, lambda namespace: namespace.metadata.labels.get(ENFORCE_LABEL)),
+    "LimitRange": (
+        Harm.POLICY,
+        lambda bounds: [(item.min, item.max, item.max_limit_request_ratio) for item in bounds.spec.limits],
+    ),
+    "ValidatingAdmissionPolicy": (Harm.POLICY, attrgetter("spec")),
+    "ValidatingAdmissionPolicyBinding": (Harm.POLICY, attrgetter("spec")),
+    "ResourceQuota": (Harm.BUDGET, attrgetter("spec")),
+    "ClusterQueue": (Harm.BUDGET, attrgetter("spec.resource_groups")),
+    "PodDisruptionBudget": (Harm.BUDGET, attrgetter("spec")),
+}
+"""The part of each kind that holds pods back."""
+_Harms = Iterator[tuple[Harm, str]]
+"""Each harm with a clause that states it. The clause is empty if the step's own words do."""
 
 
-def placement_harms(pod: Pod, key: WorkloadKey, result: SimulationResult) -> Iterator[str]:
-    """Yield a clause for each way in which the nodes that a fix opens differ from those that a workload ran on.
+def judged(
+    step: ChangeStep,
+    changes: Sequence[Change],
+    pods: Mapping[WorkloadKey, Pod],
+    before: Store,
+    trial: SimulationResult,
+) -> ChangeStep:
+    """Return a step with its harms. `pods` has one pod of each blocked workload, as it is without the `changes`."""
+    helped = dict(islice((item for item in pods.items() if item[0] in (step.workloads or pods)), _MAX_WORKLOADS))
+    additions = [change for change in changes if isinstance(change, AddNode)]
+    if doubt := next(_doubts_about_nodes(additions, helped.values(), trial.api_state.loaded), ""):
+        step = replace(step, is_assumed=True, consequence=f"{step.effect}; {doubt}")
+    if len(additions) == len(changes):  # nodes that a pod may use anyway do no harm
+        return step
+    targets = [key for change in changes if (key := _target(change))]
+    harms = [*_weakened_rules(targets, before, trial.api_state), *_lost_replicas(targets, pods, before, trial)]
+    # What a workload had before a change is no harm to it.
+    for key, pod in () if any(field.source for field in step.evidence) else helped.items():
+        new_pods = [task for task in trial.tasks if task.workload == key and task.node]
+        harms += _placement_harms(pod, key, new_pods, trial)
+        harms += _data_harms(pod, new_pods, changes, trial)
+    if not harms:
+        return step
+    clauses = dict.fromkeys(filter(None, [*(clause for _, clause in harms), step.effect]))
+    return replace(step, harms=frozenset(harm for harm, _ in harms), consequence="; ".join(clauses))
 
-    `pod` is one of the workload without the fix, and `result` the trial with it.
+
+def gives_way(steps: Steps) -> bool:
+    """Return whether a harmless fix comes before some steps.
+
+    Correcting a slip is right whatever it reopens, and a quota or PDB is there to be sized for its workloads.
     """
-    state = result.api_state
+    return any(step.harms - {Harm.BUDGET} for step in steps if step.kind is not FixKind.REVERT)
+
+
+def _target(change: Change) -> WorkloadKey | None:
+    target = change_target(change)
+    return WorkloadKey(target.kind, target.namespace, target.name) if target else None
+
+
+def _doubts_about_nodes(additions: Iterable[AddNode], pods: Iterable[Pod], cluster: Store) -> Iterator[str]:
+    """Say why a pool may not create copies of its node today. Its newest node shows what it does create."""
+    for source in _nodes(cluster, (addition.like for addition in additions)):
+        if (name := source.metadata.labels.get(NODE_POOL)) and cluster.find(NodePool, name) is None:
+            yield f"NodePool {name} is not in the input"
+        if (pool := node_pool(source)) is None:
+            continue
+        siblings = (node for node in cluster.nodes if node_pool(node) == pool)
+        newest = max([source, *siblings], key=lambda node: node.metadata.creation_timestamp or "")
+        for pod in (pod for pod in pods if matches_node(pod.spec, source)):
+            for mismatch in compare_labels(pod.spec, newest):
+                if mismatch.key not in newest.metadata.labels and not is_managed_label(mismatch.key):
+                    yield f"the pool's newest node lacks label {mismatch.key}"
+
+
+def _lost_replicas(
+    targets: Iterable[WorkloadKey], blocked: Container[WorkloadKey], before: Store, trial: SimulationResult
+) -> _Harms:
+    state = trial.api_state
+    preemptors = {task.name for task in trial.tasks if task.workload in blocked} if trial.evictions else set()
+    victims = (victim for victim in trial.evictions if victim.preemptor in preemptors)
+    if any(not (victim.successor and victim.successor.placed) for victim in victims):
+        yield Harm.REPLICAS, ""
+    for key in (key for key in targets if key not in blocked):
+        old = before.ownership.workload(key)
+        new = state.ownership.workload(key)
+        if old and (lost := (replica_count(old) or 0) - ((new and replica_count(new)) or 0)) > 0:
+            yield Harm.REPLICAS, f"{key} gets {lost} fewer {'replicas' if lost > 1 else 'replica'}"
+        pod = before.find(Pod, key.name, key.namespace) if key.kind == "Pod" else None
+        if pod and pod.spec.node_name and not pod.is_terminating and (owner := before.workload_of(pod)) not in blocked:
+            replacements = (task for task in trial.tasks if task.workload == owner)
+            if not any(task.placed for task in replacements):
+                yield Harm.REPLICAS, ""
+
+
+def _data_harms(
+    pod: Pod, new_pods: Sequence[TrackedPod], changes: Sequence[Change], trial: SimulationResult
+) -> _Harms:
+    state = trial.api_state
+    added = {_target(change) for change in changes if isinstance(change, AddObject)}
+    claims = [claim for task in new_pods for claim in _claims(task.pod, state)]
+    volumes = {claim.spec.volume_name for claim in claims}
+    for old in _claims(pod, state.loaded) if new_pods else ():
+        if old.status.phase == "Bound" and not old.metadata.controller and old.spec.volume_name not in volumes:
+            yield Harm.DATA, f"it no longer has the data in PV {old.spec.volume_name}"
+    if claims and any(key and key.kind in ("PersistentVolume", "PersistentVolumeClaim") for key in added):
+        yield Harm.DATA, ""
+
+
+def _claims(pod: Pod, store: Store) -> Iterator[PersistentVolumeClaim]:
+    return filter(None, (store.find(PersistentVolumeClaim, use.key.name, pod.namespace) for use in claim_uses(pod)))
+
+
+def _placement_harms(pod: Pod, key: WorkloadKey, new_pods: Sequence[TrackedPod], trial: SimulationResult) -> _Harms:
+    """Compare the nodes that a step opens to a pod with those that its workload ran on."""
+    state = trial.api_state
+    hosts = [*(new.spec.node_name for new in state.descendant_pods(key)), *(task.node or "" for task in new_pods)]
+    as_loaded = (state.loaded.find(Node, node.name) or node for node in _nodes(state, hosts))
+    if not (opened := [node for node in as_loaded if not _is_open(node, pod)]):
+        return
     former = _nodes(state.loaded, (old.spec.node_name for old in state.loaded.descendant_pods(key)))
-    hosts = [new.spec.node_name for new in state.descendant_pods(key)]
-    hosts += (new.node or "" for new in result.tasks if new.workload == key)
-    opened = [node for node in _nodes(state, hosts) if not _is_open(node, pod)]
-    architectures = {node.metadata.labels.get(ARCH) for node in former}
+    # Without a running pod, the nodes that it may use stand for what its images support.
+    usual = former or [node for node in state.loaded.nodes if _is_open(node, pod)]
+    architectures = {node.metadata.labels.get(ARCH) for node in usual}
     for node in opened:
         architecture = node.metadata.labels.get(ARCH)
         is_guarded = any(taint.key == ARCH for taint in _closing_taints(node, pod))
-        if architecture and architecture not in architectures and (former or is_guarded):
-            yield f"its images must support {architecture}"
-    former_taints = {taint.key for node in former for taint in node.spec.taints}
-    for taint in (taint for node in opened for taint in _closing_taints(node, pod)) if former else ():
-        if taint.key not in (ARCH, *former_taints):
-            yield "it moves onto nodes that are reserved for other workloads"
+        if architecture and architecture not in architectures and (usual or is_guarded):
+            yield Harm.ARCHITECTURE, f"its images must support {architecture}"
+    known_taints = {ARCH, *(taint.key for node in former for taint in node.spec.taints)}
+    for node in _nodes(state, (node.name for node in opened)) if former else ():
+        if any(taint.key not in known_taints for taint in _closing_taints(node, pod)):
+            yield Harm.RESERVED_NODES, "it moves onto nodes that are reserved for other workloads"
+
+
+def _weakened_rules(targets: Iterable[WorkloadKey], before: Store, after: Store) -> _Harms:
+    for key in targets:
+        if key.kind in _RULES and (kind := find_kind(key.kind)):
+            harm, rule_of = _RULES[key.kind]
+            old = before.find(kind.type, key.name, key.namespace)
+            new = after.find(kind.type, key.name, key.namespace)
+            # A rule that has changed, and lets through what it held back, is weaker.
+            if old and (new is None or rule_of(old) != rule_of(new)):
+                yield harm, f"it weakens the rules of {key}" if harm is Harm.POLICY else ""
 
 
 def _nodes(store: Store, names: Iterable[str]) -> list[Node]:

@@ -11,6 +11,7 @@ from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.advice.candidates import CandidateGenerator
 from kschedctl.advice.evictions import eviction_risk
 from kschedctl.advice.fix import Fix, Verification
+from kschedctl.advice.harms import gives_way
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.advice.verifier import FixVerifier
 from kschedctl.causes.pods.pod_setting_fixes import preference_fixes
@@ -142,7 +143,7 @@ class Screen:
         ordered = sorted(fixes, key=_fix_rank)
         if self._cost_by_fix_kind == COSTS:  # a preemption never precedes a fix of equal risk that needs none
             ordered.sort(key=lambda fix: (fix.risk is Risk.DISRUPTIVE, fix.steps[0].kind == FixKind.PRIORITY))
-            ordered.sort(key=lambda fix: (fix.risk is Risk.DISRUPTIVE, bool(fix.harms)))
+            ordered.sort(key=lambda fix: (fix.risk is Risk.DISRUPTIVE, gives_way(fix.steps)))
             ordered.sort(key=lambda fix: any(change.kind == FixKind.DATA_LOSS for change in fix.steps))
         if any(not fix.verification.unscheduled_replicas and fix.risk is not Risk.DISRUPTIVE for fix in ordered):
             ordered = [fix for fix in ordered if not fix.verification.unscheduled_replicas]

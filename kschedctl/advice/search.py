@@ -18,6 +18,7 @@ from kschedctl.advice.best_effort import candidate_errors
 from kschedctl.advice.cause_steps import cause_steps, refused_workloads
 from kschedctl.advice.confirmation import Confirmation
 from kschedctl.advice.fix import Fix, FixReach, placed_on
+from kschedctl.advice.harms import gives_way, judged
 from kschedctl.advice.pdb_steps import overlap_steps, pdb_fixes, pdb_steps
 from kschedctl.advice.question import FailedPart, Failures, PodToFix, Review
 from kschedctl.advice.question_steps import (
@@ -37,7 +38,7 @@ from kschedctl.advice.suspect_steps import culprit_candidates, slip_steps, undo_
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, RUNS_FOR_ORDERS, Trials
 from kschedctl.advice.workload_steps import nodes_may_help, workload_repairs, workload_steps
 from kschedctl.causes.steps.costs import fix_cost
-from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Delete
@@ -99,6 +100,8 @@ class FixSearch:
         answer = CommandAnswer(passes=not unproven, remaining=unproven)
         fixes = [fix, *self._alternatives(review, fix)] if fix.is_complete else [fix]
         fixes[:0] = self._with_reserved_nodes(review, fix) if fix.is_complete else ()
+        if fix.harms and fix.steps[0].kind is not FixKind.REVERT:
+            fixes.sort(key=lambda other: other.risk is not Risk.SAFE or other.depends_on_order)
         return [within(self._finished(fix, blocked), answer) for fix in fixes]
 
     def _finished(self, fix: Fix, blocked: frozenset[WorkloadKey]) -> Fix:
@@ -131,7 +134,7 @@ class FixSearch:
         own = list(filter(None, map(confirmation.confirm, confirmation.own_candidates())))
         if blocked.screen is None:
             return own
-        found = list(culprit_candidates(self.trials, confirmation.part, blocked.workload))
+        found = list(culprit_candidates(self.trials, confirmation.part, blocked.workload, blocked.pod))
         # A change that looks meant may rank too low for the list, but the cause names it.
         fixes = _distinct([*blocked.screen.run(confirmation.confirm, [*found, *own]), *found], confirmation)
         slips = [fix for fix in fixes[:1] if fix.steps[0].kind in (FixKind.REVERT, FixKind.TYPO)]
@@ -230,7 +233,7 @@ class FixSearch:
             tried.add(FixKind.NEW_NODE)
         generators: list[_Generator] = [cause_steps]
         if not self._is_only_refused(failures):
-            generators = [pdb_steps]
+            generators = [pdb_steps, *([] if fix.steps[0].kind is FixKind.REVERT else [limit_range_steps])]
             generators += [node_steps] if FixKind.NEW_NODE not in tried and nodes_may_help(trials, failures) else []
             generators += [] if fix.steps[0].evidence else [undo_steps]
             generators += [workload_steps, surge_steps] if len(failures.workloads) == 1 else [surge_steps]
@@ -241,6 +244,7 @@ class FixSearch:
                 continue
             if (trial := trials.attempt(review.parts, steps)) and not trial.any_left and trials.review(steps).passes:
                 tried.add(_approach(steps[0]))
+                steps = self._judged(steps, failures, trial)
                 yield Fix(
                     steps, reach=FixReach.QUESTION, depends_on_order=bool(trials.other_orders(review.parts, steps))
                 )
@@ -248,16 +252,37 @@ class FixSearch:
                     return
 
     def _with_next_steps(self, failures: Failures, generators: Sequence[_Generator]) -> Steps:
-        """Return the steps with the first candidate that gets further, or nothing if none does."""
+        """Return the steps with the first candidate that gets further, or nothing if none does.
+
+        One that does harm stands only if no harmless one gets as far.
+        """
         if cause_steps in generators and self._is_only_refused(failures):
             generators = [cause_steps]
+        harmful: Failures | None = None
         for generator in generators:
             for new_steps in self._candidates(generator, failures):
-                kept_steps = (step for step in failures.steps if not any(new.replaces(step) for new in new_steps))
-                trial = self.trials.attempt(failures.parts, more_steps := (*kept_steps, *new_steps))
-                if trial is not None and (generator is cause_steps or trial.improves_on(failures, new_steps[0])):
-                    return more_steps
-        return ()
+                kept_steps = [step for step in failures.steps if not any(new.replaces(step) for new in new_steps)]
+                trial = self.trials.attempt(failures.parts, (*kept_steps, *new_steps))
+                if trial is None or not (generator is cause_steps or trial.improves_on(failures, new_steps[0])):
+                    continue
+                new_steps = self._judged(new_steps, failures, trial)
+                trial = replace(trial, steps=(*kept_steps, *new_steps))
+                if gives_way(new_steps):
+                    harmful = harmful or trial
+                elif harmful is None or trial.blocked <= harmful.blocked:
+                    return trial.steps
+        return harmful.steps if harmful else ()
+
+    def _judged(self, steps: Steps, earlier: Failures, trial: Failures) -> Steps:
+        """Return the steps that a trial adds, with their harms. The candidates for one pod already have theirs."""
+        question = trial.parts[0].question if trial.parts else self.trials.question.main
+        before = self.trials.result(question, earlier.steps).api_state
+        result = self.trials.result(question, trial.steps)
+        pods = {pod.workload: pod.pod for pod in reversed(earlier.pods)}
+        return tuple(
+            step if step.harms or step.is_assumed else judged(step, step.changes, pods, before, result)
+            for step in steps
+        )
 
     def _is_only_refused(self, failures: Failures) -> bool:
         """Return whether no pod of a failure reaches a quota or the scheduler, so that no other step can help."""
@@ -281,7 +306,7 @@ def _distinct(fixes: Sequence[Fix], confirmation: Confirmation) -> list[Fix]:
             (each.reference, op["path"], repr(op.get("value"))) for each in patches for op in each.operations
         )
         is_patch = patches and all(isinstance(each, JsonPatch | Delete) for each in changes)
-        by_effect.setdefault(edits if is_patch else id(fix), fix)
+        by_effect.setdefault(edits if is_patch else repr(changes or fix.text), fix)
     return list(by_effect.values())
 
 

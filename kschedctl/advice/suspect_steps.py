@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.advice.fix import Fix, placed_on
+from kschedctl.advice.harms import judged
 from kschedctl.advice.question import FailedPart, Failures, WholeQuestion
 from kschedctl.advice.trials import MIN_RUNS, Trials
 from kschedctl.advice.workload_changes import deletion_clause, patch_changes, pod_deletions
@@ -26,9 +27,10 @@ from kschedctl.causes.suspect import WITNESSES, Suspect, naming_owner, together
 from kschedctl.errors import UsageError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch
-from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.objects.pod import Pod
 from kschedctl.whatif.changes.changes import Change, Cordon
 from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 
 _MAX_GUESSES: Final = 6
@@ -40,11 +42,11 @@ _RESTART_ANNOTATION: Final = ("spec", "template", "metadata", "annotations", "ku
 
 def culprits(
     trials: Trials, part: FailedPart, key: WorkloadKey, earlier: Steps, *, meant: bool
-) -> Iterator[tuple[ChangeStep, list[str]]]:
-    """Yield the corrections of a workload's slips, or else of the changes that look `meant`, with its pods' nodes."""
+) -> Iterator[tuple[ChangeStep, SimulationResult]]:
+    """Yield the corrections of a workload's slips, or else of the changes that look `meant`, with their trials."""
     question = trials.question
 
-    def placed_pods(suspect: Suspect) -> list[TrackedPod] | None:
+    def passing_trial(suspect: Suspect) -> SimulationResult | None:
         steps = (*earlier, suspect_step(suspect, key, question), *_restarts(suspect, question))
         if not (trials.runs_left or trials.has_run(part, steps)) or trials.refuses(steps[: len(earlier) + 1]):
             return None
@@ -54,15 +56,15 @@ def culprits(
             own_pods = [pod for pod in result.tasks if pod.workload == key]
             has_pods = own_pods or key.kind == "Pod" or result.api_state.descendant_pods(key)
             if has_pods and key not in trial.blocked and not any(pod.victims for pod in own_pods):
-                return own_pods
+                return result
         return None
 
     suspects = question.what_changed.suspects(key)
     slips = [suspect for suspect in suspects if meant and suspect.is_difference and not suspect.looks_meant]
     suspects = [suspect for suspect in suspects if suspect.looks_meant == meant]
-    for culprit in passing_suspects(trials, key, suspects, lambda suspect: placed_pods(suspect) is not None, slips):
-        nodes = dict.fromkeys(pod.node for pod in placed_pods(culprit) or () if pod.node)
-        yield suspect_step(culprit, key, question), list(nodes)
+    for culprit in passing_suspects(trials, key, suspects, lambda suspect: passing_trial(suspect) is not None, slips):
+        if (result := passing_trial(culprit)) is not None:
+            yield suspect_step(culprit, key, question), result
 
 
 def passing_suspects(
@@ -85,7 +87,10 @@ def passing_suspects(
             step = suspect_step(suspect, key, question)
             reopens = any(isinstance(c, Cordon) and c.nodes in question.closed_nodes for c in step.changes)
             is_allowed[id(suspect)] = (
-                question.definitions.can_make(step.changes) and not reopens and not trials.refuses((step,))
+                question.definitions.can_make(step.changes)
+                and not question.what_changed.copies_typo(key, step.changes, step.evidence)
+                and not reopens
+                and not trials.refuses((step,))
             )
         return is_allowed[id(suspect)]
 
@@ -192,8 +197,10 @@ def _steps(trials: Trials, failures: Failures, *, meant: bool) -> Iterator[Steps
             yield from for_cause(step, key, keys, failures, alone=True)
 
 
-def culprit_candidates(trials: Trials, part: FailedPart, key: WorkloadKey) -> Iterator[Fix]:
+def culprit_candidates(trials: Trials, part: FailedPart, key: WorkloadKey, pod: Pod) -> Iterator[Fix]:
     """Yield the first culprit of each kind as a confirmed fix for one workload."""
     for meant in (False, True) if trials.runs_left >= MIN_RUNS else ():
-        for step, nodes in islice(culprits(trials, part, key, (), meant=meant), 1):
-            yield Fix(step.parts, fix_cost(step.parts), placed_on(nodes, 0))
+        for step, result in islice(culprits(trials, part, key, (), meant=meant), 1):
+            nodes = dict.fromkeys(task.node or "" for task in result.tasks if task.workload == key)
+            steps = (judged(step.parts[0], step.changes, {key: pod}, trials.question.definitions.cluster, result),)
+            yield Fix(steps, fix_cost(steps), placed_on(nodes, 0))

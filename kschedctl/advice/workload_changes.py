@@ -72,6 +72,8 @@ def change_step(fix: Fix, target: PatchTarget, definitions: Definitions) -> Chan
         consequence="; ".join(_consequences(fix, target, changes)),
         change_in=_change_in(fix, target) or fix.steps[0].change_in,
         parts=fix.steps,
+        harms=frozenset(fix.harms),
+        is_assumed=any(step.is_assumed for step in fix.steps),
         places=(name,) if is_own_change else (),
         evidence=tuple(each for step in fix.steps if step.changes for each in step.evidence),
         manual=tuple(change for change in changes if change in manual or change_target(change) in manual_targets),

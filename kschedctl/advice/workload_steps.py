@@ -35,7 +35,7 @@ def workload_repairs(trials: Trials, failures: Failures) -> Iterator[Steps]:
                     break
                 if kind == FixKind.TOLERATION and trials.question.what_changed.has_new_taint(key):
                     break  # a new taint is meant to keep pods off those nodes
-                if step := _confirmed_step(fix, confirmation, may_harm=False):
+                if step := _confirmed_step(fix, confirmation):
                     yield from for_cause(step, key, keys, failures, alone=are_few)
                     break
 
@@ -46,7 +46,7 @@ def workload_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         keys = next(keys for keys in failures.workloads_by_cause if key in keys)
         candidates = _candidates(trials, failures, key)
         for fix, confirmation in sorted(candidates, key=lambda pair: Trait.DISPLACES in pair[0].steps[0].kind.traits):
-            if fix.steps[0].kind != FixKind.NEW_NODE and (step := _confirmed_step(fix, confirmation, may_harm=True)):
+            if fix.steps[0].kind != FixKind.NEW_NODE and (step := _confirmed_step(fix, confirmation)):
                 yield from for_cause(
                     step, key, [] if Trait.CAPACITY in step.kind.traits else keys, failures, alone=True
                 )
@@ -71,11 +71,11 @@ def _candidates(trials: Trials, failures: Failures, key: WorkloadKey) -> list[tu
     return [(fix, confirmation) for fix in (blocked.screen.run(known=own) if blocked.screen else own)]
 
 
-def _confirmed_step(candidate: Fix, confirmation: Confirmation, *, may_harm: bool) -> ChangeStep | None:
+def _confirmed_step(candidate: Fix, confirmation: Confirmation) -> ChangeStep | None:
     fix = confirmation.confirm(candidate) if confirmation.step(candidate) else None
     if fix is None or fix.verification.unscheduled_replicas or fix.risk is Risk.DISRUPTIVE:
         return None
-    return confirmation.step(fix) if may_harm or not fix.harms else None
+    return confirmation.step(fix)
 
 
 def for_cause(
@@ -115,6 +115,7 @@ def _for_same_setting(
         step,
         changes=tuple(each for other in sharing for each in patch_changes(Reference(*other), operations, definitions)),
         subject="",
+        harms=frozenset(),  # the search judges it for all of them
         consequence="; ".join(filter(None, [step.kind.consequence, restarts])),
         change_in=format_names(sorted(filter(None, sources)), 2),
         workloads=frozenset(sharing),

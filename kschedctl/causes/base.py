@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, Self
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.objects.json_patch import pointer
+from kschedctl.objects.json_patch import pointer, split_pointer
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.mismatch import Mismatch, mismatch_settings
 from kschedctl.objects.pod import Pod
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from kschedctl.causes.steps.step import ChangeStep
 
 DELETE_POD_STEP: Final = "After changing the template, delete the pending pod: its StatefulSet does not replace it"
+_RESTORED_FIELDS: Final = ("/metadata/labels/", "/status/allocatable/")
 
 
 class Remark(Struct, frozen=True):
@@ -129,8 +130,13 @@ class BlockCause(Struct, frozen=True, kw_only=True):
         return [*compared, *own] if self.is_comparison else [*own, *compared]
 
     def advice(self) -> str:
-        """Return the hint, or that of the last remark that has one."""
+        """Return the hint, or that of the last remark that has one. No hint changes what running pods prove right."""
         hint = next((remark.hint for remark in reversed(self.remarks) if remark.hint), "") or self.hint()
+        has = self.mismatches[0].has if self.mismatches and self.is_comparison else None
+        if has and has.source and has.object and has.path.startswith(_RESTORED_FIELDS):
+            kind, name = split_pointer(has.path)[1:3]
+            field = f"label {name}" if kind == "labels" else f"allocatable {name}"
+            return f"Restore the {field} that {has.object.kind} {has.object.name} had when its pods were scheduled"
         return f"{hint}. {DELETE_POD_STEP}" if hint and self.needs_pod_deletion else hint
 
     def with_remarks(self, *remarks: Remark) -> Self:

@@ -143,7 +143,9 @@ def _is_partial(entries: Any, path: Tokens, is_exact: bool) -> bool:
 def _added_entries(added: Any, path: Tokens) -> Iterator[_Difference]:
     """Yield the entries of the first list in an added value that has several, the last one first."""
     children = list(added.items() if isinstance(added, dict) else enumerate(added) if isinstance(added, list) else ())
-    if len(children) == 1:
+    if isinstance(added, dict) and "hostPort" in added:  # the container can keep its port
+        yield _Difference((*path, "hostPort"), None, added["hostPort"])
+    elif len(children) == 1:
         yield from _added_entries(children[0][1], (*path, children[0][0]))
     elif isinstance(added, list):
         yield from (_Difference((*path, index), None, each) for index, each in reversed(children))
@@ -155,6 +157,7 @@ def _list_differences(old: list[Any], new: list[Any], path: Tokens, is_exact: bo
         old_by_name = {each["name"]: each for each in old}
         for index, each in enumerate(new):
             if (earlier := old_by_name.get(each["name"])) is None:
+                yield from _added_entries(each, (*path, index))
                 yield _Difference((*path, index), None, each)
             else:
                 yield from _differences(earlier, each, (*path, index), is_exact)

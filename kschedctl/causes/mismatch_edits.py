@@ -4,21 +4,27 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
+from operator import attrgetter
 from typing import Any, Final
 
 from msgspec import UNSET, Struct
 from msgspec.structs import replace
 
+from kschedctl.causes.comparisons.nodes import allocatable_amount
 from kschedctl.causes.near_misses import Vocabulary
 from kschedctl.causes.spellings import Spellings
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField, Tokens, field_label, naming_owner, value_text
 from kschedctl.causes.witnessed_changes import nodes_text
-from kschedctl.objects.json_patch import Operation, add_with_parents, pointer_tokens, remove_op, value_at
+from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, pointer_tokens, remove_op, value_at
 from kschedctl.objects.mismatch import Distance, Mismatch
+from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod_requests import to_resource_units
+from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.similar_names import closest_name, is_similar
+from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.workloads import WorkloadKey
@@ -27,12 +33,24 @@ _SET_BY_USERS: Final = ("Namespace", "Node", "NodePool", "PersistentVolume", "Re
 """The kinds whose names and labels a user may correct. A driver would overwrite an edit to what it publishes."""
 _ADAPTABLE: Final = {
     ("NodePool", "labels"): (FixKind.SETTING, "Karpenter replaces the pool's nodes, which have then drifted"),
+    ("NodePool", "taints"): (
+        FixKind.SETTING,
+        "first find out why it is set; Karpenter then replaces the pool's nodes",
+    ),
     ("ClusterQueue", "stopPolicy"): (FixKind.SETTING, ""),
     ("LocalQueue", "stopPolicy"): (FixKind.SETTING, ""),
     ("ClusterQueue", "nominalQuota"): (FixKind.QUOTA, ""),
 }
 """The fields that may give way to a workload without any sign of a slip, with the kind of fix and its consequence."""
-_QUEUE_KINDS: Final = ("ClusterQueue", "LocalQueue")
+_RESERVABLE: Final = ("cpu", "memory", "ephemeral-storage")
+_RESERVED_PART: Final = 5
+"""A reservation looks wrong if it leaves less than a fifth of a node, and the fix reserves a fifth."""
+_STAND_INS: Final = {
+    "ClusterQueue": "the pods use that queue's quota",
+    "LocalQueue": "the pods use that queue's quota",
+    "DeviceClass": "it is the only class, so check that its devices are the right ones",
+}
+"""The kinds whose only object may stand in for a missing one, with the consequence."""
 _CEL_STRING: Final = re.compile(r"""(?<=["'])[^"'\s]+(?=["'])""")
 _MAX_MISMATCHES: Final = 8
 
@@ -49,12 +67,51 @@ class MismatchEdits(Struct, frozen=True):
         """Yield the edits of what is compared with, where the `running` pods or the spelling show it at fault."""
         for mismatch in _lasting(mismatches):
             owner = _owner(mismatch.has)
-            if owner is None or owner.kind not in _SET_BY_USERS or mismatch.required in (UNSET, None):
+            if owner is None or owner.kind not in _SET_BY_USERS:
                 continue
-            if self._has_changed(mismatch, owner, running):
+            if mismatch.required in (UNSET, None):
+                yield from self._smaller_reservation(mismatch, owner)
+            elif self._has_changed(mismatch, owner, running):
                 yield from self._edit(mismatch, owner, WITNESSES)
-            elif mismatch.distance == Distance.NEAR and self.spellings.is_misspelled(*self._names(mismatch, owner)):
+            elif self._is_typo(mismatch, owner) or self._lacks_hostname(mismatch, owner):
                 yield from self._edit(mismatch, owner)
+
+    def _lacks_hostname(self, mismatch: Mismatch, owner: WorkloadKey) -> bool:
+        is_own_name = (mismatch.key, mismatch.required) == (HOSTNAME, owner.name)
+        return is_own_name and mismatch.has is not None and self._value(mismatch.has) is None
+
+    def typos(self, mismatches: Sequence[Mismatch]) -> Iterator[str]:
+        """Yield the names that are misspelled on the side which is compared with."""
+        for mismatch in _lasting(mismatches):
+            if (owner := _owner(mismatch.has)) and self._is_typo(mismatch, owner):
+                yield self._names(mismatch, owner)[0]
+
+    def _is_typo(self, mismatch: Mismatch, owner: WorkloadKey) -> bool:
+        if mismatch.distance == Distance.CHANGED:
+            return is_similar(*self._names(mismatch, owner))
+        return mismatch.distance == Distance.NEAR and self.spellings.is_misspelled(*self._names(mismatch, owner))
+
+    def _smaller_reservation(self, mismatch: Mismatch, owner: WorkloadKey) -> Iterator[Suspect]:
+        """Free a resource of which a kubelet reserves nearly all."""
+        resource = mismatch.key
+        node = self.cluster.find(Node, owner.name) if owner.kind == "Node" and resource in _RESERVABLE else None
+        if node is None or mismatch.has is None or resource not in node.status.capacity:
+            return
+        capacity = to_resource_units(resource, parse_quantity(node.status.capacity[resource]))
+        if not 0 < allocatable_amount(node, resource) < capacity // _RESERVED_PART:
+            return
+        amount = capacity - capacity // _RESERVED_PART
+        value = f"{amount}m" if resource == "cpu" else str(parse_quantity(f"{amount // 2**20}Mi"))
+        path = mismatch.has.path
+        same_size = self._alike(owner, f"/status/capacity/{resource}")
+        owners = [key for key in self._alike(owner, path) if key in same_size]
+        yield Suspect(
+            f"Lower kubeReserved and systemReserved on {nodes_text([key.name for key in owners])}, so that {value} "
+            f"of {node.status.capacity[resource]} {resource} is allocatable",
+            tuple(SuspectField(key, path, now=value_text(self._value(mismatch.has))) for key in owners),
+            changes=tuple(JsonPatch(f"Node/{key.name}", (add_op(value, *pointer_tokens(path)),)) for key in owners),
+            kind=FixKind.RESERVATION,
+        )
 
     def adaptations(self, mismatches: Sequence[Mismatch], workload: WorkloadKey) -> Iterator[Suspect]:
         """Yield the edits that make one side match the other, where neither is known to be at fault."""
@@ -66,9 +123,11 @@ class MismatchEdits(Struct, frozen=True):
                 yield from map(with_owner, self._other_name(mismatch, owner))
             elif mismatch.needs and mismatch.needs.path.endswith("/cel/expression"):
                 yield from map(with_owner, self._other_literal(mismatch.needs, self._value(mismatch.has)))
+            elif mismatch.needs and (owner.kind, mismatch.has.path) == ("PersistentVolume", "/spec/storageClassName"):
+                yield from map(naming_owner, self._same_class(mismatch.needs, mismatch.has))
             elif "/labels/" in mismatch.has.path and self._value(mismatch.has) is not None:
                 continue  # other pods may select that value
-            elif mismatch.required not in (UNSET, None) and (rule := _adaptation(owner, mismatch.has)):
+            elif mismatch.required is not UNSET and (rule := _adaptation(owner, mismatch.has)):
                 edits = self._edit(mismatch, owner)
                 yield from (replace(edit, looks_meant=True, kind=rule[0], note=rule[1]) for edit in edits)
 
@@ -104,34 +163,53 @@ class MismatchEdits(Struct, frozen=True):
         label = _label(tokens)
         text = f"Change {label} from {now} to {value}" if now else f"Set {label} to {value}"
         operations: tuple[Operation, ...] = (add_with_parents(document, mismatch.required, *tokens),)
-        if other_key:
+        if mismatch.required is None:
+            text = f"Remove {now} from {label}"
+            operations = (remove_op(*tokens),)
+        elif other_key:
             text = f"Change the key of label {self._names(mismatch, owner)[0]} to {mismatch.key}"
             operations = (remove_op(*pointer_tokens(other_key.path)), *operations)
-        owners = self._alike(owner, (other_key or mismatch.has).path)
-        evidence = tuple(SuspectField(key, mismatch.has.path, label, now, value, source) for key in owners)
+        patches = dict.fromkeys(self._alike(owner, (other_key or mismatch.has).path), operations)
+        if other_key and owner.kind == "Node":  # each node keeps its own value
+            old_key = self._names(mismatch, owner)[0]
+            patches = {
+                WorkloadKey("Node", "", node.name): (operations[0], add_op(labels[old_key], *tokens))
+                for node in sorted(self.cluster.nodes, key=attrgetter("name"))
+                if old_key in (labels := node.metadata.labels) and mismatch.key not in labels
+            } or patches
+        evidence = tuple(SuspectField(key, mismatch.has.path, label, now, value, source) for key in patches)
         if owner.kind == "Node":
-            changes = tuple(JsonPatch(f"Node/{key.name}", operations) for key in owners)
-            yield Suspect(f"{text} on {nodes_text([key.name for key in owners])}", evidence, changes=changes)
+            changes = tuple(JsonPatch(f"Node/{key.name}", patch) for key, patch in patches.items())
+            yield Suspect(f"{text} on {nodes_text([key.name for key in patches])}", evidence, changes=changes)
         else:
             yield Suspect(f"{text} in {owner}", evidence, operations)
 
     def _alike(self, owner: WorkloadKey, path: str) -> list[WorkloadKey]:
-        if owner.kind != "Node":
+        if owner.kind != "Node" or pointer_tokens(path)[-1] == HOSTNAME:
             return [owner]
         value = value_at(self.document(owner), path)
         nodes = sorted(WorkloadKey("Node", "", node.name) for node in self.cluster.nodes)
         return [key for key in nodes if value_at(self.document(key), path) == value]
 
     def _other_name(self, mismatch: Mismatch, missing: WorkloadKey) -> Iterator[Suspect]:
-        """Name a similar object instead of a missing one, or the only queue that there is."""
+        """Name a similar object instead of a missing one, or the only one of its kind."""
         names = self.vocabulary.names(f"{missing.kind}Name", missing.namespace) or set()
         if mismatch.needs is None or self._value(mismatch.needs) != missing.name:
             return
         if name := closest_name(missing.name, names):
             yield self._replacement(mismatch.needs, name, missing.name, name)
-        elif missing.kind in _QUEUE_KINDS and len(names) == 1:
+        elif missing.kind in _STAND_INS and len(names) == 1:
             suspect = self._replacement(mismatch.needs, min(names), missing.name, min(names))
-            yield replace(suspect, looks_meant=True, kind=FixKind.SETTING, note="the pods use that queue's quota")
+            yield replace(suspect, looks_meant=True, kind=FixKind.SETTING, note=_STAND_INS[missing.kind])
+
+    def _same_class(self, in_claim: Setting, in_volume: Setting) -> Iterator[Suspect]:
+        """Give a PV without an existing StorageClass that of the PVC which selects it by label."""
+        classes = self.vocabulary.names("storageClassName", "") or set()
+        old = self._value(in_volume)
+        name = self._value(in_claim)
+        if old not in classes and name in classes and self._value(replace(in_claim, path="/spec/selector")):
+            suspect = self._replacement(in_volume, name, old or '""', name)
+            yield replace(suspect, note="the PVC binds to the PV that it selects, and gets its data")
 
     def _other_literal(self, needs: Setting, value: Any) -> Iterator[Suspect]:
         expression = self._value(needs)

@@ -8,21 +8,23 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
+from itertools import chain
 from typing import Final
 
+import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.causes.suspect import Suspect, SuspectField, Tokens, field_label
 from kschedctl.objects.containers import ResourceRequirements
-from kschedctl.objects.core import Namespace, PriorityClass
+from kschedctl.objects.core import LimitRangeItem, Namespace, Overhead, PriorityClass
 from kschedctl.objects.json_patch import add_op, pointer, remove_op, replace_op
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.objects.references import ObjectNames
-from kschedctl.objects.similar_names import closest_name
+from kschedctl.objects.similar_names import closest_name, is_similar
 from kschedctl.objects.storage import PersistentVolume
 from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE, REGION, ZONE
 from kschedctl.products.accelerators import names_accelerator
@@ -33,6 +35,9 @@ from kschedctl.workloads.workload import pod_template
 _KIND_BY_NOUN: Final = {"claim": "PersistentVolumeClaim", "volume": "PersistentVolume"}
 _LABEL_MAPS: Final = ("nodeSelector", "matchLabels", "nodeLabels")
 _OTHER_SELECTORS: Final = ("labelSelector", "namespaceSelector", "selector")
+_GO_ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
+"""What the kubelet calls the architectures that `uname -m` prints."""
+_AMOUNT_MAPS: Final = ("requests", "limits", "defaultRequest", "default", "podFixed")
 _LARGE_AMOUNT: Final = re.compile(r"(\d{3,9})(|G|Gi)")
 _SMALLER_UNITS: Final = {"": "m", "G": "M", "Gi": "Mi"}
 _UNIT_SLIP_FACTORS: Final = {"": 4, "G": 8, "Gi": 8}
@@ -141,7 +146,7 @@ class _Walk(Struct, frozen=True):
     vocabulary: Vocabulary
 
     def struct(self, obj: Struct, path: Tokens) -> Iterator[Suspect]:
-        if isinstance(obj, ResourceRequirements):
+        if isinstance(obj, ResourceRequirements | LimitRangeItem | Overhead):
             yield from self._amounts(obj, path)
             return
         for attribute, field in zip(obj.__struct_fields__, obj.__struct_encode_fields__, strict=True):
@@ -194,10 +199,12 @@ class _Walk(Struct, frozen=True):
             elif right := _closest_value(value, known.get(key, ())):
                 yield self._suspect(f"Change {section} {key} from {value} to {right}", (*path, key), value, right)
 
-    def _amounts(self, resources: ResourceRequirements, path: Tokens) -> Iterator[Suspect]:
+    def _amounts(self, resources: Struct, path: Tokens) -> Iterator[Suspect]:
         """Correct a resource's name or unit in the requests and the limits together."""
-        largest, sides = self.vocabulary.largest_amounts, {"requests": resources.requests, "limits": resources.limits}
-        for name in dict.fromkeys([*resources.requests, *resources.limits]):
+        largest = self.vocabulary.largest_amounts
+        fields = msgspec.to_builtins(resources)
+        sides = {side: fields[side] for side in _AMOUNT_MAPS if fields.get(side)}
+        for name in dict.fromkeys(chain(*sides.values())):
             amounts = {side: str(each[name]) for side, each in sides.items() if name in each}
             first = SuspectField(self.owner, pointer(*path, next(iter(amounts)), name), name, name)
             if right := _closest_key(name, largest):
@@ -238,6 +245,8 @@ def _closest_value(value: str, known: Collection[str]) -> str | None:
     """Like `closest_name`, and also ignore case, punctuation and a missing or surplus DNS domain."""
     if value in known:
         return None
+    if (architecture := _GO_ARCHITECTURES.get(value)) in known:
+        return architecture
     same = [each for each in known if _letters(each) == _letters(value) or _is_same_host(each, value)]
     return same[0] if len(same) == 1 else closest_name(value, known)
 
@@ -251,7 +260,11 @@ def _closest_key(key: str, known: Collection[str]) -> str | None:
     """Like `_closest_value`, and also accept another prefix if only one key has the name."""
     if key in known:
         return None
-    name = key.rpartition("/")[2]
+    prefix, _, name = key.rpartition("/")
+    # A long prefix makes all of its keys look alike.
+    siblings = [other for other in known if other.startswith(f"{prefix}/") and is_similar(key, other)]
+    if len(siblings) == 1:
+        return siblings[0]
     same_name = [each for each in known if "/" in each and each.rpartition("/")[2] == name]
     stable = [each for each in same_name if each in (HOSTNAME, ZONE, REGION, INSTANCE_TYPE)] or same_name
     # Vendors use the same names for different hardware.

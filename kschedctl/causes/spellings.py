@@ -9,10 +9,12 @@ from typing import Final
 
 import msgspec
 
+from kschedctl.causes.nodes.managed_labels import is_managed_label
 from kschedctl.objects.kinds import KIND_BY_TYPE
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.well_known import ARCH, HOSTNAME, REGION, ZONE
 from kschedctl.simulation.store import Store
 
 _WORD: Final = re.compile(r"[a-z0-9]+")
@@ -25,10 +27,12 @@ class Spellings:
         self._cluster = cluster
         self._added = added
 
-    def is_misspelled(self, name: str, other_name: str) -> bool:
+    def is_misspelled(self, name: str, other_name: str, *, in_doubt: bool = False) -> bool:
         """Return whether only one part of the cluster has a word of `name`, and several have the other's instead.
 
         A typo in a selector is often copied to the next one, so some object must also be named or labeled so.
+        Without such a majority, a word that lacks an inner letter of the other is misspelled, unless it is in the name
+        of an object or a pool. If the other has that letter twice, either may be wrong, and the answer is `in_doubt`.
         """
         words = _WORD.findall(name.lower())
         other_words = _WORD.findall(other_name.lower())
@@ -38,7 +42,10 @@ class Spellings:
         word, other_word = pairs[0]
         # A pod only repeats its template and its classes, so it casts no vote. But it may rely on a word.
         voters = self._users(other_word, self._object_texts)
-        if len(voters) < 2 or not self._users(other_word, self._identity_texts):
+        is_outvoted = len(voters) > 1 and self._users(other_word, self._identity_texts)
+        if not is_outvoted and (
+            not _lacks_letter(word, other_word, if_doubled=in_doubt) or self._users(word, self._name_texts)
+        ):
             return False
         return len(self._users(word, (*self._object_texts, *self._pod_texts))) == 1
 
@@ -62,9 +69,27 @@ class Spellings:
         return [(_user(obj), _text((obj.name, obj.namespace, obj.metadata.labels))) for obj in self._objects]
 
     @cached_property
+    def _name_texts(self) -> list[tuple[object, str]]:
+        """The names of objects, and the labels that Kubernetes or a cloud provider sets."""
+        labels = {label for node in self._cluster.nodes for label in node.metadata.labels.items()}
+        values = [value for key, value in labels if is_managed_label(key)]
+        return [(None, _text([*values, HOSTNAME, ZONE, REGION, ARCH, *(obj.name for obj in self._objects)]))]
+
+    @cached_property
     def _pod_texts(self) -> list[tuple[object, str]]:
         by_owner = {_user(pod): pod for pod in self._cluster.all(Pod)}
         return [(tuple(self._cluster.workload_of(pod)), _text(pod)) for pod in by_owner.values()]
+
+
+def _lacks_letter(word: str, other_word: str, *, if_doubled: bool) -> bool:
+    """Return whether a word is another without one inner letter."""
+    return any(
+        other_word[:index] + other_word[index + 1 :] == word
+        for index, letter in enumerate(other_word[1:-1], 1)
+        if letter.isalpha()
+        and letter * 3 not in other_word
+        and (if_doubled or letter not in (other_word[index - 1], other_word[index + 1]))
+    )
 
 
 def _user(obj: TopLevel) -> object:

@@ -32,12 +32,14 @@ from kschedctl.objects.mismatch import REPLICAS, Distance, Mismatch
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.report_object import Setting
+from kschedctl.objects.similar_names import is_similar
 from kschedctl.objects.storage import CsiStorageCapacity, PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.scheduler.volumes.claims import claim_class_name, volume_class_name
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.sources.embedded_template import embedded_template_path
-from kschedctl.whatif.changes.changes import TaintNodes
+from kschedctl.whatif.changes.changes import Change, TaintNodes
+from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet, names_of
 from kschedctl.workloads.pod_template import template_path
@@ -81,6 +83,7 @@ class WhatChanged:
             cluster, cache(self.document), self._vocabulary, Spellings(cluster, release.objects)
         )
         self._suspects: dict[WorkloadKey, list[Suspect]] = {}
+        self._typos: dict[WorkloadKey, set[str]] = {}
 
     def suspects(self, key: WorkloadKey, *, with_images: bool = False) -> list[Suspect]:
         """Return the suspects for a workload, the likeliest first. Only a policy can object to an image."""
@@ -107,6 +110,20 @@ class WhatChanged:
             replace(suspect, is_difference=False, looks_meant=suspect.looks_meant and _field(suspect) not in slips)
             for suspect in self._since.get(key, ())
         ]
+
+    def copies_typo(self, key: WorkloadKey, changes: Iterable[Change], evidence: Iterable[SuspectField]) -> bool:
+        """Return whether some changes write a name that is misspelled where the cluster has it."""
+        if key not in self._typos:
+            self._typos[key] = set(self._edits.typos(self._mismatches.get(key, ())))
+        patches = (change.operations for change in changes if isinstance(change, JsonPatch))
+        written = (operation for patch in patches for operation in patch if operation["op"] != "remove")
+        names = (name for op in written for name in _strings([op.get("value"), split_pointer(op["path"])[-1]]))
+        guesses = (field for field in evidence if not field.source and field.owner.kind != "Node")
+        return not self._typos[key].isdisjoint(names) or any(
+            is_similar(field.before, field.now)
+            and self._edits.spellings.is_misspelled(field.before, field.now, in_doubt=True)
+            for field in guesses
+        )
 
     def has_new_taint(self, key: WorkloadKey) -> bool:
         """Return whether the nodes of a workload were tainted after its pods were scheduled, and for no other pod."""
@@ -265,6 +282,14 @@ class WhatChanged:
             return to_document(pod).get("spec", {})
         replica_set = self._cluster.find(ReplicaSet, owner.name, key.namespace)
         return value_at(to_document(replica_set), "/spec/template/spec") if replica_set else None
+
+
+def _strings(value: Any) -> Iterator[str]:
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, dict | list | tuple):
+        for entry in value.items() if isinstance(value, dict) else value:
+            yield from _strings(entry)
 
 
 def _key(obj: TopLevel) -> WorkloadKey:

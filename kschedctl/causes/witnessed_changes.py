@@ -22,6 +22,7 @@ from kschedctl.objects.well_known import HOSTNAME, INSTANCE_TYPE
 from kschedctl.whatif.changes.changes import LabelNodes, TaintNodes
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.daemon_set import matches_node
 
 
 class NodeChanges:
@@ -33,6 +34,7 @@ class NodeChanges:
     def suspects(self, spec: PodSpec, running: Sequence[Pod]) -> Iterator[Suspect]:
         """Yield the labels and taints that reject a pod `spec`, and pods that run on the same nodes."""
         own_nodes = {pod.spec.node_name for pod in running}
+        selected = [] if running else [node for node in self._witnesses.store.nodes if matches_node(spec, node)]
         changed = (
             ((mismatch.key, mismatch.required, _taint(node, mismatch), _field_name(mismatch)), (node, mismatch))
             for node in self._witnesses.store.nodes
@@ -45,8 +47,10 @@ class NodeChanges:
                 yield from self._restore_label(key, before, nodes)
             elif before is not None:
                 yield _restore_taint(taint, _field_name(places[0][1]), before, self._witnesses.store.nodes)
-            elif taint.effect == "NoSchedule" and not own_nodes.isdisjoint(node.name for node in nodes):
-                yield from self._remove_taint(taint)
+            elif taint.effect == "NoSchedule":
+                closes_all = bool(selected) and all(taint in node.spec.taints for node in selected)
+                if closes_all or not own_nodes.isdisjoint(node.name for node in nodes):
+                    yield from self._remove_taint(taint)
 
     def _is_shown(self, mismatch: Mismatch, node: Node) -> bool:
         if mismatch.required is UNSET or mismatch.key.startswith(STATUS_TAINTS):

@@ -39,6 +39,7 @@ from kschedctl.reports.blocked_by import workload_of_pod
 from kschedctl.reports.explain.model import Explanation
 from kschedctl.reports.model import Caveat
 from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.pod_groups import waits_for_group
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import Change, Delete, Scale
@@ -84,6 +85,20 @@ class _Asked(Struct, frozen=True, dict=True):
         return frozenset([*self.refused, *(chain[-1] for chain in self._chains)])
 
     @cached_property
+    def rivals(self) -> list[WorkloadKey]:
+        """The workload of each other pending pod that may take first what a fix frees."""
+        if not (pending := self.cluster.session.pending()):
+            return []
+        pods = (
+            request.pod if isinstance(request.pod, PodRecord) else request.cluster.session.admit(request.pod)
+            for request in self.requests
+        )
+        priority = min((pod.priority for pod in pods if not isinstance(pod, AdmissionRejection)), default=0)
+        sources = (record.pod.source for record in pending if record.priority >= priority)
+        keys = map(self.cluster.records.store.workload_of, filter(None, sources))
+        return [key for key in keys if key not in self.workloads]
+
+    @cached_property
     def part(self) -> FailedPart:
         return FailedPart(Question(), lambda pod: pod.workload in self.workloads)
 
@@ -115,7 +130,7 @@ class _Asked(Struct, frozen=True, dict=True):
             changes=[ResumeRollouts(tuple(resumed)), *changes],
             count_excess_pods=True,
             measures_slack=self.cluster.options.orders != 1,
-            pending_of=self.workloads,
+            pending_of=self.workloads.union(self.rivals),
             release=self.release,
         )
 
@@ -195,17 +210,20 @@ def _confirmed(
         closed_nodes=cluster.closed,
         restorations=cluster.restorations,
         mismatches={blocked.workload: mismatches},
+        rival_count=len(asked.rivals),
         is_about_one_pod=True,
         keeps_old_pods=not request.is_from_cluster,
     )
-    trials = Trials(question, _pod_count(request, blocked))
+    trials = Trials(question, _pod_count(request, blocked) + question.rival_count)
     trials.allow(candidates.limits.max_scheduled_pods if cluster.session.scheduler.transport is None else 0)
     confirmation = Confirmation(trials, asked.part, blocked)
     found = FixSearch(trials).for_workload(confirmation, scale_up)
     found = [confirmation.in_all_orders(fix) for fix in found if blocked.target.can_apply(fix.steps)]
     # No trial shows that a blocker is gone, unless it is a refusal that the simulation reproduces.
     before = trials.attempt([asked.part], ()) if blockers and trials.runs_left >= MIN_RUNS else None
-    is_refused = before is not None and any(pod.not_created for pod in before.results[0].tasks)
+    is_refused = before is not None and any(
+        pod.not_created or pod.outcome is Outcome.INVALID for pod in before.results[0].tasks
+    )
     answer = CommandAnswer(passes=all(blocker.stage == "create" and is_refused for blocker in blockers))
     return [within(fix, answer) for fix in confirmation.proven(found)]
 
@@ -225,9 +243,11 @@ def fixes_for_all(
     """Return the fixes with which several pods and `refused` workloads get all their pods together."""
     requests = [request for request in requests if isinstance(request.pod, Pod) or request.pod.pod.source]
     pod_count = sum(1 + len(request.equivalent_pods) for request in requests)
-    if not cluster.options.fixes or cluster.session.scheduler.transport or pod_count > _MAX_PODS_TO_SIMULATE:
+    if not cluster.options.fixes or cluster.session.scheduler.transport:
         return []
     asked, options = _Asked(cluster, requests, refused), trial_options(cluster.options)
+    if pod_count + len(asked.rivals) > _MAX_PODS_TO_SIMULATE:
+        return []
     with candidate_errors():
         spec, make_inspector = asked.spec(cluster.records.store), inspector(cluster, head_of(cluster))
         first = simulate(cluster.session, options, spec, inspector=make_inspector)

@@ -1,5 +1,7 @@
 """The first fix edits the side of a failed comparison that is at fault, and the question passes with it."""
 
+from copy import deepcopy
+
 import pytest
 
 from tests.support import karpenter as k
@@ -77,6 +79,24 @@ USE_THE_WORD = [namespace("analytics"), namespace("reports", team="analytics")]
 
 CASES = {
     "class name": (devices(class_name="netwrk"), WITH_NIC, "ResourceClaimTemplate"),
+    "the only class": (devices(class_name="legacy"), WITH_NIC, "ResourceClaimTemplate"),
+    "the only queue": (
+        [*queues(), namespace("legacy"), namespace("old", team="legacy")],
+        kueue.job(queue="legacy"),
+        "Job",
+    ),
+    "architecture as uname prints it": (nodes_with(arch="amd64"), web(nodeSelector={"arch": "x86_64"}), "Deployment"),
+    "key among others with its prefix": (
+        nodes_with(**{"example.com/accelerator": "l4", "example.com/generation": "6"}),
+        web(nodeSelector={"example.com/acelerator": "l4"}),
+        "Deployment",
+    ),
+    "a cloud names the pool": (
+        nodes_with(nodepool="analytcs"),
+        web(nodeSelector={"nodepool": "analytics"}),
+        "Deployment",
+    ),
+    "kubelet reserves nearly all": ([patched(m.node("a1", cpu=50), status={"capacity": {"cpu": "4"}})], web(), "Node"),
     "device selector": (devices(speed="gigbit"), WITH_NIC, "ResourceClaimTemplate"),
     "queue label": (queues(), kueue.job(queue="traning"), "Job"),
     "name of a ClusterQueue": (queues("reserch"), JOB, "LocalQueue"),
@@ -107,7 +127,8 @@ CASES = {
         web(nodeSelector={"workload": "analytcs"}),
         "Deployment",
     ),
-    "nothing favors either spelling": (nodes_with(workload="analytcs"), SELECTS_ANALYTICS, "Deployment"),
+    "only the nodes lack a letter": (nodes_with(workload="analytcs"), SELECTS_ANALYTICS, "Node"),
+    "nothing favors either spelling": (nodes_with(workload="analytcis"), SELECTS_ANALYTICS, "Deployment"),
 }
 
 
@@ -157,3 +178,35 @@ def test_fewer_replicas_do_not_fix_a_fault_that_any_new_pod_meets():
 
     assert report["verdict"] == "no"
     assert "/spec/replicas" not in str(report["fixes"])
+
+
+def test_doubled_letter_is_copied_to_neither_side():
+    case = Case("gate", nodes_with(workload="acelerated"), [web(nodeSelector={"workload": "accelerated"})])
+
+    assert case.run().report["fixes"] == []
+
+
+def test_nodes_keep_their_own_values_under_a_corrected_key():
+    nodes = [labeled(m.node(name), {"cabnet": name}) for name in ("a1", "a2")]
+    fix = Case("gate", nodes, [web(nodeSelector={"cabinet": "a1"})]).run().report["fixes"][0]
+
+    assert {change["object"]["name"]: change["patch"][-1]["value"] for change in fix["changes"]} == {
+        "a1": "a1",
+        "a2": "a2",
+    }
+
+
+def test_limit_that_a_quota_demands_comes_from_a_running_pod():
+    deployment, replica_set, pod = app("web", "a1", cpu=100)
+    pod = deepcopy(pod)
+    pod["spec"]["containers"][0]["resources"]["limits"] = {"memory": "3Gi"}
+    quota = m.manifest("v1", "ResourceQuota", "team", m.NAMESPACE, spec={"hard": {"limits.memory": "9Gi"}})
+    case = Case("gate --no-learn-mutations", [*NODES, quota, deployment, replica_set, pod], [web(**NEW_IMAGE)])
+
+    assert case.run().report["fixes"][0]["changes"][0]["patch"][0]["value"] == {"memory": "3Gi"}
+
+
+def test_pdb_without_a_bound_gets_one():
+    pdb = m.manifest("policy/v1", "PodDisruptionBudget", "web", m.NAMESPACE, spec={"selector": m.selector("web")})
+
+    assert_first_fix_edits(Case("drain a1", [*NODES, pdb, *app("web", "a1", "b1")]), "PodDisruptionBudget")

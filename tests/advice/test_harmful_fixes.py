@@ -24,18 +24,17 @@ def node(name, architecture="amd64", taint=None):
 @pytest.mark.parametrize(
     ("other_node", "harm"),
     [
-        (node("b1", "arm64", {"key": ARCH, "value": "arm64"}), "must support arm64"),
-        (node("b1", taint={"key": "team", "value": "data"}), "reserved for other workloads"),
+        (node("b1", "arm64", {"key": ARCH, "value": "arm64"}), "architecture"),
+        (node("b1", taint={"key": "team", "value": "data"}), "reserved-nodes"),
     ],
     ids=["architecture", "reserved"],
 )
 def test_new_node_comes_before_a_move_to_other_nodes(other_node, harm):
     report = Case("check", [node("a1"), other_node, *app("web", "a1")]).run().report
-    remedies = report["groups"][0]["remedies"]
-    tolerating = [remedy for remedy in remedies if remedy["changes"][0]["kind"] == "toleration"]
+    tolerating = [fix for fix in report["fixes"] if "toleration" in fix["kinds"]]
 
     assert entry_kinds(report["fixes"][0]) == {"add-node"}
-    assert [harm in remedy["changes"][0]["consequence"] for remedy in tolerating] == [True]
+    assert [fix["harms"] for fix in tolerating] == [[harm]]
 
 
 def local_storage(*volumes):
@@ -67,7 +66,7 @@ def test_wider_limit_range_is_not_safe():
     cluster = [m.node("a1"), m.manifest("v1", "LimitRange", "bounds", m.NAMESPACE, spec={"limits": limits})]
     (fix,) = Case("gate", cluster, [m.deployment("web", 1, spec)]).run().report["fixes"]
 
-    assert (fix["changes"][0]["object"]["kind"], fix["risk"]) == ("LimitRange", "trade-off")
+    assert (fix["changes"][0]["object"]["kind"], fix["risk"], fix["harms"]) == ("LimitRange", "trade-off", ["policy"])
 
 
 def test_large_pod_gets_one_reserved_node_where_others_would_take_several():
@@ -103,3 +102,52 @@ def test_no_equal_node_is_advised_for_more_volumes_than_one_attaches(volume_coun
     cause = case.report()["pending"][0]["cause"]
 
     assert (cause["code"], cause["nextStep"].startswith("Add nodes")) == ("VolumeAttachLimit", not is_hopeless)
+
+
+def outline(report):
+    return [(*fix["kinds"], *fix["harms"]) for fix in report["fixes"]]
+
+
+@pytest.mark.parametrize("command", ["gate", "explain"])
+@pytest.mark.parametrize(("label", "fixes"), [("index", []), ("backup", [("new-volume", "data")])])
+def test_no_empty_volume_stands_in_for_a_selected_one(command, label, fixes):
+    storage_class, claim, volume = local_storage("disk")
+    claim = patched(claim, spec={"selector": {"matchLabels": {"use": "index"}}})
+    cluster = [m.node("a1"), storage_class, m.storage_class(), claim, labeled(volume, {"use": label})]
+
+    assert outline(Case(command, cluster, [m.deployment("web", 1, s.with_pvc("data"))]).run().report) == fixes
+
+
+def test_mounted_pvc_is_not_turned_into_a_block_device():
+    *others, volume = local_storage("disk")
+    cluster = [m.node("c1"), *others, patched(volume, spec={"volumeMode": "Block"})]
+
+    assert outline(Case("gate", cluster, [m.deployment("web", 1, s.with_pvc("data"))]).run().report) == [
+        ("new-volume", "data")
+    ]
+
+
+def test_meeting_a_limit_range_comes_before_weakening_it():
+    limits = [{"type": "Container", "maxLimitRequestRatio": {"cpu": "4"}}]
+    spec = m.pod_spec(100)
+    spec["containers"][0]["resources"]["limits"] = {"cpu": "2"}
+    cluster = [m.node("a1"), m.manifest("v1", "LimitRange", "bounds", m.NAMESPACE, spec={"limits": limits})]
+    report = Case("gate", cluster, [m.deployment("web", 1, spec)]).run().report
+
+    assert outline(report) == [("request",), ("quota", "policy")]
+    assert report["fixes"][0]["changes"][0]["patch"][0]["value"] == "500m"
+
+
+def test_higher_quota_is_not_safe():
+    quota = m.manifest("v1", "ResourceQuota", "team", m.NAMESPACE, spec={"hard": {"pods": "1"}})
+    (fix,) = Case("gate", [m.node("a1"), quota], [m.deployment("web", 2, m.pod_spec(100))]).run().report["fixes"]
+
+    assert (fix["risk"], fix["harms"]) == ("trade-off", ["budget"])
+
+
+def test_taking_replicas_from_another_workload_comes_after_a_node():
+    cluster = [m.node("a1"), *app("batch", "a1", "a1", "a1", cpu=1300)]
+    fixes = outline(Case("explain --suggest", cluster, [m.deployment("web", 1, m.pod_spec(1000))]).run().report)
+
+    assert fixes[0] == ("new-node",)
+    assert ("scale-down", "replicas") in fixes

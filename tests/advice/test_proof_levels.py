@@ -1,6 +1,9 @@
 """A fix claims no more than was verified, and a correction is the culprit only if it is enough."""
 
+import ast
+import json
 from itertools import product
+from pathlib import Path
 from typing import get_args
 
 import pytest
@@ -8,8 +11,9 @@ import pytest
 from kschedctl.advice.fix import Fix, FixReach, Proof
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep
+from tests.support import cli
 from tests.support import manifests as m
-from tests.support.cases import Case, container, patched, web
+from tests.support.cases import Case, container, labeled, patched, web
 from tests.support.check_clusters import app
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
@@ -109,3 +113,85 @@ def test_correction_is_the_culprit_only_if_the_pod_then_fits_without_preemption(
     corrections = [fix for fix in report["fixes"] if fix["corrects"]]
     patches = [[each["path"] for change in fix["changes"] for each in change["patch"]] for fix in corrections]
     assert (["/spec/template/spec/nodeSelector/pool"] in patches) == is_culprit
+
+
+def test_only_advice_sets_a_proof():
+    """The reports only copy it, from a fix or from a stored report."""
+    root = Path(__file__).parents[2]
+    texts = {path: path.read_text() for folder in ("kschedctl", "commands") for path in (root / folder).rglob("*.py")}
+    setters = {
+        path.name
+        for path, text in texts.items()
+        if path.parent.name != "advice" and ("Fix" in text or "proof" in text)
+        for node in ast.walk(ast.parse(text))
+        if (isinstance(node, ast.Name) and node.id == "FixReach")
+        or (
+            isinstance(node, ast.keyword)
+            and node.arg == "proof"
+            and not ast.unparse(node.value).startswith("fix.proof")
+        )
+    }
+
+    assert setters == {"stored.py"}
+
+
+@pytest.mark.parametrize("proof", CASES)
+@pytest.mark.parametrize("emptied", [("remedies", "suggestions"), ("fixes",)], ids=["fixes", "older keys"])
+def test_next_step_is_printed_from_either_set_of_keys(proof, emptied):
+    def next_step(report):
+        Path("report.json").write_text(json.dumps(report))
+        return (
+            cli.run("view", "report.json", "-o", "wide", exit_codes=(0, 1))
+            .stdout.split("Next step:")[1]
+            .split("\n\n")[0]
+        )
+
+    report = CASES[proof][0].run().report
+    reduced = json.loads(
+        json.dumps(report), object_hook=lambda part: part | {key: [] for key in emptied if key in part}
+    )
+
+    assert next_step(reduced) == next_step(report)
+
+
+def test_corrected_priority_class_passes_in_explain():
+    cluster = [m.node("a1"), m.priority_class("business", 10), m.priority_class("system-node-critical", 2000001000)]
+
+    assert Case("explain", cluster, [web(priorityClassName="busines")]).run().report["fixes"][0]["proof"] == "passes"
+
+
+@pytest.mark.parametrize(("priority", "count"), [(10, 3), (-10, 1)])
+def test_other_pending_pods_compete_for_new_nodes(priority, count):
+    rivals = app(
+        "batch",
+        "",
+        "",
+        cpu=3000,
+        pod={"priorityClassName": "batch", "priority": priority, "preemptionPolicy": "Never"},
+    )
+    priority_class = m.priority_class("batch", priority) | {"preemptionPolicy": "Never"}
+    cluster = [m.node("a1"), priority_class, *app("db", "a1", cpu=3000), *rivals]
+    fix = Case("explain", cluster, [web(1, 3000)]).run().report["fixes"][0]
+
+    assert (fix["proof"], fix["changes"][0]["entry"]["add-node"]["count"]) == ("passes", count)
+
+
+@pytest.mark.parametrize("command", ["simulate", "explain"])
+@pytest.mark.parametrize(
+    ("pool_label", "new_labels", "proof"),
+    [
+        ("eks.amazonaws.com/nodegroup", {"disk": "fast"}, "passes"),
+        ("eks.amazonaws.com/nodegroup", {}, "assumed"),
+        ("karpenter.sh/nodepool", {"disk": "fast"}, "assumed"),
+    ],
+    ids=["as today", "label set by hand", "no NodePool"],
+)
+def test_added_node_is_verified_only_if_its_pool_would_create_it(command, pool_label, new_labels, proof):
+    def node(name, year, labels):
+        created = {"creationTimestamp": f"{year}-01-01T00:00:00Z"}
+        return patched(labeled(m.node(name), {pool_label: "main", **labels}), metadata=created)
+
+    cluster = [node("a1", 2024, {"disk": "fast"}), node("a2", 2025, new_labels), *app("db", "a1", "a2", cpu=3000)]
+    fix = Case(command, cluster, [web(1, 3000, nodeSelector={"disk": "fast"})]).run().report["fixes"][0]
+
+    assert (fix["kinds"], fix["proof"]) == (["new-node"], proof)

@@ -276,7 +276,10 @@ def test_volume_in_other_zone_suggests_new_node_before_deleting_pvc():
     assert last.text == "Delete PVC data0-db-1 and its data"
     assert last.cost > first.cost
     (loss,) = last.steps
-    assert loss.consequence == "the replica starts empty, and pv-data0-db-1 is deleted unless its reclaim policy is Retain"
+    assert (
+        loss.consequence
+        == "the replica starts empty, and pv-data0-db-1 is deleted unless its reclaim policy is Retain"
+    )
     (command,) = fix_commands(last, PatchTarget(Reference("StatefulSet", "default", "db")))
     assert command.count('> "$saved" && kubectl delete') == 2
 

@@ -124,7 +124,12 @@ def test_explain_imports_nothing_that_it_does_not_use(module):
     ("package", "allowed"),
     [
         ("kueue", set()),
-        ("causes", {"base", "filter_wording", "reasons", "refusals", "request_parts", "suspect"}),
+        (
+            "causes",
+            {"base", "filter_wording", "reasons", "refusals", "resources", "resources.request_parts", "suspect"}
+            | {"steps", "steps.costs", "steps.edits", "steps.kinds", "steps.step"},
+        ),
+        ("advice", {"best_effort", "fix", "search_limits"}),
         ("live", set()),
         ("parallel", set()),
         ("autoscaling", {"cluster_autoscaler", "cluster_autoscaler.detection", "results", "settings"}),

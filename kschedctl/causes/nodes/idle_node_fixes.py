@@ -9,7 +9,7 @@ from typing import Final, cast
 
 import numpy as np
 
-from kschedctl.causes.nodes.node_affinity_fixes import is_managed_label
+from kschedctl.causes.nodes.managed_labels import is_managed_label
 from kschedctl.causes.nodes.taint_fixes import is_reserving_taint, untolerated_taints
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectPatch, Reference

@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kschedctl.causes.nodes.managed_labels import is_managed_label
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk
@@ -26,10 +27,6 @@ from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _MAX_NODES: Final = 24
 _MAX_LABELED: Final = 3
-_MANAGED_LABEL: Final = re.compile(
-    r"(?!node-role\.|node-restriction\.)([^/]*\.)?(kubernetes\.io|k8s\.io|x-k8s\.io|karpenter\.sh|k8s\.aws|amazonaws\.com|aws\.com|eksctl\.io"
-    r"|google\.com|gke\.io|azure\.com|openshift\.io|nvidia\.com|digitalocean\.com|oraclecloud\.com)/"
-)
 _PLATFORM_LABELS: Final = ("kubernetes.io/os", "kubernetes.io/arch")
 _LOCATION_SUFFIXES: Final = ("/zone", "/region")
 _BOUND_OFFSETS: Final = {"Gt": -1, "Lt": 1}
@@ -72,12 +69,6 @@ def node_affinity_fixes(context: FixContext, node_rows: Ints) -> Iterator[Steps]
             # A managed pool replaces its nodes, and the label goes with them.
             is_managed = node_pool(node) is not None
             yield (replace(step, risk=Risk.DISRUPTIVE) if has_pool or is_managed else step,)
-
-
-def is_managed_label(label_key: str) -> bool:
-    """Return whether the kubelet, a cloud provider, a node pool or an autoscaler owns a node label."""
-    managed_suffixes = ("/control-plane", "/master", "pool", "nodegroup")
-    return bool(_MANAGED_LABEL.match(label_key)) or label_key.endswith(managed_suffixes)
 
 
 def selects_pool(spec: PodSpec) -> bool:

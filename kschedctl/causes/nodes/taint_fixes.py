@@ -3,22 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import chain
 from typing import Final
 
 import msgspec
 import numpy as np
 
-from kschedctl.causes.nodes.node_affinity_fixes import is_managed_label, selects_pool, selects_value
+from kschedctl.causes.nodes.managed_labels import is_managed_label
+from kschedctl.causes.nodes.node_affinity_fixes import selects_pool, selects_value
 from kschedctl.causes.pools.lost_groups import retired_pools
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ObjectPatch, PodPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.constraints import Toleration
-from kschedctl.objects.json_patch import Operation, add_with_parents, remove_op
+from kschedctl.objects.json_patch import Operation, add_with_parents, remove_op, replace_op
+from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
-from kschedctl.objects.tolerations import is_tolerated
+from kschedctl.objects.tolerations import is_tolerated, tolerates
 from kschedctl.objects.well_known import CORDON_TAINT, NOT_READY_TAINT, UNREACHABLE_TAINT
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.plugins.node_affinity import required_node_mask
@@ -113,10 +116,27 @@ def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -
         )
         operation = add_with_parents(context.document, msgspec.to_builtins(toleration), "spec", "tolerations", "-")
         step = ChangeStep(FixKind.TOLERATION, f"Tolerate {taint}", (PodPatch((operation,)),))
+        for index, old in enumerate(context.pod.spec.tolerations):
+            if _is_meant_for(old, taint, context):
+                patch = PodPatch((replace_op(msgspec.to_builtins(toleration), "spec", "tolerations", index),))
+                step = ChangeStep(FixKind.TOLERATION, f"Change the toleration of {old.key} to {taint}", (patch,))
         if not _is_own_pool(context, taint):
             note = "uses nodes that are reserved for other workloads"
             step = msgspec.structs.replace(step, risk=Risk.DISRUPTIVE, consequence=note)
         yield step
+
+
+def _is_meant_for(toleration: Toleration, taint: Taint, context: FixContext) -> bool:
+    """Return whether a toleration has the key of a taint, and is of no use as it is.
+
+    An existing pod without a controller can only gain tolerations.
+    """
+    if toleration.key != taint.key or context.pod.metadata.controller is None:
+        return False
+    pools = context.cluster.objects.all(NodePool).values()
+    taints = chain(context.cluster.nodes.taints, *(pool.spec.template.spec.taints for pool in pools))
+    is_other_pool = toleration.value not in ("", taint.value)  # which may have no nodes at the moment
+    return not is_other_pool and not any(tolerates(toleration, other) for other in taints)
 
 
 def _is_own_pool(context: FixContext, taint: Taint) -> bool:

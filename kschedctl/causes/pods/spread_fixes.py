@@ -9,7 +9,8 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from kschedctl.causes.nodes.node_affinity_fixes import is_managed_label, label_node_step
+from kschedctl.causes.nodes.managed_labels import is_managed_label
+from kschedctl.causes.nodes.node_affinity_fixes import label_node_step
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind

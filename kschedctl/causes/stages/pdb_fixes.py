@@ -36,6 +36,10 @@ _CONTROLLER_LABELS: Final = ("batch.kubernetes.io/job-name", "job-name", "pod-te
 
 def pdb_candidates(api_state: ApiState, pdb_state: PdbState, workload: TopLevel | None) -> list[list[ChangeStep]]:
     """Return lists of candidates. The first verified one of each list is suggested."""
+    if pdb_state.source.spec.min_available is None and pdb_state.source.spec.max_unavailable is None:
+        text = f"Set maxUnavailable: 1 in PDB {pdb_state.name}"
+        step = _patch_step(FixKind.PDB, text, pdb_state.source, [add_op(1, "spec", "maxUnavailable")])
+        return [[step]] if pdb_state.healthy > 1 else []
     if pdb_state.needs_scale and not pdb_state.expected_pods:
         return [list(fixes(api_state, pdb_state)) for fixes in (_selector_fixes, _absolute_min_available_fixes)]
     pdb, scale_fixes, second_replica = pdb_state.source, [], None

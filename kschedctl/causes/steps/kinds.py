@@ -17,6 +17,21 @@ class Risk(IntEnum):
         return self.name.lower().replace("_", "-")
 
 
+class Harm(StrEnum):
+    """What a fix costs, as its trial shows."""
+
+    DATA = "data"
+    """The workload gets an empty volume, or loses one."""
+    ARCHITECTURE = "architecture"
+    RESERVED_NODES = "reserved-nodes"
+    POLICY = "policy"
+    """A rule of admission gets weaker."""
+    BUDGET = "budget"
+    """A quota or a PDB allows more."""
+    REPLICAS = "replicas"
+    """Another workload runs fewer pods."""
+
+
 class Trait(Flag):
     """What sets some kinds of fix apart."""
 
@@ -94,10 +109,17 @@ class FixKind(StrEnum):
         "if it stands for hardware, a node must have that",
         Trait.ASSUMED | Trait.MANUAL,
     )
+    RESERVATION = (
+        "reservation",
+        1.5,
+        Risk.TRADE_OFF,
+        "needs a kubelet restart, and leaves less to system daemons",
+        Trait.MANUAL,
+    )
     ROLLOUT = ("rollout", 1.5, Risk.TRADE_OFF, "one replica fewer during rollouts")
     NEW_NODE = ("new-node", 1.8, Risk.SAFE, "adds cost", Trait.CAPACITY)
     POOL_LIMIT = ("pool-limit", 1.8, Risk.TRADE_OFF, "adds cost")
-    QUOTA = ("quota", 1.8, Risk.SAFE, "ask the quota's owner")
+    QUOTA = ("quota", 1.8, Risk.TRADE_OFF, "ask the quota's owner")
     NEW_SERVICE_ACCOUNT = (
         "new-service-account",
         2,

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct
 
 from kschedctl.causes.steps.edits import Edit, ObjectPatch, PodPatch, Reference
-from kschedctl.causes.steps.kinds import FixKind, Risk, Trait
+from kschedctl.causes.steps.kinds import FixKind, Harm, Risk, Trait
 from kschedctl.objects.json_patch import Operation
 from kschedctl.objects.report_object import NamedObject
 from kschedctl.workloads.workload import WorkloadKey
@@ -28,6 +28,8 @@ class ChangeStep(Struct, frozen=True):
         changes: All that it does, as `--changes` would.
         risk: Its risk, if that differs from its kind's.
         consequence: What to expect, if that differs from its kind's.
+        harms: What its trial shows that it costs.
+        is_assumed: Whether its trial takes something for granted that the input puts in doubt.
         evidence: What shows that the settings which it changes are at fault.
         subject: What it changes, if that is one object.
         workloads: Those that it changes, which must get their pods for it to be worth its trade-off.
@@ -50,6 +52,8 @@ class ChangeStep(Struct, frozen=True):
     changes: tuple[Change, ...] = ()
     risk: Risk | None = None
     consequence: str = ""
+    harms: frozenset[Harm] = frozenset()
+    is_assumed: bool = False
     evidence: tuple[SuspectField, ...] = ()
     subject: str = ""
     workloads: frozenset[WorkloadKey] = frozenset()
@@ -98,8 +102,8 @@ def changes_of(steps: Iterable[ChangeStep]) -> list[Change]:
 
 
 def highest_risk(steps: Iterable[ChangeStep]) -> Risk:
-    """Return the highest risk among some steps."""
-    return max(step.risk or step.kind.risk for step in steps)
+    """Return the highest risk among some steps. One that does harm is never safe."""
+    return max(max(step.risk or step.kind.risk, Risk.TRADE_OFF if step.harms else Risk.SAFE) for step in steps)
 
 
 def pod_patches(steps: Steps) -> list[list[Operation]]:

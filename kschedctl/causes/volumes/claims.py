@@ -35,7 +35,12 @@ def unmatched_claim_origin(cause: Cause, _: AdmittedPod, objects: ObjectStore) -
         yield origin
     volumes = static_volumes(claim_class_name(claim), objects)[:1] if claim else ()
     # One of them would match, so it is out of reach.
-    yield from (Origin("", named(each), "spec.nodeAffinity") for each in volumes if not each.spec.claim_ref)
+    for volume in (volume for volume in volumes if not volume.spec.claim_ref):
+        hint = (
+            f"Compare the nodeAffinity of PV {volume.name} with the node that has its disk, where the pod must run. "
+            f"If PVC {cause.name} needs no data from it, create another PV"
+        )
+        yield Origin("", named(volume), "spec.nodeAffinity", hint=hint)
 
 
 def unusable_claim_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.causes.steps.context import FixContext
 from kschedctl.causes.steps.edits import ControllerEffect, ObjectCreation, ObjectPatch, Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk, risk_of_reduction
@@ -14,6 +16,7 @@ from kschedctl.causes.volumes.claim_sources import ClaimSource
 from kschedctl.objects.json_patch import add_labels, add_op, add_with_parents, remove_op, replace_op, to_document
 from kschedctl.objects.meta import NodeSelector, NodeSelectorRequirement, NodeSelectorTerm, ObjectMeta, ResourceList
 from kschedctl.objects.quantity import parse_quantity
+from kschedctl.objects.selectors import lenient_selector
 from kschedctl.objects.storage import (
     CsiStorageCapacity,
     LocalVolumeSource,
@@ -56,7 +59,17 @@ def volume_match_fixes(
     yield from _shrink_claim(context, claim, claim_source, class_volumes)
     storage_class = context.cluster.objects.find(StorageClass, class_name, "")
     if storage_class is not None and storage_class.provisioner == NO_PROVISIONER:
-        yield from _create_local_volume(context, claim, labels, node_rows)
+        # A PVC that selects an existing PV asks for its data, which an empty volume would only pretend to have.
+        risk = Risk.DISRUPTIVE if selected_volumes(context, claim) else None
+        yield from (replace(step, risk=risk) for step in _create_local_volume(context, claim, labels, node_rows))
+
+
+def selected_volumes(context: FixContext, claim: PersistentVolumeClaim) -> list[PersistentVolume]:
+    """Return the PVs that a PVC selects by label, and that no other PVC has."""
+    volumes = context.cluster.objects.all(PersistentVolume).values() if claim.spec.selector else ()
+    selector = lenient_selector(claim.spec.selector)
+    free = (volume for volume in volumes if volume.spec.claim_ref is None or _is_released(context, volume))
+    return [volume for volume in free if selector.matches(volume.metadata.labels)]
 
 
 def _match_volume(context: FixContext, claim: PersistentVolumeClaim, source: ClaimSource) -> Iterator[ChangeStep]:
@@ -69,6 +82,8 @@ def _match_volume(context: FixContext, claim: PersistentVolumeClaim, source: Cla
                 f"Set {miss.field}: {value_text(value)} in {source.label}, as PV {miss.volume.name} has",
                 source.edits((replace_op if miss.field == "accessModes" else add_op)(value, "spec", miss.field)),
                 consequence=source.note or "recreates the unbound PVC, which gets the data of that PV",
+                # A container cannot mount a raw block device, so its pod would not start.
+                risk=Risk.DISRUPTIVE if value == "Block" else None,
                 dedup_key=f"mode of {claim.name}",
             )
 

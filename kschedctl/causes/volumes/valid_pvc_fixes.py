@@ -25,7 +25,7 @@ from kschedctl.causes.volumes.pvc_helpers import (
     provisioning_classes,
     provisioning_effects,
 )
-from kschedctl.causes.volumes.static_binding_fixes import volume_match_fixes
+from kschedctl.causes.volumes.static_binding_fixes import selected_volumes, volume_match_fixes
 from kschedctl.objects.json_patch import add_op, add_with_parents, to_document
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.phrases import lower_first
@@ -33,7 +33,7 @@ from kschedctl.objects.similar_names import closest_name
 from kschedctl.objects.storage import PersistentVolumeClaim, PersistentVolumeClaimStatus, StorageClass
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.volumes.catalog import StorageCatalog
-from kschedctl.scheduler.volumes.claims import ClaimUse, claim_class_name
+from kschedctl.scheduler.volumes.claims import ClaimUse, claim_class_name, volume_class_name
 from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.scheduler.volumes.near_misses import static_volumes
 from kschedctl.scheduler.volumes.pod_volumes import WAIT_FOR_FIRST_CONSUMER
@@ -57,7 +57,9 @@ def valid_claim_fixes(
         elif class_name and class_name not in catalog.classes and not is_static:
             yield create_storage_class_step(class_name, catalog)
         yield from volume_match_fixes(context, claim, claim_source, node_rows)
-        for storage_class in provisioning_classes(catalog):
+        # A provisioner refuses a PVC that has a selector.
+        selected = (catalog.classes.get(volume_class_name(volume)) for volume in selected_volumes(context, claim))
+        for storage_class in filter(None, selected) if claim.spec.selector else provisioning_classes(catalog):
             if storage_class.name != class_name:
                 yield _change_class(claim, claim_source, storage_class)
     elif claim_source.template is None and not is_stateful_set_claim(context, claim.name):

@@ -6,6 +6,8 @@ from collections.abc import Sequence
 from shlex import quote
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.cause.chains import rooted
@@ -44,6 +46,21 @@ def total_document(reports: Sequence[Explanation], *, has_groups: bool = False) 
         lead_lines=together_lines([report.pod for report in reports], reports[-1].cluster, has_groups=has_groups),
         is_summary=True,
     )
+
+
+def with_shared_proofs(root: Explanation, reports: Sequence[Explanation]) -> Explanation:
+    """Limit the fixes of a report that stands for others, unless one more replica fits with them too."""
+    from kschedctl.advice.answers import beside_other_failures  # only failures need it
+
+    others = [report for report in reports if report is not root and report.verdict == "no" and report.searched]
+    fixes = [
+        fix
+        if root.group
+        or all(any(own.is_complete and own.changes == fix.changes for own in other.fixes) for other in others)
+        else beside_other_failures(fix, fix.proof)
+        for fix in root.fixes
+    ]
+    return replace(root, fixes=fixes)
 
 
 def root_report(reports: Sequence[Explanation]) -> Explanation | None:

@@ -59,7 +59,7 @@ def fix_report(fix: Fix) -> FixReport:
         scope=fix.scope,
         steps=steps,
         kinds=[kind.value for kind in fix.kinds],
-        harms=list(fix.harms),
+        harms=fix.harms,
         removes_cause=fix.removes_cause,
         remaining=sorted(map(str, fix.remaining)),
         depends_on_order=fix.depends_on_order,

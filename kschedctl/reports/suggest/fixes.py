@@ -8,7 +8,7 @@ from typing import Annotated, Any, Final
 from msgspec.structs import replace
 
 from kschedctl.advice.fix import FixScope, Proof
-from kschedctl.causes.steps.kinds import Trait, has_trait
+from kschedctl.causes.steps.kinds import FixKind, Harm, Trait, has_trait
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
 
@@ -84,7 +84,7 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
     ] = None
     steps: Annotated[list[RemedyChange], doc("The changes as steps to read.")] = []
     kinds: Annotated[list[str], doc("The kinds of fix that it has, as named in a `--costs` file.")] = []
-    harms: Annotated[list[str], doc("What its trial shows that it costs, such as a weaker policy.")] = []
+    harms: Annotated[list[Harm], doc("What its trial shows that it costs.")] = []
     removes_cause: Annotated[bool, doc("Whether what it was sought for passes, even if another problem remains.")] = (
         False
     )
@@ -118,6 +118,10 @@ def proof_text(fix: FixReport) -> str:
     assumes_repair = any(has_trait(kind, Trait.ASSUMED) for kind in fix.kinds)
     if fix.may_be_refused and not assumes_repair:
         return "assuming that admission accepts the change"
+    if FixKind.GATE in fix.kinds:
+        return "assuming that it does"
+    if fix.proof == "assumed" and not assumes_repair and FixKind.NEW_NODE in fix.kinds:
+        return "assuming that the pool creates such nodes"
     if assumes_repair or fix.proof == "assumed":
         return "assuming that the repair works"
     if fix.proof == "one-pod":

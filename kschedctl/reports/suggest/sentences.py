@@ -28,7 +28,7 @@ def action_rows(cause: RootCause | None, fixes: Sequence[FixReport], hint: str =
         return rows
     if not rows:
         return [("next step", not_verified(advice))]
-    if cause and not hint and comes_first(cause, fixes[0].kinds[0]):
+    if cause and not hint and comes_first(cause, fixes[0]):
         return after_own_step(cause, rows[:1])
     kinds = {kind for fix in fixes if fix.risk != "disruptive" for kind in fix.kinds}
     is_workaround = kinds <= _LAST_RESORT_KINDS or (cause and (hint or _outlasts(cause, kinds, fixes[0].risk)))
@@ -43,9 +43,9 @@ def _outlasts(cause: RootCause, kinds: set[str], risk: str | None) -> bool:
     return cause.decisive or cause.recurs or needs_fallback
 
 
-def comes_first(cause: RootCause, fix_kind: str) -> bool:
+def comes_first(cause: RootCause, fix: FixReport) -> bool:
     """Return whether a cause's own step precedes the best verified fix."""
-    return cause.next_step_first and bool(cause.next_step) and fix_kind != "autoscale"
+    return cause.next_step_first and bool(cause.next_step) and fix.steps[0].kind != FixKind.AUTOSCALE
 
 
 def after_own_step(cause: RootCause, rows: Sequence[tuple[str, str]]) -> list[tuple[str, str]]:
@@ -94,7 +94,7 @@ def question_rows(fixes: Sequence[FixReport], causes: Iterable[RootCause | None]
     """Return the first fix for a question, then its alternatives. One of the `causes` may add its own step."""
     rows = list(fix_rows(fixes))
     for cause in filter(None, causes if rows else ()):
-        if comes_first(cause, fixes[0].steps[0].kind):
+        if comes_first(cause, fixes[0]):
             return after_own_step(cause, rows)
         if cause.recurs:
             return [*rows, ("", not_verified(f"or {lower_first(cause.next_step)}"))]

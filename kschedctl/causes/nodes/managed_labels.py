@@ -1,0 +1,17 @@
+"""The node labels that are not the user's to set."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+_MANAGED_LABEL: Final = re.compile(
+    r"(?!node-role\.|node-restriction\.)([^/]*\.)?(kubernetes\.io|k8s\.io|x-k8s\.io|karpenter\.sh|k8s\.aws|amazonaws\.com|aws\.com|eksctl\.io"
+    r"|google\.com|gke\.io|azure\.com|openshift\.io|nvidia\.com|digitalocean\.com|oraclecloud\.com)/"
+)
+
+
+def is_managed_label(label_key: str) -> bool:
+    """Return whether the kubelet, a cloud provider, a node pool or an autoscaler owns a node label."""
+    managed_suffixes = ("/control-plane", "/master", "pool", "nodegroup")
+    return bool(_MANAGED_LABEL.match(label_key)) or label_key.endswith(managed_suffixes)
