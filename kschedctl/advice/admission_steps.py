@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, groupby
 from math import ceil
 from typing import Final
@@ -72,11 +72,18 @@ def _quota_step(failures: Failures, quota: ResourceQuota, needed: Mapping[str, s
         f"{name}: {format_quantity(name, value)} (now {format_quantity(name, old.get(name, 0))})"
         for name, value in hard.items()
     )
+    is_doubled = any(
+        parse_quantity(value).nano > 2 * parse_quantity(old.get(name, 0)).nano for name, value in hard.items()
+    )
+    note = "that more than doubles it, so ask its owner whether it should count these pods" if is_doubled else ""
+    if quota.spec.scopes or quota.spec.scope_selector:
+        note = "it has a scope, so first ask its owner whether that should cover these pods"
     return ChangeStep(
         FixKind.QUOTA,
         f"Raise ResourceQuota {quota.full_name} to at least {limits_text}",
         changes=(JsonPatch(target.path, operations),),
         subject=f"ResourceQuota {quota.full_name}",
+        consequence=note,
     )
 
 
@@ -92,9 +99,7 @@ def request_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
         evidence: list[SuspectField] = []
         containers_by_amount: dict[str, list[str]] = {}
         is_guess = False
-        for path, container, side, name in _unset_amounts(workload, pod.blocked.unset_fields if pod.blocked else ()):
-            twins = (twin for old in running for twin in old.spec.all_containers if twin.name == container)
-            amount = next((getattr(twin.resources, side).get(name) for twin in twins), None)
+        for path, container, side, name, amount in _unset_amounts(workload, pod, running):
             is_guess |= amount is None
             if not (amount := amount or (side == "requests" and _STARTING_REQUESTS.get(name))):
                 operations.clear()
@@ -108,7 +113,7 @@ def request_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             yield (
                 ChangeStep(
                     FixKind.REQUEST,
-                    f"Set {' and '.join(containers_by_amount)} for container {names}",
+                    f"Set {', '.join(containers_by_amount)} for container {names}",
                     changes=tuple(patch_changes(Reference(*key), operations, failures.definitions)),
                     consequence="these are starting values, so check actual usage"
                     if is_guess
@@ -120,15 +125,29 @@ def request_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             )
 
 
-def _unset_amounts(workload: Workload, demanded: Sequence[str]) -> Iterator[tuple[Tokens, str, str, str]]:
-    """Yield the path of a container's resources, its name, and the side and resource that it lacks."""
-    for field, index, container in pod_template(workload).spec.indexed_containers():
+def _unset_amounts(
+    workload: Workload, refused: TrackedPod, running: Sequence[Pod]
+) -> Iterator[tuple[Tokens, str, str, str, object]]:
+    """Yield what each container lacks: its path and name, the side and resource, and a running pod's amount.
+
+    A default that is gone has taken more with it than the quota demands.
+    """
+    demanded = refused.blocked.unset_fields if refused.blocked else ()
+    earlier = {container.name: container.resources for pod in running for container in pod.spec.all_containers}
+    admitted = refused.record.pod.spec if refused.record else refused.pod.spec
+    now = {container.name: container.resources for container in admitted.all_containers}
+    for field, index, container in pod_template(workload).spec.indexed_containers() if demanded else ():
         path: Tokens = (*template_path(type(workload).__name__), "spec", field, index, "resources")
-        for entry in demanded:
-            side = "limits" if entry.startswith("limits.") else "requests"
-            name = entry.removeprefix(f"{side}.")
-            if name not in container.resources.limits and name not in getattr(container.resources, side):
-                yield path, container.name, side, name
+        resources = now.get(container.name, container.resources)
+        for side in ("limits", "requests"):
+            names = (
+                entry.removeprefix(f"{side}.")
+                for entry in demanded
+                if entry.startswith("limits.") == (side == "limits")
+            )
+            for name, amount in (dict.fromkeys(names) | getattr(earlier.get(container.name), side, {})).items():
+                if name not in resources.limits and name not in getattr(resources, side):
+                    yield path, container.name, side, name, amount
 
 
 def limit_range_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
@@ -139,18 +158,31 @@ def limit_range_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
     bounds: dict[tuple[Reference, Tokens], tuple[BrokenBound, Quantity | None]] = {}
     for key, _, workload in _refused_workloads(failures):
         ranges = [each for each in failures.results[0].api_state.all(LimitRange) if each.namespace == key.namespace]
-        running = failures.definitions.cluster.descendant_pods(key)[:1]
-        new_rules = {bound.rule for pod in running for bound in limit_range_violations(pod.spec, ranges)}
+        cluster = failures.definitions.cluster
         spec = apply_limit_ranges(pod_template(workload).spec, ranges)
-        for each in limit_range_violations(spec, ranges):
-            if each.rule not in new_rules and (step := _minimum_step(trials, key, each, spec)):
-                yield (step,)
-            rule = Reference("LimitRange", key.namespace, each.limit_range.name), each.rule
-            amounts = [each.amount, bounds.get(rule, (each, each.amount))[1]]
-            widest = None if None in amounts else (min if each.rule[-2] == "min" else max)(filter(None, amounts))
-            bounds[rule] = each, widest
+        for violation in limit_range_violations(spec, ranges):
+            if not _needed_bounds(violation, cluster.descendant_pods(key)[:1]):
+                if step := _minimum_step(trials, key, violation, spec):
+                    yield (step,)
+                if violation.amount is None:
+                    continue  # the workload lacks a limit, whose value only its owner knows
+            rule = Reference("LimitRange", key.namespace, violation.limit_range.name), violation.rule
+            amounts = [violation.amount]
+            if rule in bounds:
+                amounts.append(bounds[rule][1])
+            else:  # it would refuse the next pods of other workloads too
+                pods = (pod for pod in cluster.all(Pod) if pod.namespace == key.namespace and not pod.is_terminal)
+                amounts += filter(None, _needed_bounds(violation, pods))
+            widest = None if None in amounts else (min if violation.rule[-2] == "min" else max)(filter(None, amounts))
+            bounds[rule] = violation, widest
     if bounds:
         yield tuple(_widening_step(target, *bound) for (target, _), bound in bounds.items())
+
+
+def _needed_bounds(violation: BrokenBound, pods: Iterable[Pod]) -> list[Quantity | None]:
+    """Return the bounds that would admit those of some pods which break the same rule."""
+    broken = (bound for pod in pods for bound in limit_range_violations(pod.spec, [violation.limit_range]))
+    return [bound.amount for bound in broken if bound.rule == violation.rule]
 
 
 def _bound_of(violation: BrokenBound) -> str:

@@ -8,6 +8,7 @@ from typing import Final
 
 import numpy as np
 
+from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.causes.nodes.idle_node_fixes import idle_node_fixes
 from kschedctl.causes.nodes.node_affinity_fixes import node_affinity_fixes
 from kschedctl.causes.nodes.taint_fixes import node_name_fixes, taint_fixes, uncordon_fixes
@@ -71,9 +72,9 @@ class CandidateGenerator:
         costs: Mapping[str, float] = COSTS,
         closed_nodes: frozenset[str] = frozenset(),
         *,
-        allow_disruptive: bool = False,
+        limits: SearchLimits = DEFAULT_LIMITS,
     ) -> None:
-        self._allow_disruptive = allow_disruptive
+        self._limits = limits
         self._fix_context, self._cost_by_fix_kind, self._closed_nodes = context, costs, closed_nodes
 
     def for_any_node(self) -> Iterator[Steps]:
@@ -149,7 +150,13 @@ class CandidateGenerator:
                     yield combined_steps
 
     def _eviction_candidates(self, plugin_names: Collection[str], node_rows: Ints, max_fixes: int) -> list[Steps]:
-        fix_steps = eviction_fixes(self._fix_context, node_rows, plugin_names, allow_scale_down=self._allow_disruptive)
+        fix_steps = eviction_fixes(
+            self._fix_context,
+            node_rows,
+            plugin_names,
+            allow_evictions=self._limits.allow_evictions,
+            allow_scale_down=self._limits.allow_disruptive,
+        )
         return [(step,) for step in islice(fix_steps, max_fixes)]
 
     def _candidates_per_filter(self, generators: Collection[_FixGenerator], node_rows: Ints) -> list[list[Steps]]:
@@ -158,7 +165,7 @@ class CandidateGenerator:
             fix_generator: list(islice(fix_generator(self._fix_context, node_rows), _MAX_CANDIDATES))
             for fix_generator in generators
         }
-        if not self._allow_disruptive:
+        if not self._limits.allow_disruptive:
             candidates_by_generator = {
                 fix_generator: [c for c in generator_candidates if c and highest_risk(c) < Risk.DISRUPTIVE]
                 for fix_generator, generator_candidates in candidates_by_generator.items()

@@ -16,6 +16,7 @@ from kschedctl.advice.question import Failures, WholeQuestion
 from kschedctl.advice.suspect_steps import passing_suspects, suspect_step
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
+from kschedctl.causes.stages.admission import PolicyDenied
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.causes.steps.edits import ObjectPatch, Reference
@@ -79,6 +80,8 @@ def _corrections(trials: Trials, cause: StageCause, helps: Callable[[ChangeStep]
     settings = cause.reason.settings
     suspects = [*question.what_changed.suspects(key, with_images=True), *question.what_changed.removals(key, settings)]
     paths = [setting.path for setting in settings]
+    if isinstance(cause, PolicyDenied):
+        suspects += question.what_changed.label_changes(key)
     proven = question.what_changed.proven(key)
     suspects.sort(key=lambda suspect: not (suspect in proven or _is_near(suspect, paths)))
     as_step = partial(suspect_step, key=key, question=question)

@@ -21,6 +21,7 @@ from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolume
 from kschedctl.simulation.store import Store
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, Delete, EvictPod, LabelNodes, Scale, TaintNodes
@@ -200,6 +201,8 @@ class Definitions(Struct, frozen=True, dict=True):
             is_kept = isinstance(obj, Pod) and (obj.spec.node_name or obj.metadata.controller)
             return [] if is_kept else [kubectl.recreate(target, change.operations)]
         if is_recreated_by(change):
+            if isinstance(obj, PersistentVolume) and obj.spec.claim_ref:  # deleting it may delete its data
+                return []
             return [kubectl.recreate(target, change.operations)]
         # A Job's template and a StatefulSet's claim templates are immutable, and an owner reverts what it controls.
         is_immutable = (target.kind, target.group) == ("Job", "") or any(

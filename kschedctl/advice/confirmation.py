@@ -31,6 +31,7 @@ from kschedctl.workloads.deployment import resolve_fenceposts
 _EVICTING_KINDS: Final = (FixKind.MOVE, FixKind.EVICT, FixKind.SCALE_DOWN)
 _MAX_PODS_TO_PLACE: Final = 500
 """Counting the nodes for more pods would take too long."""
+_MAX_NODES_FOR_RIVALS: Final = 32
 
 
 def without_surge(workload: Reference) -> ObjectPatch:
@@ -222,7 +223,7 @@ class Confirmation:
         ):
             return tried(fewest)
         most = 1
-        rivals = self._trials.question.rival_count
+        rivals = min(self._trials.question.rival_count, _MAX_NODES_FOR_RIVALS)
         while left(most) and most <= left(1) + rivals and (most < 4 + rivals or left(most) != left(most // 4)):
             most *= 2
         return tried(bisect_left(range(most), True, 1, key=lambda count: left(count) == left(most)))

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from kschedctl.admission.rejection import RuleViolation
 from kschedctl.apiserver.request import AdmissionResponse, Admitted, Refused, Undecided
 from kschedctl.errors import UsageError
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.kinds import KIND_BY_TYPE, object_key
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.node import Node
@@ -19,11 +20,11 @@ from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import AddNode, Change, Delete
 from kschedctl.whatif.changes.decoding import InvalidWriteError
-from kschedctl.whatif.changes.object_changes import cluster_changes, reference_key, with_patches
+from kschedctl.whatif.changes.object_changes import JsonPatch, cluster_changes, reference_key, with_patches
 from kschedctl.whatif.changes.writes import write_request
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.release import Release
-from kschedctl.workloads.workload import key_of
+from kschedctl.workloads.workload import WORKLOAD_TYPES, key_of
 
 if TYPE_CHECKING:
     from kschedctl.sources.custom_workloads import PodTemplates
@@ -59,7 +60,7 @@ class FixAdmission:
         if not changes:
             return Admitted
         if (key := repr(changes)) not in self._answers:
-            world = ApiState([*targets, *self._objects])
+            world = ApiState([*targets, *self._objects_for(changes)])
             world.admission_inputs = self._inputs
             world.configure(self._session)
             try:
@@ -69,6 +70,19 @@ class FixAdmission:
                 certain = [True]
             self._answers[key] = Refused if any(certain) else Undecided if certain else Admitted
         return self._answers[key]
+
+    def _objects_for(self, changes: Sequence[Change]) -> list[TopLevel]:
+        """Leave out the workloads of other namespaces, which are most objects."""
+        references = (change.reference for change in changes if isinstance(change, JsonPatch | Delete))
+        namespaces = [reference_key(reference).namespace for reference in references]
+        if len(namespaces) < len(changes) or not all(namespaces):
+            return self._objects
+        groups = self._objects_by_namespace
+        return [obj for namespace in dict.fromkeys([None, *namespaces]) for obj in groups.get(namespace, ())]
+
+    @cached_property
+    def _objects_by_namespace(self) -> dict[str | None, list[TopLevel]]:
+        return group_pairs((obj.namespace if isinstance(obj, WORKLOAD_TYPES) else None, obj) for obj in self._objects)
 
     @cached_property
     def _objects(self) -> list[TopLevel]:

@@ -93,7 +93,7 @@ def group_suggestions(
             CandidateGenerator,
             costs=costs,
             closed_nodes=frozenset(closed_nodes),
-            allow_disruptive=search_limits.allow_disruptive,
+            limits=search_limits,
         )
         candidates = _candidate_fixes(verifier, group_result, members, new_generator) if failing_member else ([], [])
         fixes = _verified_fixes(

@@ -13,15 +13,16 @@ from kschedctl.admission.pod_security_standards import ENFORCE_LABEL
 from kschedctl.advice.change_commands import change_target
 from kschedctl.causes.comparisons.nodes import compare_labels
 from kschedctl.causes.nodes.managed_labels import is_managed_label
-from kschedctl.causes.steps.kinds import FixKind, Harm
+from kschedctl.causes.steps.kinds import FixKind, Harm, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.kinds import object_key
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod
-from kschedctl.objects.storage import PersistentVolumeClaim
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import ARCH
 from kschedctl.scheduler.volumes.claims import claim_uses
@@ -72,12 +73,14 @@ def judged(
     harms = [*_weakened_rules(targets, before, trial.api_state), *_lost_replicas(targets, pods, before, trial)]
     # What a workload had before a change is no harm to it.
     for key, pod in () if any(field.source for field in step.evidence) else helped.items():
-        new_pods = [task for task in trial.tasks if task.workload == key and task.node]
+        new_pods = [task for task in trial.tasks if task.workload == key]
         harms += _placement_harms(pod, key, new_pods, trial)
         harms += _data_harms(pod, new_pods, changes, trial)
     if not harms:
         return step
     clauses = dict.fromkeys(filter(None, [*(clause for _, clause in harms), step.effect]))
+    if any(harm is Harm.DATA and clause for harm, clause in harms):  # it names the data that is left behind
+        step = replace(step, risk=Risk.DISRUPTIVE)
     return replace(step, harms=frozenset(harm for harm, _ in harms), consequence="; ".join(clauses))
 
 
@@ -136,9 +139,17 @@ def _data_harms(
     added = {_target(change) for change in changes if isinstance(change, AddObject)}
     claims = [claim for task in new_pods for claim in _claims(task.pod, state)]
     volumes = {claim.spec.volume_name for claim in claims}
-    for old in _claims(pod, state.loaded) if new_pods else ():
-        if old.status.phase == "Bound" and not old.metadata.controller and old.spec.volume_name not in volumes:
-            yield Harm.DATA, f"it no longer has the data in PV {old.spec.volume_name}"
+    # Each replica of a StatefulSet has its own PVCs, and one that is still pending has lost none.
+    is_replaced = any(
+        task.node and (task.workload.kind != "StatefulSet" or task.name == pod.full_name) for task in new_pods
+    )
+    uses = {use.key for use in claim_uses(pod) if not use.ephemeral} if is_replaced else set()
+    own = {claim.spec.volume_name for claim in _claims(pod, state.loaded) if object_key(claim) in uses}
+    for volume in state.loaded.all(PersistentVolume) if uses else ():
+        user = volume.spec.claim_ref
+        is_own = (user.namespace, user.name) in uses if user else volume.name in own and volume.status.phase == "Bound"
+        if is_own and volume.name not in volumes:
+            yield Harm.DATA, f"it no longer has the data in PV {volume.name}"
     if claims and any(key and key.kind in ("PersistentVolume", "PersistentVolumeClaim") for key in added):
         yield Harm.DATA, ""
 

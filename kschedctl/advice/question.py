@@ -137,7 +137,8 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
         definitions: The release and the cluster, without any fix.
         pod_templates: The pod template locations in custom resources, for reading a patched manifest.
         review: Checks the result of `main` as the command does.
-        blocked_pod: Returns the candidates for a pod that is unschedulable at the end of a simulation.
+        blocked_pod: Returns the candidates for a pod that is unschedulable at the end of a simulation. Its last
+            argument is whether trials are left to confirm them.
         review_cycles: The scheduling cycles that a review takes.
         misconfigured: The workloads for which more nodes would only work around a wrong setting.
         closed_nodes: The nodes that the user made unschedulable before the question.
@@ -157,7 +158,7 @@ class WholeQuestion(Struct, frozen=True, kw_only=True, dict=True):
     definitions: Definitions
     pod_templates: PodTemplates | None = None
     review: Callable[[SimulationResult, TrialInputs], Review]
-    blocked_pod: Callable[[SimulationResult, TrackedPod], PodToFix | None] = lambda *_: None
+    blocked_pod: Callable[[SimulationResult, TrackedPod, bool], PodToFix | None] = lambda *_: None
     review_cycles: int = 0
     misconfigured: frozenset[WorkloadKey] = frozenset()
     closed_nodes: frozenset[str] = frozenset()

@@ -60,9 +60,7 @@ def pod_screen(
         and not _calls_extenders(session, decision)
     ):
         context, closed = FixContext(session, unbound_pod, decision), frozenset(closed_nodes)
-        candidates += CandidateGenerator(
-            context, costs, closed, allow_disruptive=limits.allow_disruptive
-        ).for_any_node()
+        candidates += CandidateGenerator(context, costs, closed, limits=limits).for_any_node()
     return Screen(FixVerifier(session, unbound_pod), filter(allows, candidates), limits, costs)
 
 

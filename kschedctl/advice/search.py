@@ -39,7 +39,7 @@ from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, RUNS_FOR_ORDERS, Trial
 from kschedctl.advice.workload_steps import nodes_may_help, workload_repairs, workload_steps
 from kschedctl.causes.steps.costs import fix_cost
 from kschedctl.causes.steps.kinds import FixKind, Risk
-from kschedctl.causes.steps.step import ChangeStep, Steps
+from kschedctl.causes.steps.step import ChangeStep, Steps, highest_risk
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
@@ -244,7 +244,8 @@ class FixSearch:
                 continue
             if (trial := trials.attempt(review.parts, steps)) and not trial.any_left and trials.review(steps).passes:
                 tried.add(_approach(steps[0]))
-                steps = self._judged(steps, failures, trial)
+                if highest_risk(steps := self._judged(steps, failures, trial)) is Risk.DISRUPTIVE:
+                    continue
                 yield Fix(
                     steps, reach=FixReach.QUESTION, depends_on_order=bool(trials.other_orders(review.parts, steps))
                 )
@@ -267,6 +268,8 @@ class FixSearch:
                     continue
                 new_steps = self._judged(new_steps, failures, trial)
                 trial = replace(trial, steps=(*kept_steps, *new_steps))
+                if highest_risk(new_steps) is Risk.DISRUPTIVE:
+                    continue
                 if gives_way(new_steps):
                     harmful = harmful or trial
                 elif harmful is None or trial.blocked <= harmful.blocked:

@@ -15,12 +15,14 @@ class SearchLimits(Struct, frozen=True):
         max_trials: The number of candidates to try for one pod.
         max_scheduled_pods: About how many pods to schedule while asking the question again with one workload's fixes.
         allow_disruptive: Whether to include disruptive fixes.
+        allow_evictions: Whether to include those that evict a running pod.
     """
 
     max_fixes: int = 3
     max_trials: int = 40
     max_scheduled_pods: int = 2000
     allow_disruptive: bool = False
+    allow_evictions: bool = True
 
     def max_group_trials(self, member_count: int, node_count: int, placement_count: int) -> int:
         """Return how many group cycles to run, given the pending pods, nodes and candidate topology domains.

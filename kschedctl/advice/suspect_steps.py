@@ -19,6 +19,7 @@ from kschedctl.advice.workload_steps import for_cause
 from kschedctl.causes.bisection import smallest_set
 from kschedctl.causes.differences import in_one_patch
 from kschedctl.causes.owners import deployment_source
+from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.causes.steps.costs import fix_cost
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind
@@ -29,6 +30,7 @@ from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch
 from kschedctl.objects.pod import Pod
 from kschedctl.whatif.changes.changes import Change, Cordon
+from kschedctl.whatif.changes.immutable_patches import is_recreated_by
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
@@ -60,11 +62,19 @@ def culprits(
         return None
 
     suspects = question.what_changed.suspects(key)
+    if trials.has_run(part, earlier) and _is_refused_at_any_count(trials.failures([part], earlier), key):
+        suspects = [suspect for suspect in suspects if suspect.evidence[0].path != "/spec/replicas"]
     slips = [suspect for suspect in suspects if meant and suspect.is_difference and not suspect.looks_meant]
     suspects = [suspect for suspect in suspects if suspect.looks_meant == meant]
     for culprit in passing_suspects(trials, key, suspects, lambda suspect: passing_trial(suspect) is not None, slips):
         if (result := passing_trial(culprit)) is not None:
             yield suspect_step(culprit, key, question), result
+
+
+def _is_refused_at_any_count(failures: Failures, key: WorkloadKey) -> bool:
+    """Return whether fewer replicas would only avoid the pod or PVC that a rule refuses."""
+    reasons = (pod.blocked for pod in failures.pods if pod.workload == key and pod.blocked)
+    return any(cause_of_reason(reason, key).is_lasting for reason in reasons)
 
 
 def passing_suspects(
@@ -158,6 +168,8 @@ def suspect_step(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) ->
 
 def _note(step: ChangeStep) -> str:
     field = step.evidence[0]
+    if field.owner.kind == "PersistentVolume" and any(map(is_recreated_by, step.changes)):
+        return "an existing PV must be recreated, so first set its reclaim policy to Retain"
     if field.owner.kind == "Node" and field.path and step.kind != FixKind.SETTING:
         return "also set it where the nodes are configured"
     is_guessed_amount = step.kind == FixKind.TYPO and "/resources/" in field.path and field.now[:1].isdecimal()

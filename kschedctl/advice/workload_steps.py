@@ -63,7 +63,7 @@ def nodes_may_help(trials: Trials, failures: Failures) -> bool:
 def _candidates(trials: Trials, failures: Failures, key: WorkloadKey) -> list[tuple[Fix, Confirmation]]:
     """Return the screened candidates for a workload, best first."""
     result, pod = failures.workloads[key]
-    if (blocked := trials.question.blocked_pod(result, pod)) is None:
+    if (blocked := trials.question.blocked_pod(result, pod, True)) is None:
         return []
     part = next(part for part, each in failures.failing if each is result)
     confirmation = Confirmation(trials, part, blocked, failures.steps)

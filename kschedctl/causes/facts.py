@@ -26,7 +26,7 @@ from kschedctl.simulation.node_edits import has_simulated_cordon
 from kschedctl.simulation.records import Record, loaded_records
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
-from kschedctl.workloads import WORKLOAD_TYPES, Ownership, WorkloadKey
+from kschedctl.workloads import Ownership, WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.release import ReleaseStep
 
@@ -186,7 +186,7 @@ class PodFacts(Struct, frozen=True, dict=True):
     @cached_property
     def ownership(self) -> Ownership:
         """The cluster's workloads."""
-        return index_workloads(self.session)
+        return self.session.cluster.objects.ownership
 
     @cached_property
     def workload(self) -> WorkloadKey:
@@ -238,11 +238,6 @@ class PodFacts(Struct, frozen=True, dict=True):
         nodes = [node for node in present if node.name not in excluded]
         is_sole_reason = rejected.issuperset(node.name for node in nodes)
         return nodes if is_sole_reason and not is_daemon_set_pod(self.pod.pod) else []
-
-
-def index_workloads(session: Session) -> Ownership:
-    """Index the cluster's workloads."""
-    return Ownership(obj for kind in WORKLOAD_TYPES for obj in session.cluster.objects.all(kind).values())
 
 
 def is_movable(record: PodRecord) -> bool:

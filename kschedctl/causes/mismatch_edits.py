@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from operator import attrgetter
 from typing import Any, Final
 
-from msgspec import UNSET, Struct
+from msgspec import UNSET, Struct, convert
 from msgspec.structs import replace
 
 from kschedctl.causes.comparisons.nodes import allocatable_amount
@@ -16,9 +16,18 @@ from kschedctl.causes.spellings import Spellings
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField, Tokens, field_label, naming_owner, value_text
 from kschedctl.causes.witnessed_changes import nodes_text
-from kschedctl.objects.json_patch import Operation, add_op, add_with_parents, pointer_tokens, remove_op, value_at
+from kschedctl.objects.json_patch import (
+    Operation,
+    add_op,
+    add_with_parents,
+    pointer,
+    pointer_tokens,
+    remove_op,
+    replace_op,
+    value_at,
+)
 from kschedctl.objects.mismatch import Distance, Mismatch
-from kschedctl.objects.node import Node
+from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import to_resource_units
 from kschedctl.objects.quantity import parse_quantity
@@ -28,6 +37,7 @@ from kschedctl.objects.well_known import HOSTNAME
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.pod_template import template_path
 
 _SET_BY_USERS: Final = ("Namespace", "Node", "NodePool", "PersistentVolume", "ResourceFlavor")
 """The kinds whose names and labels a user may correct. A driver would overwrite an edit to what it publishes."""
@@ -37,6 +47,7 @@ _ADAPTABLE: Final = {
         FixKind.SETTING,
         "first find out why it is set; Karpenter then replaces the pool's nodes",
     ),
+    ("NodePool", "requirements"): (FixKind.SETTING, "the pool's other pods may then get such nodes too"),
     ("ClusterQueue", "stopPolicy"): (FixKind.SETTING, ""),
     ("LocalQueue", "stopPolicy"): (FixKind.SETTING, ""),
     ("ClusterQueue", "nominalQuota"): (FixKind.QUOTA, ""),
@@ -69,12 +80,12 @@ class MismatchEdits(Struct, frozen=True):
             owner = _owner(mismatch.has)
             if owner is None or owner.kind not in _SET_BY_USERS:
                 continue
-            if mismatch.required in (UNSET, None):
+            if not isinstance(mismatch.required, str):
                 yield from self._smaller_reservation(mismatch, owner)
             elif self._has_changed(mismatch, owner, running):
                 yield from self._edit(mismatch, owner, WITNESSES)
             elif self._is_typo(mismatch, owner) or self._lacks_hostname(mismatch, owner):
-                yield from self._edit(mismatch, owner)
+                yield from self._edit(mismatch, owner, WITNESSES if mismatch.distance == Distance.CHANGED else "")
 
     def _lacks_hostname(self, mismatch: Mismatch, owner: WorkloadKey) -> bool:
         is_own_name = (mismatch.key, mismatch.required) == (HOSTNAME, owner.name)
@@ -83,13 +94,20 @@ class MismatchEdits(Struct, frozen=True):
     def typos(self, mismatches: Sequence[Mismatch]) -> Iterator[str]:
         """Yield the names that are misspelled on the side which is compared with."""
         for mismatch in _lasting(mismatches):
-            if (owner := _owner(mismatch.has)) and self._is_typo(mismatch, owner):
-                yield self._names(mismatch, owner)[0]
+            if mismatch.distance <= Distance.NEAR and (owner := _owner(mismatch.has)):
+                name, needed = self._names(mismatch, owner)
+                if is_similar(name, needed) and (
+                    mismatch.distance == Distance.CHANGED or self._is_typo(mismatch, owner)
+                ):
+                    yield name
 
     def _is_typo(self, mismatch: Mismatch, owner: WorkloadKey) -> bool:
-        if mismatch.distance == Distance.CHANGED:
-            return is_similar(*self._names(mismatch, owner))
-        return mismatch.distance == Distance.NEAR and self.spellings.is_misspelled(*self._names(mismatch, owner))
+        if mismatch.distance > Distance.NEAR:
+            return False
+        names = self._names(mismatch, owner)
+        return is_similar(*names) and self.spellings.is_misspelled(
+            *names, in_doubt=mismatch.distance == Distance.CHANGED
+        )
 
     def _smaller_reservation(self, mismatch: Mismatch, owner: WorkloadKey) -> Iterator[Suspect]:
         """Free a resource of which a kubelet reserves nearly all."""
@@ -125,6 +143,8 @@ class MismatchEdits(Struct, frozen=True):
                 yield from map(with_owner, self._other_literal(mismatch.needs, self._value(mismatch.has)))
             elif mismatch.needs and (owner.kind, mismatch.has.path) == ("PersistentVolume", "/spec/storageClassName"):
                 yield from map(naming_owner, self._same_class(mismatch.needs, mismatch.has))
+            elif owner.kind == "ResourceFlavor" and "/nodeTaints/" in mismatch.has.path:
+                yield from self._toleration(mismatch.has, workload)
             elif "/labels/" in mismatch.has.path and self._value(mismatch.has) is not None:
                 continue  # other pods may select that value
             elif mismatch.required is not UNSET and (rule := _adaptation(owner, mismatch.has)):
@@ -166,6 +186,9 @@ class MismatchEdits(Struct, frozen=True):
         if mismatch.required is None:
             text = f"Remove {now} from {label}"
             operations = (remove_op(*tokens),)
+        elif tokens[-2:-1] == ("requirements",):
+            text = f"Allow {mismatch.key}={mismatch.required['values'][-1]}"
+            operations = (replace_op(mismatch.required, *tokens),)
         elif other_key:
             text = f"Change the key of label {self._names(mismatch, owner)[0]} to {mismatch.key}"
             operations = (remove_op(*pointer_tokens(other_key.path)), *operations)
@@ -210,6 +233,17 @@ class MismatchEdits(Struct, frozen=True):
         if old not in classes and name in classes and self._value(replace(in_claim, path="/spec/selector")):
             suspect = self._replacement(in_volume, name, old or '""', name)
             yield replace(suspect, note="the PVC binds to the PV that it selects, and gets its data")
+
+    def _toleration(self, has: Setting, workload: WorkloadKey) -> Iterator[Suspect]:
+        """Tolerate a taint of a flavor, if nodes have it too. The screen sees no pod that Kueue holds."""
+        fields = self._value(replace(has, path=pointer(*pointer_tokens(has.path)[:3])))
+        taint = convert(fields or {}, Taint)
+        document = self.document(workload)
+        spec = (*template_path(workload.kind), "spec")
+        if value_at(document, pointer(*spec)) and any(taint in node.spec.taints for node in self.cluster.nodes):
+            evidence = SuspectField(workload, pointer(*spec, "tolerations"))
+            operation = add_with_parents(document, fields, *spec, "tolerations", "-")
+            yield Suspect(f"Tolerate {taint}", (evidence,), (operation,), kind=FixKind.TOLERATION)
 
     def _other_literal(self, needs: Setting, value: Any) -> Iterator[Suspect]:
         expression = self._value(needs)

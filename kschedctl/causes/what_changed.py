@@ -145,6 +145,15 @@ class WhatChanged:
                 evidence = SuspectField(key, pointer(*path), label, value_text(value))
                 yield Suspect(f"Remove {label}: {evidence.now}", (evidence,), (remove_op(*path),), looks_meant=True)
 
+    def label_changes(self, key: WorkloadKey) -> list[Suspect]:
+        """Return the edits that restore the labels of a workload itself, which only a policy can object to."""
+        old = self._base.get(key) or self._cluster.ownership.workload(key)
+        if old is None or (new := self._manifests.get(key)) is None:
+            return []
+        before, now = ({"metadata": {"labels": obj.metadata.labels}} for obj in (old, new))
+        source = "the base revision" if key in self._base else "the cluster"
+        return undone_differences(key, before, now, source, self._vocabulary.has, self.document(key))
+
     def document(self, key: WorkloadKey) -> Any:
         """Return the document that a patch of an object applies to."""
         obj = self._manifests.get(key) or self._cluster.ownership.workload(key)
@@ -180,8 +189,8 @@ class WhatChanged:
         ]
         return [
             *(each for each in differences if not each.looks_meant and _replaces_values(each)),
-            *(each for each in witnessed if not each.looks_meant),
             *self._edits.corrections(mismatches, running),
+            *(each for each in witnessed if not each.looks_meant),
             *near_misses(key, spec, (*template_path(key.kind), "spec"), self._vocabulary),
             *(replace(each, text=f"{each.text} in {each.evidence[0].owner}") for each in in_others),
             *self._edits.adaptations(mismatches, key),

@@ -92,7 +92,8 @@ class Witnesses:
         pods = filter(self._counts, self.store.pods_on([node.name]))
         keys = {key for pod in pods for key in (*_selected_keys(pod.spec), *(t.key for t in pod.spec.tolerations))}
         is_shown = mismatch.has is not None and mismatch.key in keys and mismatch.distance < Distance.UNRELATED
-        return _with_changed_side(mismatch, mismatch.required) if is_shown else mismatch
+        before = UNSET if isinstance(mismatch.required, dict) else mismatch.required  # a wider rule is no old value
+        return replace(_with_changed_side(mismatch, before), required=mismatch.required) if is_shown else mismatch
 
     def changed_settings(self, entry: BlockedWorkload, settings: Sequence[Setting], session: Session) -> list[Setting]:
         """Return the fields behind a workload's `settings` that differ from what its running pods passed, or may."""

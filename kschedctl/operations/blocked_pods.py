@@ -15,7 +15,6 @@ from kschedctl.advice.question import PodToFix
 from kschedctl.advice.screen import Allows, any_steps, pod_screen
 from kschedctl.advice.search_limits import DEFAULT_LIMITS, SearchLimits
 from kschedctl.causes.base import BlockCause
-from kschedctl.causes.facts import index_workloads
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.causes.steps.costs import COSTS
 from kschedctl.causes.steps.edits import ObjectCreation, Reference
@@ -36,6 +35,7 @@ from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import Ownership
+from kschedctl.workloads.workload import replica_count
 
 
 class CandidateFinder(Struct, frozen=True):
@@ -80,7 +80,7 @@ class CandidateFinder(Struct, frozen=True):
         return replace(blocked, group_fixes=advice.fixes)
 
     def _blocked(self, session: Session, pod: Pod | PodRecord, patched_pods: Sequence[Pod]) -> PodToFix:
-        ownership, unbound_pod = index_workloads(session), as_unbound_pod(pod)
+        ownership, unbound_pod = session.cluster.objects.ownership, as_unbound_pod(pod)
         return PodToFix(unbound_pod, ownership.root_owner(unbound_pod), self.target(patched_pods, ownership))
 
     def target(self, pods: Sequence[Pod], ownership: Ownership) -> PatchTarget:
@@ -95,7 +95,7 @@ class CandidateFinder(Struct, frozen=True):
 
 
 def blocked_at_end(
-    cluster: Cluster, definitions: Definitions, result: SimulationResult, pod: TrackedPod
+    cluster: Cluster, definitions: Definitions, result: SimulationResult, pod: TrackedPod, *, has_trials: bool
 ) -> PodToFix | None:
     """Return the candidates for a pod that is unschedulable at the end of a simulation of a cluster."""
     session, record = result.session, pod.record
@@ -106,6 +106,10 @@ def blocked_at_end(
     candidates = CandidateFinder(definitions, closed)
     if waits_for_group(session, record):
         return candidates.for_group(session, record)
+    workload = result.api_state.ownership.workload(pod.workload)
+    if not has_trials and workload and (replica_count(workload) or 0) > 1:
+        # The screen alone cannot show that an eviction helps all replicas.
+        candidates = replace(candidates, limits=replace(DEFAULT_LIMITS, allow_evictions=False))
     if not isinstance(result, UpgradeSimulation):  # an upgrade brings its nodes back
         candidates = replace(candidates, allows=_keeps_question(result, closed))
     decision = session.scheduler.decide(record, session.cluster)

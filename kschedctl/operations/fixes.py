@@ -14,7 +14,7 @@ from kschedctl.advice.fix import Fix
 from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.question import FailedPart, PodToFix, Review, TrialInputs, WholeQuestion
 from kschedctl.advice.search import FixSearch
-from kschedctl.advice.trials import MAX_CYCLES, Trials, trial_options
+from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, Trials, trial_options
 from kschedctl.objects.mismatch import Mismatch
 from kschedctl.operations.blocked_pods import blocked_at_end
 from kschedctl.operations.cluster import Cluster
@@ -62,9 +62,9 @@ def whole_question(
     definitions = Definitions(release, first.api_state.loaded, base, admission)
     blocked_pods = dict[WorkloadKey, PodToFix | None]()
 
-    def blocked_pod(result: SimulationResult, pod: TrackedPod) -> PodToFix | None:
+    def blocked_pod(result: SimulationResult, pod: TrackedPod, has_trials: bool) -> PodToFix | None:
         if pod.workload not in blocked_pods:
-            blocked_pods[pod.workload] = blocked_at_end(cluster, definitions, result, pod)
+            blocked_pods[pod.workload] = blocked_at_end(cluster, definitions, result, pod, has_trials=has_trials)
         return blocked_pods[pod.workload]
 
     causes = {pod.workload: pod for pod in reversed(first.pending)}
@@ -191,7 +191,7 @@ class Advice:
     @best_effort
     def _for_workload(self, pods: Sequence[TrackedPod], scale_up: ScaleUpOutcome | None) -> list[Fix]:
         question = self._trials.question
-        if (blocked := question.blocked_pod(self._first, pods[0])) is None:
+        if (blocked := question.blocked_pod(self._first, pods[0], self._trials.runs_left >= MIN_RUNS)) is None:
             return []
         blocked = replace(blocked, has_twins=blocked.workload.kind == "Pod" and len(pods) > 1)
         confirmation = Confirmation(self._trials, self._part, blocked)

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.base import BlockCause
 from kschedctl.causes.diagnose import diagnose
-from kschedctl.causes.facts import PodFacts, index_workloads
+from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.other_schedulers import scheduler_refusal
 from kschedctl.causes.pods.preemptors import with_preemptor
 from kschedctl.causes.pools.scale_up import with_pool_reasons
@@ -66,7 +66,7 @@ def _inspect_with_fixes(inspect_decision: DecisionInspector, cluster: Cluster, s
             return inspection
         closed_nodes = newly_unschedulable_nodes(cluster.session.cluster, session.cluster)
         fixes = pod_screen(session, pod, decision, closed_nodes=closed_nodes).run()
-        target = patch_target_for_pod(pod, index_workloads(session))
+        target = patch_target_for_pod(pod, session.cluster.objects.ownership)
         return with_pod_fixes(inspection, screened_fixes(fixes, target, definitions))
 
     return inspect_and_suggest

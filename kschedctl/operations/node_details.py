@@ -95,7 +95,6 @@ def _fixes_for_node(
         return []
     from kschedctl.advice.screen import preferences_for_node, suggestions_for_node
     from kschedctl.advice.workload_changes import screened_fixes
-    from kschedctl.causes.facts import index_workloads
     from kschedctl.causes.steps.context import as_unbound_pod
     from kschedctl.operations.pod_fixes import candidates_for
 
@@ -106,7 +105,7 @@ def _fixes_for_node(
     else:
         fixes = suggestions_for_node(session, request.pod, decision, row, costs=fix_costs)
     candidates = candidates_for(request)
-    target = candidates.target([as_unbound_pod(request.pod)], index_workloads(session))
+    target = candidates.target([as_unbound_pod(request.pod)], session.cluster.objects.ownership)
     return screened_fixes(fixes, target, candidates.definitions)
 
 

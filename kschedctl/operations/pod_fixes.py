@@ -21,7 +21,6 @@ from kschedctl.advice.search import FixSearch
 from kschedctl.advice.search_limits import SearchLimits
 from kschedctl.advice.trials import MIN_RUNS, Trials, trial_options
 from kschedctl.causes.base import BlockCause
-from kschedctl.causes.facts import index_workloads
 from kschedctl.causes.steps.context import as_unbound_pod
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.findings.subjects import SettledCluster
@@ -68,10 +67,11 @@ class _Asked(Struct, frozen=True, dict=True):
 
     @cached_property
     def _chains(self) -> list[tuple[WorkloadKey, ...]]:
-        ownerships = {id(each.cluster): each.cluster.session for each in self.requests}
-        indexes = {key: index_workloads(session) for key, session in ownerships.items()}
         return [
-            (WorkloadKey("Pod", pod.namespace, pod.name), *indexes[id(request.cluster)].owner_chain(pod))
+            (
+                WorkloadKey("Pod", pod.namespace, pod.name),
+                *request.cluster.session.cluster.objects.ownership.owner_chain(pod),
+            )
             for request in self.requests
             for pod in (
                 as_unbound_pod(request.pod),
@@ -231,7 +231,7 @@ def _confirmed(
 def _pod_count(request: PodEvaluationRequest, blocked: PodToFix) -> int:
     """Estimate how many pods a trial schedules. Setting up four nodes is as much work as one."""
     session = request.cluster.session
-    workload, nodes = index_workloads(session).workload(blocked.workload), session.cluster.nodes.count
+    workload, nodes = session.cluster.objects.ownership.workload(blocked.workload), session.cluster.nodes.count
     replicas = nodes if blocked.workload.kind == "DaemonSet" else (workload and replica_count(workload)) or 1
     return max(replicas, 1 + len(request.equivalent_pods), len(request.gang_candidates)) + nodes // 4
 

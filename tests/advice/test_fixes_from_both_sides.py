@@ -146,13 +146,25 @@ def test_first_fix_edits_the_side_at_fault(name):
     assert_first_fix_edits(Case("gate", cluster, [workload]), kind)
 
 
-def test_node_pool_gets_the_label_that_its_node_has():
+@pytest.mark.parametrize(
+    "template",
+    [
+        {"metadata": {"labels": {"tier": "brst"}}},
+        {"spec": {"requirements": [{"key": "tier", "operator": "In", "values": ["steady"]}]}},
+        {"metadata": {"labels": {"tier": "burst"}}, "spec": {"taints": [m.POOL_TAINT]}},
+    ],
+    ids=["label", "requirement", "taint"],
+)
+def test_node_pool_creates_nodes_like_the_one_that_it_has(template):
+    pool = k.pool(name="burst")
+    for part, fields in template.items():
+        pool["spec"]["template"].setdefault(part, {}).update(fields)
     selector = {"nodeSelector": {"tier": "burst"}}
     node = labeled(m.node("k1", cpu=600), {"karpenter.sh/nodepool": "burst", "tier": "burst"})
     cluster = [
         *NODES,
         node,
-        k.pool(name="burst", labels={"tier": "brst"}),
+        pool,
         k.node_class(),
         *app("web", "k1", pod=selector),
     ]
@@ -210,3 +222,34 @@ def test_pdb_without_a_bound_gets_one():
     pdb = m.manifest("policy/v1", "PodDisruptionBudget", "web", m.NAMESPACE, spec={"selector": m.selector("web")})
 
     assert_first_fix_edits(Case("drain a1", [*NODES, pdb, *app("web", "a1", "b1")]), "PodDisruptionBudget")
+
+
+def test_job_tolerates_the_taint_of_its_flavor():
+    flavor = patched(kueue.flavor(), spec={"nodeTaints": [m.POOL_TAINT]})
+
+    assert_first_fix_edits(Case("gate", [m.node("a1", tainted=True), flavor, *queues()[-2:]], [JOB]), "Job")
+
+
+def test_runtime_class_gets_the_toleration_that_its_pods_have():
+    runtime_class = m.manifest("node.k8s.io/v1", "RuntimeClass", "kata", handler="kata")
+    runtime_class["scheduling"] = {"tolerations": [m.POOL_TAINT | {"value": "other"}]}
+    *controllers, pod = app("web", "a1", cpu=100, pod={"runtimeClassName": "kata"})
+    cluster = [
+        m.node("a1", tainted=True),
+        runtime_class,
+        *controllers,
+        patched(pod, spec={"tolerations": [m.POOL_TAINT]}),
+    ]
+
+    assert_first_fix_edits(Case("gate", cluster, [web(runtimeClassName="kata", **NEW_IMAGE)]), "RuntimeClass")
+
+
+def test_fewer_replicas_do_not_fix_a_refused_pvc():
+    live = m.stateful_set("db", 1, s.SPEC, zonal=True)
+    limits = [{"type": "PersistentVolumeClaim", "max": {"storage": "1Mi"}}]
+    bounds = m.manifest("v1", "LimitRange", "bounds", m.NAMESPACE, spec={"limits": limits})
+    report = (
+        Case("gate", [*NODES, m.storage_class(), bounds, live], [patched(live, spec={"replicas": 2})]).run().report
+    )
+
+    assert (report["verdict"], report["fixes"]) == ("no", [])

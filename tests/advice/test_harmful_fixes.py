@@ -151,3 +151,47 @@ def test_taking_replicas_from_another_workload_comes_after_a_node():
 
     assert fixes[0] == ("new-node",)
     assert ("scale-down", "replicas") in fixes
+
+
+@pytest.mark.parametrize(("key", "fixes"), [("maintenance", []), ("team", [("toleration",)])])
+def test_no_pod_is_sent_to_nodes_under_maintenance(key, fixes):
+    case = Case("gate", [node("a1", taint={"key": key})], [m.deployment("web", 1, m.pod_spec(100))])
+
+    assert outline(case.run().report) == fixes
+
+
+@pytest.mark.parametrize("command", ["gate", "explain"])
+@pytest.mark.parametrize(("reserved_for", "is_offered"), [("data", False), ("logs", True)])
+def test_no_fix_parts_a_pvc_from_the_volume_that_is_reserved_for_it(command, reserved_for, is_offered):
+    *others, volume = local_storage("disk")
+    volume = patched(volume, spec={"claimRef": {"namespace": m.NAMESPACE, "name": reserved_for, "uid": "earlier"}})
+    case = Case(
+        command, [m.node("a1"), m.storage_class(), *others, volume], [m.deployment("web", 1, s.with_pvc("data"))]
+    )
+
+    assert bool(case.run().report["fixes"]) == is_offered
+
+
+def bound_in_zone(zone):
+    storage_class, claim, volume = local_storage("disk")
+    terms = [{"matchExpressions": [{"key": m.ZONE, "operator": "In", "values": [zone]}]}]
+    fields = {
+        "nodeAffinity": {"required": {"nodeSelectorTerms": terms}},
+        "claimRef": {"namespace": m.NAMESPACE, "name": "data"},
+    }
+    bound = {"annotations": {"pv.kubernetes.io/bind-completed": "yes"}}
+    claim = patched(claim, metadata=bound, spec={"volumeName": "disk"}) | {"status": {"phase": "Bound"}}
+    pooled = labeled(m.node("a1", "eu-west-1a"), {"eks.amazonaws.com/nodegroup": "main"})
+    cluster = [pooled, storage_class, claim, patched(volume, spec=fields)]
+    return Case("gate", cluster, [m.deployment("web", 1, s.with_pvc("data"))]).run().report
+
+
+@pytest.mark.parametrize(("zone", "fixes"), [("eu-west-1b", [("new-node",)]), ("ap-south-1b", [])])
+def test_pool_gets_no_node_in_another_region(zone, fixes):
+    assert outline(bound_in_zone(zone)) == fixes
+
+
+def test_no_command_deletes_a_bound_volume():
+    (change,) = bound_in_zone("eu-wst-1a")["fixes"][0]["changes"]
+
+    assert (change["object"]["kind"], change["commands"]) == ("PersistentVolume", [])

@@ -154,15 +154,17 @@ class _Search:
     def _is_closed(self, node: Node) -> bool:
         if not node.spec.taints:
             return False
+        if has_simulated_cordon(node):
+            return True
         loaded = self._facts.loaded.find(Node, node.name) or node
         added = (taint for taint in node.spec.taints if taint not in loaded.spec.taints)
-        return has_simulated_cordon(node) or any(taint.key.startswith(STATUS_TAINTS) for taint in added)
+        return any(taint.key.startswith(STATUS_TAINTS) for taint in added)
 
     def _kind_of(self, node: Node) -> object:
         reasons = self._reasons_by_node[node.name]
         labels = node.metadata.labels
-        values = tuple(labels.get(reason.cause.key) for reason in reasons)
-        return tuple(map(id, reasons)), values, node.spec.taints, len(labels), node.name in self._facts.own_nodes
+        values = [(id(reason), labels.get(reason.cause.key)) for reason in reasons]
+        return *values, node.spec.taints, len(labels), node.name in self._facts.own_nodes
 
     def _order(self, group: Sequence[Node]) -> tuple[bool, bool, int]:
         name = group[0].name

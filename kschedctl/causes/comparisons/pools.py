@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Any, Final
+
+from msgspec import UNSET, to_builtins
 
 from kschedctl.autoscaling.karpenter.requirements import value_set
 from kschedctl.autoscaling.results import AutoscalerName, NoScaleUpCode, NoScaleUpReason
@@ -47,7 +49,7 @@ class _PoolLabels(Labels, frozen=True):
         for index, rule in enumerate(rules):
             has = field_of(self.pool, *_TEMPLATE, "requirements", index)
             if rule.key == key and not value_set(rule).overlaps(wanted):
-                yield Mismatch(needs, has, key, _distance(requirement, rule.values))
+                yield Mismatch(needs, has, key, _distance(requirement, rule.values), _allowing(rule, requirement))
                 return
         if key in self.values or not (is_well_known(key) or any(rule.key == key for rule in rules)):
             for index, rule in enumerate(() if key in self.values or requirement.accepts(None) else rules):
@@ -55,6 +57,15 @@ class _PoolLabels(Labels, frozen=True):
                     yield Mismatch(needs, field_of(self.pool, *_TEMPLATE, "requirements", index), key, Distance.NEAR)
                     return
             yield from Labels.compare(self, requirement, needs)
+
+
+def _allowing(rule: NodeClaimRequirement, requirement: Requirement) -> Any:
+    """Return a pool's requirement with the only value that a pod accepts. A similar value needs correcting instead."""
+    if (rule.operator, requirement.operator, len(requirement.values)) != ("In", "In", 1):
+        return UNSET
+    if _distance(requirement, rule.values) is Distance.NEAR:
+        return UNSET
+    return to_builtins(rule) | {"values": [*rule.values, *requirement.values]}
 
 
 def _distance(requirement: Requirement, values: Sequence[str]) -> Distance:

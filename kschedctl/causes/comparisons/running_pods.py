@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Container, Iterator, Sequence
 from typing import Any, Final
 
+from msgspec import to_builtins
+
 from kschedctl.admission.defaults import DEFAULT_CLASS_ANNOTATION
 from kschedctl.admission.quota import missing_required_resources
 from kschedctl.admission.refused_fields import containers_by_path
@@ -17,6 +19,7 @@ from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.mismatch import POD_SPEC, Mismatch, field_of, missing_object
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.quantity import QuantityError, parse_quantity
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.storage import PersistentVolumeClaim, StorageClass
@@ -59,10 +62,27 @@ def _compare_inherited(pod: Pod, template: PodSpec, cluster: Store) -> Iterator[
     runtime_class = cluster.find(RuntimeClass, template.runtime_class_name or "")
     today = runtime_class.scheduling.node_selector if runtime_class and runtime_class.scheduling else {}
     selector = pod.spec.node_selector or {}
+    if runtime_class:
+        yield from _lost_tolerations(pod, template, runtime_class)
     if runtime_class and not today.keys() <= selector.keys():  # a key may have been renamed
         for key in sorted(selector.keys() - today.keys() - (template.node_selector or {}).keys()):
             has = field_of(runtime_class, "scheduling", "nodeSelector", key)
             yield Mismatch(field_of(POD_SPEC, "nodeSelector", key), has, key, required=selector[key])
+
+
+def _lost_tolerations(pod: Pod, template: PodSpec, runtime_class: RuntimeClass) -> Iterator[Mismatch]:
+    """Yield the tolerations of a RuntimeClass, if a pod has others than it and the template explain."""
+    if runtime_class.scheduling is None:
+        return
+    explained = {toleration.key for toleration in template.tolerations}.union(pod_requests(pod.spec))
+    added = [
+        toleration
+        for toleration in pod.spec.tolerations
+        if toleration.key not in explained and not toleration.key.startswith("node.kubernetes.io/")
+    ]
+    if any(toleration not in runtime_class.scheduling.tolerations for toleration in added):
+        has = field_of(runtime_class, "scheduling", "tolerations")
+        yield Mismatch(field_of(POD_SPEC, "tolerations"), has, required=to_builtins(added))
 
 
 def _lost_defaults(pod: Pod, template: PodSpec, inherited_paths: Container[str], cluster: Store) -> Iterator[Mismatch]:

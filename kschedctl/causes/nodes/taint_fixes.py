@@ -120,7 +120,9 @@ def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -
             if _is_meant_for(old, taint, context):
                 patch = PodPatch((replace_op(msgspec.to_builtins(toleration), "spec", "tolerations", index),))
                 step = ChangeStep(FixKind.TOLERATION, f"Change the toleration of {old.key} to {taint}", (patch,))
-        if not _is_own_pool(context, taint):
+        if "maintenance" in str(taint).lower():
+            step = msgspec.structs.replace(step, risk=Risk.DISRUPTIVE, consequence="the nodes may be about to go down")
+        elif not _is_own_pool(context, taint):
             note = "uses nodes that are reserved for other workloads"
             step = msgspec.structs.replace(step, risk=Risk.DISRUPTIVE, consequence=note)
         yield step

@@ -66,8 +66,19 @@ def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> I
         for node in (nodes[other_row] for other_row in type_rows if spreads_over_zones and not needs_other_zone):
             if len({(node_pool(n), n.status.allocatable.get("cpu")) for n in (node, source_node)}) == 1:
                 templates.setdefault(_zone(node), (node, node))
-        if _zone(template) not in evacuated_zones:
+        if _zone(template) not in evacuated_zones and _is_within_reach(source_node, template):
             yield _add_nodes_step(context, list(templates.values()), is_zonal, 1)
+
+
+def _is_within_reach(source: Node, template: Node) -> bool:
+    """Return whether a pool could create a node there. Its nodes gain no label, and stay in their region.
+
+    Providers name the zones of one region alike, apart from their last part.
+    """
+    if template is source or node_pool(source) is None:
+        return True
+    regions = {(_zone(node) or "").rpartition("-")[0] for node in (source, template)}
+    return template.metadata.labels.keys() == source.metadata.labels.keys() and len(regions) == 1
 
 
 def _evacuated_zones(nodes: Sequence[Node], suitable: Iterable[int], closed: Collection[str]) -> set[str | None]:

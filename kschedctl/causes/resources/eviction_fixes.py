@@ -38,11 +38,13 @@ _MAX_REPLICAS: Final = 500
 
 
 def eviction_fixes(
-    context: FixContext, node_rows: Ints, plugins: Collection[str], *, allow_scale_down: bool = True
+    context: FixContext, node_rows: Ints, plugins: Collection[str], *, allow_evictions: bool, allow_scale_down: bool
 ) -> Iterator[ChangeStep]:
     """Suggest waiting, evicting or scaling down, on nodes that `plugins` reject only because of other pods."""
     removal_trial = _RemovalTrial(context, node_rows, plugins)
     yield from removal_trial.wait_for_terminating()
+    if not allow_evictions:
+        return
     # Replicas of one workload are one choice.
     single_eviction_steps = removal_trial.single_evictions(lambda pod: (pod.pod_class.template, pod.namespace))
     yield from list(islice(single_eviction_steps, 5)) or removal_trial.multiple_evictions()

@@ -10,7 +10,6 @@ import numpy as np
 import numpy.typing as npt
 from msgspec.structs import replace
 
-from kschedctl.causes.facts import index_workloads
 from kschedctl.causes.near_misses import Vocabulary, near_misses
 from kschedctl.causes.steps.edits import PodPatch
 from kschedctl.causes.steps.kinds import FixKind
@@ -72,7 +71,7 @@ class FixContext:
     @cached_property
     def ownership(self) -> Ownership:
         """The cluster's workloads."""
-        return index_workloads(self.session)
+        return self.session.cluster.objects.ownership
 
     @cached_property
     def _typos(self) -> Steps:

@@ -30,7 +30,7 @@ from kschedctl.objects.json_patch import add_op, add_with_parents, to_document
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.phrases import lower_first
 from kschedctl.objects.similar_names import closest_name
-from kschedctl.objects.storage import PersistentVolumeClaim, PersistentVolumeClaimStatus, StorageClass
+from kschedctl.objects.storage import CsiNode, PersistentVolumeClaim, PersistentVolumeClaimStatus, StorageClass
 from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.volumes.catalog import StorageCatalog
 from kschedctl.scheduler.volumes.claims import ClaimUse, claim_class_name, volume_class_name
@@ -60,7 +60,7 @@ def valid_claim_fixes(
         # A provisioner refuses a PVC that has a selector.
         selected = (catalog.classes.get(volume_class_name(volume)) for volume in selected_volumes(context, claim))
         for storage_class in filter(None, selected) if claim.spec.selector else provisioning_classes(catalog):
-            if storage_class.name != class_name:
+            if storage_class.name != class_name and not _lacks_driver(context, storage_class, node_rows):
                 yield _change_class(claim, claim_source, storage_class)
     elif claim_source.template is None and not is_stateful_set_claim(context, claim.name):
         for storage_class in provisioning_classes(catalog):
@@ -71,6 +71,15 @@ def valid_claim_fixes(
     elif claim_source.template is None and not _is_used_by_other_pods(context, claim_use):
         step, own_class = delete_claim_and_data(context, claim), catalog.classes.get(claim_class_name(claim))
         yield step if own_class is None else _after_waiting_class(step, own_class)
+
+
+def _lacks_driver(context: FixContext, storage_class: StorageClass, node_rows: Ints) -> bool:
+    """Return whether a class's CSI driver is registered on other nodes only. The scheduler does not check that."""
+    csi_nodes = context.cluster.objects.all(CsiNode).values()
+    hosts = {
+        node.name for node in csi_nodes for driver in node.spec.drivers if driver.name == storage_class.provisioner
+    }
+    return bool(hosts) and hosts.isdisjoint(context.cluster.nodes.names[row] for row in node_rows.tolist())
 
 
 def _after_waiting_class(step: ChangeStep, storage_class: StorageClass) -> ChangeStep:

@@ -48,6 +48,7 @@ from kschedctl.reports.output_media import (
     OutputMedium,
 )
 from kschedctl.reports.scale_up.document import with_autoscaler
+from kschedctl.reports.suggest.fixes import without_spare_advice
 from kschedctl.reports.suggest.sentences import fix_sections
 from kschedctl.reports.table import CellKind, Column, LazyRows, Row, Table, TableBuilder
 from kschedctl.reports.tone import Tone
@@ -143,7 +144,8 @@ def document(
     )
     report_document = with_kueue(report_document, report.kueue, report.cluster.caveats, since_rows([report]))
     report_document = with_autoscaler(report_document, report.cluster, name_pods=False)
-    return with_findings(report_document, report.cluster.caveats, report.simulated_answer())
+    caveats = without_spare_advice(report.cluster.caveats, report.fixes)
+    return with_findings(report_document, caveats, report.simulated_answer())
 
 
 def _blocks(report: Explanation, group: GroupReport | None, registry: Registry) -> Iterator[Block]:

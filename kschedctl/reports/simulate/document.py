@@ -50,7 +50,7 @@ from kschedctl.reports.simulate.problems import (
 )
 from kschedctl.reports.simulate.timeline import timeline_blocks
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
-from kschedctl.reports.suggest.fixes import is_complete
+from kschedctl.reports.suggest.fixes import without_spare_advice
 from kschedctl.reports.summary import cause_facts
 from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table
 from kschedctl.reports.tone import Tone
@@ -86,9 +86,7 @@ def document(report: Simulation, context: DocumentContext) -> ReportDocument:
         blocks=list(_blocks(report)),
         fits_screen=True,
     )
-    caveats = report.cluster.caveats
-    if is_complete(report.fixes_for_question):  # with that fix, no pod is refused
-        caveats = [replace(each, next_step="") if each.blocks and each.stage == "create" else each for each in caveats]
+    caveats = without_spare_advice(report.cluster.caveats, report.fixes_for_question)
     return with_findings(with_autoscaler(report_document, report.cluster), caveats, report.simulated_answer())
 
 

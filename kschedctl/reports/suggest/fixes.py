@@ -11,6 +11,7 @@ from kschedctl.advice.fix import FixScope, Proof
 from kschedctl.causes.steps.kinds import FixKind, Harm, Trait, has_trait
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.report_object import NamedObject, ReportObject, Setting, doc
+from kschedctl.reports.model import Caveat
 
 
 class FixChange(ReportObject, frozen=True, kw_only=True):
@@ -147,3 +148,12 @@ def is_complete(fixes: Sequence[FixReport]) -> bool:
 def not_verified(advice: str) -> str:
     """Mark advice that was not simulated."""
     return advice and f"{advice} (not verified)"
+
+
+def without_spare_advice(caveats: Sequence[Caveat], fixes: Sequence[FixReport]) -> list[Caveat]:
+    """Drop the general advice about refusals, if the first fix makes the question pass."""
+    is_spare = is_complete(fixes) and fixes[0].risk != "disruptive"
+    return [
+        replace(caveat, next_step="") if is_spare and caveat.blocks and caveat.stage == "create" else caveat
+        for caveat in caveats
+    ]

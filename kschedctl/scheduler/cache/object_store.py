@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
 from itertools import chain
 from types import MappingProxyType
 from typing import TypeVar
 
 from kschedctl.objects.kinds import object_key
 from kschedctl.objects.meta import TopLevel
+from kschedctl.workloads.ownership import Ownership
+from kschedctl.workloads.workload import WORKLOAD_TYPES
 
 T = TypeVar("T", bound=TopLevel)
 
@@ -24,6 +27,14 @@ class ObjectStore:
     def __iter__(self) -> Iterator[TopLevel]:
         """Yield all objects, by kind in input order."""
         return chain.from_iterable(objects_by_key.values() for objects_by_key in self._objects_by_type.values())
+
+    @cached_property
+    def ownership(self) -> Ownership:
+        """The index of the workloads. Do not change it."""
+        return Ownership(obj for kind in WORKLOAD_TYPES for obj in self.all(kind).values())
+
+    def __getstate__(self) -> dict[str, object]:
+        return {"_objects_by_type": self._objects_by_type}
 
     def with_object(self, api_object: TopLevel) -> ObjectStore:
         """Return a copy with `api_object` added or replaced."""
