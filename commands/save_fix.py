@@ -62,13 +62,14 @@ def save_first_fix(fix_file: FixFile | None, fixes: Sequence[FixReport]) -> None
     """
     if fix_file is None:
         return
-    if (fix := next((fix for fix in fixes if fix.changes), None)) is None:
+    if not fixes:
         print_stderr(f"no verified fix to save, so {fix_file.path} was not written", "warning")
         return
     from kschedctl.sources.atomic_write import open_atomic
     from kschedctl.whatif.scenarios.changes_file import changes_document
     from kschedctl.writers.yaml_text import yaml_text
 
+    fix = fixes[0]
     # A document of its own lets the earlier changes settle first, as they did when the fix was verified.
     texts = _documents_as_yaml(fix_file.path) if fix_file.has_applied_changes else []
     texts.append(yaml_text(changes_document(fix.text, (change.entry for change in fix.changes))))

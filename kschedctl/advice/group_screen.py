@@ -27,6 +27,7 @@ from kschedctl.causes.pods.pod_group_fixes import (
 from kschedctl.causes.steps.context import FixContext, as_unbound_pod
 from kschedctl.causes.steps.costs import COSTS
 from kschedctl.causes.steps.edits import PodPatch
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.pod import Pod
@@ -39,7 +40,7 @@ from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod, remove_existi
 
 _FIXABLE_OUTCOMES: Final = (GroupOutcome.UNSCHEDULABLE.value, GroupOutcome.GATED.value)
 _MAX_NODES: Final = 8
-_EXCLUDED_KINDS: Final = ("priority", "new-node")
+_EXCLUDED_KINDS: Final = (FixKind.PRIORITY, FixKind.NEW_NODE)
 """Priority is set on the group, and new nodes are counted for the whole group."""
 _Candidates = tuple[list[Steps], list[list[ChangeStep]]]
 """Independent fixes, and ladders of ever larger changes to bisect."""

@@ -18,7 +18,6 @@ from kschedctl.causes.steps.step import ChangeStep, Steps
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.kind_names import find_kind
-from kschedctl.objects.kinds import object_key
 from kschedctl.objects.node import Node, Taint
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.pod import Pod
@@ -71,6 +70,7 @@ def judged(
         return step
     targets = [key for change in changes if (key := _target(change))]
     harms = [*_weakened_rules(targets, before, trial.api_state), *_lost_replicas(targets, pods, before, trial)]
+    harms += _stranded_victims(step, helped, trial)
     # What a workload had before a change is no harm to it.
     for key, pod in () if any(field.source for field in step.evidence) else helped.items():
         new_pods = [task for task in trial.tasks if task.workload == key]
@@ -112,14 +112,17 @@ def _doubts_about_nodes(additions: Iterable[AddNode], pods: Iterable[Pod], clust
                     yield f"the pool's newest node lacks label {mismatch.key}"
 
 
+def _stranded_victims(step: ChangeStep, helped: Container[WorkloadKey], trial: SimulationResult) -> _Harms:
+    preemptors = {task.name for task in trial.tasks if task.workload in helped} if trial.evictions else set()
+    victims = (victim for victim in trial.evictions if victim.preemptor in preemptors)
+    if any(not (victim.successor and victim.successor.placed) for victim in victims):
+        yield Harm.REPLICAS, "" if step.kind is FixKind.PRIORITY else "the pods preempt others, which do not come back"
+
+
 def _lost_replicas(
     targets: Iterable[WorkloadKey], blocked: Container[WorkloadKey], before: Store, trial: SimulationResult
 ) -> _Harms:
     state = trial.api_state
-    preemptors = {task.name for task in trial.tasks if task.workload in blocked} if trial.evictions else set()
-    victims = (victim for victim in trial.evictions if victim.preemptor in preemptors)
-    if any(not (victim.successor and victim.successor.placed) for victim in victims):
-        yield Harm.REPLICAS, ""
     for key in (key for key in targets if key not in blocked):
         old = before.ownership.workload(key)
         new = state.ownership.workload(key)
@@ -143,13 +146,17 @@ def _data_harms(
     is_replaced = any(
         task.node and (task.workload.kind != "StatefulSet" or task.name == pod.full_name) for task in new_pods
     )
-    uses = {use.key for use in claim_uses(pod) if not use.ephemeral} if is_replaced else set()
-    own = {claim.spec.volume_name for claim in _claims(pod, state.loaded) if object_key(claim) in uses}
-    for volume in state.loaded.all(PersistentVolume) if uses else ():
-        user = volume.spec.claim_ref
-        is_own = (user.namespace, user.name) in uses if user else volume.name in own and volume.status.phase == "Bound"
-        if is_own and volume.name not in volumes:
-            yield Harm.DATA, f"it no longer has the data in PV {volume.name}"
+    targets = set(map(_target, changes))
+    adds_volume = any(key and key.kind == "PersistentVolume" for key in added)
+    for use in claim_uses(pod) if is_replaced else ():
+        old = state.loaded.find(PersistentVolumeClaim, use.key.name, pod.namespace)
+        own = [old.spec.volume_name] if old and old.spec.volume_name and old.status.phase == "Bound" else []
+        # An unbound PVC passes over the PV that was kept for it in any case, unless the step chooses its volume.
+        if not own and (adds_volume or WorkloadKey("PersistentVolumeClaim", *use.key) in targets):
+            users = ((volume.name, volume.spec.claim_ref) for volume in state.loaded.all(PersistentVolume))
+            own = [name for name, user in users if user and (user.namespace, user.name) == use.key]
+        if own and not use.ephemeral and volumes.isdisjoint(own):
+            yield Harm.DATA, f"it no longer has the data in PV {own[0]}"
     if claims and any(key and key.kind in ("PersistentVolume", "PersistentVolumeClaim") for key in added):
         yield Harm.DATA, ""
 

@@ -202,7 +202,7 @@ class Screen:
             unscheduled_count = sum(
                 1 for displacement in verification.evicted_pods if displacement.target_node is None
             )
-            cost += unscheduled_count * (self._cost_by_fix_kind["evict"] - self._cost_by_fix_kind["move"])
+            cost += unscheduled_count * (self._cost_by_fix_kind[FixKind.EVICT] - self._cost_by_fix_kind[FixKind.MOVE])
         return round(cost + 0.5 * len(verification.victims), 2)
 
 

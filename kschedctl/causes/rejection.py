@@ -351,7 +351,7 @@ def _most_specific(cause: FilterRejection) -> FilterRejection:
             return replace(contradiction, owner=owner, field="volumeBindingMode", recurs=True)
         return replace(contradiction, is_decisive=contradiction.is_split or bool(cause.origins.daemon_set))
     if cause.origin.is_static_binding:
-        return replace(cause, code="StaticBinding", is_decisive=True, rules_out=frozenset({"storage-class"}))
+        return replace(cause, code="StaticBinding", is_decisive=True, rules_out=frozenset({FixKind.STORAGE_CLASS}))
     if (daemon_set := cause.origins.daemon_set) is not None:
         pinned = replace(cause, owner=cause.owner or daemon_set, is_decisive=True)
         return DaemonSetRejection(**asdict(pinned), daemon_set=daemon_set)

@@ -226,7 +226,7 @@ def explain_request(
         from kschedctl.operations.root_fixes import fixes_at_root
 
         fixes[:0] = fixes_at_root(evaluation_request, root)
-    return with_pod_fixes(report, fixes)
+    return with_pod_fixes(report, fixes).with_only_savable_fixes()
 
 
 def _wants_fixes(report: Explanation, request: PodEvaluationRequest) -> bool:

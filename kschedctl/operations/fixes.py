@@ -15,6 +15,7 @@ from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.advice.question import FailedPart, PodToFix, Review, TrialInputs, WholeQuestion
 from kschedctl.advice.search import FixSearch
 from kschedctl.advice.trials import MAX_CYCLES, MIN_RUNS, Trials, trial_options
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.mismatch import Mismatch
 from kschedctl.operations.blocked_pods import blocked_at_end
 from kschedctl.operations.cluster import Cluster
@@ -198,7 +199,7 @@ class Advice:
         cause = cause_of_pod(pods[0])
         unwanted = cause.rules_out if cause and not blocked.is_in_group else frozenset()
         if blocked.is_in_group and scale_up is not None and scale_up.succeeds:
-            unwanted |= {"new-node"}
+            unwanted |= {FixKind.NEW_NODE}
         fixes = self._search.for_workload(confirmation, scale_up)
         is_open = not self._first.succeeds and (self._best is None or blocked.workload in self._best.remaining)
         fixes = confirmation.proven((fix for fix in fixes if unwanted.isdisjoint(fix.kinds)), asks_question=is_open)
@@ -212,7 +213,12 @@ def _with_details(report: ReportT) -> ReportT:
         return report
     groups = {name: group for group in report.pending for name in group.pods if group.fixes}
     pods = [
-        replace(pod, detail=replace(pod.detail, fixes=group.fixes, suggestions=group.suggestions, searched="briefly"))
+        replace(
+            pod,
+            detail=replace(
+                pod.detail, fixes=group.fixes, suggestions=group.suggestions, searched="briefly"
+            ).with_only_savable_fixes(),
+        )
         if pod.detail and (group := groups.get(f"{pod.namespace}/{pod.name}"))
         else pod
         for pod in report.pods

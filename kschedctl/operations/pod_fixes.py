@@ -100,7 +100,14 @@ class _Asked(Struct, frozen=True, dict=True):
 
     @cached_property
     def part(self) -> FailedPart:
-        return FailedPart(Question(), lambda pod: pod.workload in self.workloads)
+        return FailedPart(Question(), lambda pod: pod.workload in self.workloads, own_problem=self._problem)
+
+    def _problem(self, result: SimulationResult) -> str:
+        """A rival that stays pending neither fails the question nor hides a stuck rollout."""
+        if any(pod.workload in self.workloads for pod in result.unscheduled):
+            return "unscheduled pods"
+        is_stuck = any(rollout.workload in self.workloads for rollout in result.stuck_rollouts)
+        return result.obstacle if is_stuck or not (result.succeeds or result.unscheduled) else ""
 
     @cached_property
     def release(self) -> ManifestSet:

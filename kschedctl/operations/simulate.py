@@ -19,6 +19,7 @@ from typing import BinaryIO
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import RepeatedQuestion
 from kschedctl.objects.meta import TopLevel
@@ -102,7 +103,7 @@ def simulate(
     report = advice.with_workload_fixes(run.report, run.scale_up)
     report = with_fixes(report, advice.fixes) if advice.fixes else report
     steps = (step for fix in report.fixes_for_question for step in fix.steps)
-    return replace(report, next_steps=[step.text for step in steps if step.kind == "rollout"])
+    return replace(report, next_steps=[step.text for step in steps if step.kind == FixKind.ROLLOUT])
 
 
 class SimulationRun(Struct, frozen=True):

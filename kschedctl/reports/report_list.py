@@ -46,7 +46,7 @@ class ReportList:
         for report in self._reports:
             if verdict := getattr(report, "verdict", None):
                 self._verdicts[verdict] += 1
-                self._own_fixes += (fix for fix in report.fixes if fix.changes)
+                self._own_fixes += report.fixes
                 self._caveats |= dict.fromkeys(each for each in report.findings if each.is_open)
                 self._outcomes.setdefault(verdict == "no", getattr(report, "outcome", None))
                 for entry in report.blocked_workloads:

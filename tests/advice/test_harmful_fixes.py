@@ -195,3 +195,13 @@ def test_no_command_deletes_a_bound_volume():
     (change,) = bound_in_zone("eu-wst-1a")["fixes"][0]["changes"]
 
     assert (change["object"]["kind"], change["commands"]) == ("PersistentVolume", [])
+
+
+def test_released_volume_of_an_earlier_pvc_holds_back_no_other_fix():
+    *others, old = local_storage("disk", "old")
+    old = patched(old, spec={"claimRef": {"namespace": m.NAMESPACE, "name": "data", "uid": "earlier"}})
+    cluster = [m.node("c1", tainted=True), *others, old | {"status": {"phase": "Released"}}]
+
+    assert outline(Case("gate", cluster, [m.deployment("web", 1, s.with_pvc("data"))]).run().report) == [
+        ("toleration",)
+    ]

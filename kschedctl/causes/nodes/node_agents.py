@@ -14,6 +14,7 @@ from kschedctl.causes.pools.scale_up import NODE_CHANGES
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.reasons import only_rejected_by
 from kschedctl.causes.rejection import filter_rejection
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.volumes.claims import bound_volume_affinity
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.node import Node
@@ -120,7 +121,7 @@ def _agent_fault(
             owner=named(fault.agent),
             field=fault.field,
             is_decisive=is_certain,
-            rules_out=frozenset({"device-plugin", *((*NODE_CHANGES, "toleration") if is_certain else ())}),
+            rules_out=frozenset({FixKind.DEVICE_PLUGIN, *((*NODE_CHANGES, FixKind.TOLERATION) if is_certain else ())}),
             need=need.text,
             provider=agents[0].full_name,
             fault=fault,

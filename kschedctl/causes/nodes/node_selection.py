@@ -17,6 +17,7 @@ from kschedctl.causes.facts import FailedAttempt, Origin, is_movable
 from kschedctl.causes.reasons import SELECTING_CAUSES, STATUS_TAINTS, only_rejected_by
 from kschedctl.causes.reasons import ReasonGroup as ReasonGroup
 from kschedctl.causes.rejection import FilterRejection
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.core import Namespace, RuntimeClass
 from kschedctl.objects.meta import NodeSelector
 from kschedctl.objects.node import Taint
@@ -38,7 +39,9 @@ _RESERVING_TAINTS: Final = (*STATUS_TAINTS, "node-role.", "CriticalAddonsOnly")
 """Nodes with these taints are no spare capacity, however empty."""
 _MAX_QUOTE_LENGTH: Final = 200
 _NODE_CHECKS: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY, CauseCode.UNTOLERATED_TAINT)
-_HIDE_MISLABELING: Final = frozenset({"new-node", "request", "scale-down", "selector-drop", "priority", "uncordon"})
+_HIDE_MISLABELING: Final = frozenset(
+    {FixKind.NEW_NODE, FixKind.REQUEST, FixKind.SCALE_DOWN, FixKind.SELECTOR_DROP, FixKind.PRIORITY, FixKind.UNCORDON}
+)
 
 
 def selector_origin(cause: Cause, pod: AdmittedPod, objects: ObjectStore) -> Iterator[Origin]:

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockCause, Remark
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.reasons import only_rejected_by
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.apps import DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.core import Namespace
 from kschedctl.objects.phrases import format_names
@@ -21,7 +22,7 @@ from kschedctl.workloads import Workload, WorkloadKey, replica_count
 from kschedctl.workloads.workload import key_of
 
 _ONE_PER_DOMAIN: Final = (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY, CauseCode.HOST_PORT)
-_WEAKER_AFFINITY: Final = frozenset({"affinity-drop", "affinity-relax"})
+_WEAKER_AFFINITY: Final = frozenset({FixKind.AFFINITY_DROP, FixKind.AFFINITY_RELAX})
 
 
 class AwaitedPods(Remark, frozen=True, kw_only=True):

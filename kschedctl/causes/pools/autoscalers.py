@@ -11,6 +11,7 @@ from kschedctl.autoscaling.results import UnusableNode, pool_title
 from kschedctl.causes.base import BlockCause, Remark, named
 from kschedctl.causes.facts import PodFacts
 from kschedctl.causes.pools.scale_up import NODE_CHANGES
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.report_object import NamedObject, Setting
 
 _HINTS: Final = {
@@ -66,7 +67,7 @@ def unusable_new_node(facts: PodFacts) -> NewNodeUnusable | None:
     for reason in facts.pool_reasons:
         if node := reason.unusable_node:
             # A pod that tolerates a startup taint would start before its node works.
-            kinds = NODE_CHANGES | {"toleration"} if node.obstacle == "startup" else NODE_CHANGES
+            kinds = NODE_CHANGES | {FixKind.TOLERATION} if node.obstacle == "startup" else NODE_CHANGES
             return NewNodeUnusable(rules_out=kinds, autoscaler=reason.autoscaler, pool=reason.pool, node=node)
     return None
 

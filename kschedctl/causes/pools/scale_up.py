@@ -23,7 +23,9 @@ from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
-NODE_CHANGES: Final = frozenset({"label-node", "new-node", "taint", "selector-drop", "selector-relax"})
+NODE_CHANGES: Final = frozenset(
+    {FixKind.LABEL_NODE, FixKind.NEW_NODE, FixKind.TAINT, FixKind.SELECTOR_DROP, FixKind.SELECTOR_RELAX}
+)
 """The kinds of fix that put a pod on other nodes than those that are meant for it."""
 _SELECTIONS: Final = (CauseCode.NODE_SELECTOR, CauseCode.NODE_AFFINITY)
 

@@ -26,7 +26,7 @@ class ProvisioningFailed(BlockCause, frozen=True, kw_only=True):
 
     code: str = "Provisioning"
     is_decisive: bool = True
-    rules_out: frozenset[str] = frozenset({"storage-class", "new-volume", "new-class"})
+    rules_out: frozenset[str] = frozenset({FixKind.STORAGE_CLASS, FixKind.NEW_VOLUME, FixKind.NEW_CLASS})
     claim: str
     message: str
 

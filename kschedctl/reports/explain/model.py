@@ -384,6 +384,9 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
     preemption: Annotated[PreemptionReport | None, doc("The preemption result. Null if preemption did not run.")]
     queue: Annotated[QueueState | None, doc("The scheduling queue state of a pending pod in the cluster.")] = None
     suggestions: Annotated[list[SuggestionReport], doc("Fixes that make the pod fit, cheapest first.")] = []
+    pod_fixes: Annotated[
+        list[FixReport], doc("All fixes for the pod, if `fixes` leaves out some that `--changes` cannot make.")
+    ] = []
     searched: Annotated[
         Literal["briefly", "fully"] | None, doc("The extent of the search for fixes. Null if none ran.")
     ] = None
@@ -421,10 +424,15 @@ class Explanation(DiagnosedReport, frozen=True, kw_only=True):
         """The fixes that were sought for all that fails."""
         return question_fixes(self.fixes, (self.shortfall or self).remedies)
 
+    def with_only_savable_fixes(self) -> Explanation:
+        """Keep in `fixes` only what a script can pass to `--changes`."""
+        savable = [fix for fix in self.fixes if fix.changes]
+        return self if len(savable) == len(self.fixes) else replace(self, fixes=savable, pod_fixes=self.fixes)
+
     @property
     def fixes_for_workload(self) -> list[FixReport]:
         """The fixes that were sought for this workload alone."""
-        return workload_fixes(self.fixes, self.suggestions)
+        return workload_fixes(self.pod_fixes or self.fixes, self.suggestions)
 
     @property
     def needs_preemption(self) -> bool:

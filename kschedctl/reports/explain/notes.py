@@ -7,6 +7,7 @@ from math import inf
 from typing import Final
 
 from kschedctl.causes.filter_wording import STEP_BY_OUTCOME
+from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.objects.units import amount_phrase
 from kschedctl.reports.cause.build import cause_of_reasons
 from kschedctl.reports.document import EVENT_LABEL, RECORDED_LABEL
@@ -26,7 +27,7 @@ _MAX_SUGGESTIONS: Final = 3
 _GROUP_HINT: Final = (
     "The group needs all of its minimum at once: add nodes for the members that do not fit, or shrink it"
 )
-_EVICTING_FIX_KINDS: Final = ("move", "evict", "scale-down", "autoscale")
+_EVICTING_FIX_KINDS: Final = (FixKind.MOVE, FixKind.EVICT, FixKind.SCALE_DOWN, FixKind.AUTOSCALE)
 """Kinds of fix that do not avoid an eviction. kube-scheduler preempts without waiting for an autoscaler."""
 
 

@@ -376,7 +376,7 @@ def _explanation(pod: TrackedPod) -> Explanation | None:
         explanation = replace(explanation, cause=cause_report(inspection.cause))
     if inspection.suggestions:
         explanation = replace(
-            explanation, fixes=inspection.fixes, suggestions=inspection.suggestions, searched="briefly"
+            explanation, pod_fixes=inspection.fixes, suggestions=inspection.suggestions, searched="briefly"
         )
     return explanation
 

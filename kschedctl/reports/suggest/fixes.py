@@ -76,7 +76,7 @@ class FixReport(ReportObject, frozen=True, kw_only=True):
     ]
     risk: Annotated[str, doc("`safe`, `trade-off` or, only with --suggest, `disruptive`.")]
     helps: Annotated[list[NamedObject], doc("The workloads that are no longer blocked.")]
-    changes: Annotated[list[FixChange], doc("All changes, in order. Empty if the input lacks an object to change.")]
+    changes: Annotated[list[FixChange], doc("All changes, in order. Never empty in a report's own `fixes`.")]
     corrects: Annotated[list[Correction], doc("What it corrects. Empty if it only makes up for capacity.")] = []
     scenario: Annotated[str | None, doc("In a gate, the only scenario that it was verified with.")] = None
     scope: Annotated[

@@ -14,8 +14,8 @@ from kschedctl.scheduler.framework.rejection_cause import CauseCode
 
 _MAX_NAMES = 3
 _MAX_STEPS = 4
-_REPAIR_KINDS = frozenset({"pool-limit", "priority", "profile"})
-_LAST_RESORT_KINDS = frozenset({"request", "pod-limit"})
+_REPAIR_KINDS = frozenset({FixKind.POOL_LIMIT, FixKind.PRIORITY, FixKind.PROFILE})
+_LAST_RESORT_KINDS = frozenset({FixKind.REQUEST, FixKind.POD_LIMIT})
 
 
 def action_rows(cause: RootCause | None, fixes: Sequence[FixReport], hint: str = "") -> list[tuple[str, str]]:
@@ -39,7 +39,7 @@ def action_rows(cause: RootCause | None, fixes: Sequence[FixReport], hint: str =
 
 def _outlasts(cause: RootCause, kinds: set[str], risk: str | None) -> bool:
     # A new node beside a volume is no safe fix if its zone may be down.
-    needs_fallback = cause.code == CauseCode.VOLUME_TOPOLOGY and kinds == {"new-node"} and risk != "safe"
+    needs_fallback = cause.code == CauseCode.VOLUME_TOPOLOGY and kinds == {FixKind.NEW_NODE} and risk != "safe"
     return cause.decisive or cause.recurs or needs_fallback
 
 
