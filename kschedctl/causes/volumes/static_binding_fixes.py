@@ -65,11 +65,16 @@ def volume_match_fixes(
 
 
 def selected_volumes(context: FixContext, claim: PersistentVolumeClaim) -> list[PersistentVolume]:
-    """Return the PVs that a PVC selects by label, and that no other PVC has."""
+    """Return the PVs that a PVC selects by label, that are large enough, and that no other PVC has."""
     volumes = context.cluster.objects.all(PersistentVolume).values() if claim.spec.selector else ()
     selector = lenient_selector(claim.spec.selector)
     free = (volume for volume in volumes if volume.spec.claim_ref is None or _is_released(context, volume))
-    return [volume for volume in free if selector.matches(volume.metadata.labels)]
+    size = storage_bytes(claim.spec.resources.requests)
+    return [
+        volume
+        for volume in free
+        if selector.matches(volume.metadata.labels) and storage_bytes(volume.spec.capacity) >= size
+    ]
 
 
 def _match_volume(context: FixContext, claim: PersistentVolumeClaim, source: ClaimSource) -> Iterator[ChangeStep]:
