@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from kschedctl.causes.comparisons.nodes import allocatable_amount
 from kschedctl.causes.near_misses import Vocabulary
+from kschedctl.causes.nodes.managed_labels import is_maintenance_taint
 from kschedctl.causes.spellings import Spellings
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField, Tokens, field_label, naming_owner, value_text
@@ -238,6 +239,8 @@ class MismatchEdits(Struct, frozen=True):
         """Tolerate a taint of a flavor, if nodes have it too. The screen sees no pod that Kueue holds."""
         fields = self._value(replace(has, path=pointer(*pointer_tokens(has.path)[:3])))
         taint = convert(fields or {}, Taint)
+        if is_maintenance_taint(taint):
+            return
         document = self.document(workload)
         spec = (*template_path(workload.kind), "spec")
         if value_at(document, pointer(*spec)) and any(taint in node.spec.taints for node in self.cluster.nodes):

@@ -253,3 +253,29 @@ def test_fewer_replicas_do_not_fix_a_refused_pvc():
     )
 
     assert (report["verdict"], report["fixes"]) == ("no", [])
+
+
+def test_job_does_not_tolerate_a_maintenance_taint_of_its_flavor():
+    taints = [{"key": "maintenance", "effect": "NoSchedule"}]
+    cluster = [patched(m.node("a1"), spec={"taints": taints}), patched(kueue.flavor(), spec={"nodeTaints": taints})]
+    report = Case("gate", [*cluster, *queues()[-2:]], [JOB]).run().report
+
+    assert (report["verdict"], report["fixes"]) == ("no", [])
+
+
+def test_runtime_class_keeps_its_other_tolerations():
+    spot = m.POOL_TAINT | {"key": "spot"}
+    fields = {"runtimeClassName": "kata", "tolerations": [spot]}
+    runtime_class = m.manifest(
+        "node.k8s.io/v1", "RuntimeClass", "kata", handler="kata", scheduling={"tolerations": [spot]}
+    )
+    *controllers, pod = app("web", "a1", cpu=100, pod=fields)
+    cluster = [
+        m.node("a1", tainted=True),
+        runtime_class,
+        *controllers,
+        patched(pod, spec={"tolerations": [spot, m.POOL_TAINT]}),
+    ]
+    (change,) = Case("gate", cluster, [web(**fields, **NEW_IMAGE)]).run().report["fixes"][0]["changes"]
+
+    assert [operation["path"] for operation in change["patch"]] == ["/scheduling/tolerations/-"]

@@ -186,7 +186,7 @@ def bound_in_zone(zone):
     return Case("gate", cluster, [m.deployment("web", 1, s.with_pvc("data"))]).run().report
 
 
-@pytest.mark.parametrize(("zone", "fixes"), [("eu-west-1b", [("new-node",)]), ("ap-south-1b", [])])
+@pytest.mark.parametrize(("zone", "fixes"), [("eu-west-1b", [("new-node",)]), ("eu-west-2a", []), ("ap-south-1b", [])])
 def test_pool_gets_no_node_in_another_region(zone, fixes):
     assert outline(bound_in_zone(zone)) == fixes
 

@@ -78,7 +78,8 @@ def _lost_tolerations(pod: Pod, template: PodSpec, runtime_class: RuntimeClass) 
     added = [
         toleration
         for toleration in pod.spec.tolerations
-        if toleration.key not in explained and not toleration.key.startswith("node.kubernetes.io/")
+        if toleration in runtime_class.scheduling.tolerations
+        or not (toleration.key in explained or toleration.key.startswith("node.kubernetes.io/"))
     ]
     if any(toleration not in runtime_class.scheduling.tolerations for toleration in added):
         has = field_of(runtime_class, "scheduling", "tolerations")

@@ -1,9 +1,11 @@
-"""The node labels that are not the user's to set."""
+"""The node labels that a fix must not set, and the taints that it must not tolerate."""
 
 from __future__ import annotations
 
 import re
 from typing import Final
+
+from kschedctl.objects.node import Taint
 
 _MANAGED_LABEL: Final = re.compile(
     r"(?!node-role\.|node-restriction\.)([^/]*\.)?(kubernetes\.io|k8s\.io|x-k8s\.io|karpenter\.sh|k8s\.aws|amazonaws\.com|aws\.com|eksctl\.io"
@@ -15,3 +17,8 @@ def is_managed_label(label_key: str) -> bool:
     """Return whether the kubelet, a cloud provider, a node pool or an autoscaler owns a node label."""
     managed_suffixes = ("/control-plane", "/master", "pool", "nodegroup")
     return bool(_MANAGED_LABEL.match(label_key)) or label_key.endswith(managed_suffixes)
+
+
+def is_maintenance_taint(taint: Taint) -> bool:
+    """Return whether a taint says that its node may be about to go down."""
+    return "maintenance" in str(taint).lower()

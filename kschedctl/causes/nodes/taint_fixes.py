@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from kschedctl.causes.nodes.managed_labels import is_managed_label
+from kschedctl.causes.nodes.managed_labels import is_maintenance_taint, is_managed_label
 from kschedctl.causes.nodes.node_affinity_fixes import selects_pool, selects_value
 from kschedctl.causes.pools.lost_groups import retired_pools
 from kschedctl.causes.steps.context import FixContext
@@ -120,7 +120,7 @@ def _toleration_steps(context: FixContext, blocking_taints: tuple[Taint, ...]) -
             if _is_meant_for(old, taint, context):
                 patch = PodPatch((replace_op(msgspec.to_builtins(toleration), "spec", "tolerations", index),))
                 step = ChangeStep(FixKind.TOLERATION, f"Change the toleration of {old.key} to {taint}", (patch,))
-        if "maintenance" in str(taint).lower():
+        if is_maintenance_taint(taint):
             step = msgspec.structs.replace(step, risk=Risk.DISRUPTIVE, consequence="the nodes may be about to go down")
         elif not _is_own_pool(context, taint):
             note = "uses nodes that are reserved for other workloads"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final
@@ -39,6 +40,8 @@ from kschedctl.whatif.node_planning.shared_faults import shared_faults
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
 _MAX_NODE_TYPES: Final = 4
+_ZONE_SUFFIX: Final = re.compile(r"[a-z]{0,8}\d{0,3}$")
+"""What differs between the zones of one region, as in `eu-west-1a`, `europe-west1-b` and `eastus-1`."""
 _STORAGE_PLUGINS: Final = ("VolumeBinding", "VolumeZone")
 
 
@@ -71,13 +74,10 @@ def new_node_fixes(context: FixContext, closed_nodes: Collection[str] = ()) -> I
 
 
 def _is_within_reach(source: Node, template: Node) -> bool:
-    """Return whether a pool could create a node there. Its nodes gain no label, and stay in their region.
-
-    Providers name the zones of one region alike, apart from their last part.
-    """
+    """Return whether a pool could create a node there. Its nodes gain no label, and stay in their region."""
     if template is source or node_pool(source) is None:
         return True
-    regions = {(_zone(node) or "").rpartition("-")[0] for node in (source, template)}
+    regions = {_ZONE_SUFFIX.sub("", _zone(node) or "") for node in (source, template)}
     return template.metadata.labels.keys() == source.metadata.labels.keys() and len(regions) == 1
 
 

@@ -120,7 +120,7 @@ def proof_text(fix: FixReport) -> str:
     if fix.may_be_refused and not assumes_repair:
         return "assuming that admission accepts the change"
     if FixKind.GATE in fix.kinds:
-        return "assuming that it does"
+        return "assuming that the gate is removed"
     if fix.proof == "assumed" and not assumes_repair and FixKind.NEW_NODE in fix.kinds:
         return "assuming that the pool creates such nodes"
     if assumes_repair or fix.proof == "assumed":
