@@ -5,7 +5,10 @@ import json
 import pytest
 
 from kschedctl import Cluster, DrainQuestion, SimulationQuestion, drain, explain, simulate
+from tests.support import manifests as m
 from tests.support.builders import node, pod
+from tests.support.cases import Case, patched, web
+from tests.support.check_clusters import app
 
 MOUNTED = [{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]
 CLAIM = {
@@ -72,3 +75,35 @@ def test_drained_pod_gets_no_multi_attach_warning_for_its_own_pvc(cluster):
     answer = drain(cluster, DrainQuestion(nodes=["n1"]))
     assert answer.possible
     assert caveat_counts(answer.cluster) == (0, 1)
+
+
+BESIDE_WEB = {"labelSelector": m.selector("web"), "topologyKey": m.HOSTNAME}
+
+
+@pytest.mark.usefixtures("in_tmp_path")
+@pytest.mark.parametrize(
+    ("replicas", "fields", "verdict"),
+    [
+        (2, {}, "unknown"),
+        (1, {}, "yes"),
+        (2, {"nodeSelector": {m.HOSTNAME: "large"}}, "yes"),
+        (2, {"affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [BESIDE_WEB]}}}, "yes"),
+    ],
+)
+def test_only_a_rule_keeps_the_users_of_a_volume_on_one_node(replicas, fields, verdict):
+    avoided = patched(m.node("small"), spec={"taints": [{"key": "spare", "effect": "PreferNoSchedule"}]})
+    storage = [
+        m.manifest("storage.k8s.io/v1", "CSINode", "large", spec={"drivers": []}),
+        patched(CLAIM, metadata={"namespace": m.NAMESPACE}),
+        patched(VOLUME, spec={"claimRef": {"namespace": m.NAMESPACE}}),
+    ]
+    case = Case(
+        "gate",
+        [m.node("large"), avoided, *storage, *app("other", "large")],
+        [web(replicas, volumes=MOUNTED, **fields)],
+    )
+
+    report = case.report()
+
+    assert report["verdict"] == verdict
+    assert ("multi-attach" in [finding["code"] for finding in report["findings"]]) == (verdict == "unknown")

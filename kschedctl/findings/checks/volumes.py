@@ -39,8 +39,8 @@ MULTI_ATTACH = register(
     "multi-attach",
     Stage.START,
     Weight.BLOCKER,
-    "A pod's ReadWriteOnce volume is attached to another node. Uncertain if the other pod may go away, or if the "
-    "input does not show whether the volume attaches.",
+    "A pod's ReadWriteOnce volume is attached to another node. Uncertain if the other pod may go away, if only "
+    "scores put both on one node, or if the input does not show whether the volume attaches.",
     "{} is in use on another node",
     "Give each pod its own PVC, use a ReadWriteMany volume, or keep the pods that share it on one node",
 )
@@ -100,6 +100,29 @@ def shared_volumes(created: CreatedPods) -> Iterator[Finding]:
             pod.pod.spec.volumes and cluster.pods.node[pod.id] == attached_row for pod in created.pods
         )
         yield multi_attach(conflict, may_resolve=some_start, workloads=workloads)
+
+
+@runs_on(CreatedPods)
+def volumes_shared_by_chance(created: CreatedPods) -> Iterator[Finding]:
+    """Name the PVCs whose pods are together only by their scores, which depend on when other pods come and go."""
+    if created.simulator is None or len(created.pods) < 2:
+        return
+    users = ClaimUsers(created.session.cluster)
+    by_class = {pod.pod_class.index: pod for pod in created.pods if pod.pod.spec.volumes}
+    for claim, pod in {claim: pod for pod in by_class.values() if (claim := users.shared_claim(pod))}.items():
+        affinity = pod.pod.spec.affinity
+        if pod.pod.source is None or pod.pod.node_name or (affinity and affinity.pod_affinity):
+            continue
+        with created.session.deciding(pod) as decision:
+            node_count = 0 if decision.feasible is None else len(decision.feasible)
+        if node_count > 1:
+            yield MULTI_ATTACH.finding(
+                f"PVC {claim.name} is ReadWriteOnce, and no rule keeps the pods that share it on one node: "
+                f"{pod.full_name} fits on {node_count} nodes, but can start on only one (Multi-Attach)",
+                [WorkloadKey("PersistentVolumeClaim", *claim)],
+                weight=Weight.UNKNOWN,
+                blocks=[created.simulator.api_state.workload_of(pod.pod.source)],
+            )
 
 
 @runs_on(SinglePod)

@@ -78,6 +78,15 @@ class ClaimUsers:
                     return AttachConflict(pod, node_name, key.name, holder, holder_node.name, is_certain)
         return None
 
+    def shared_claim(self, pod: PodRecord) -> ClaimKey | None:
+        """Return an attached volume that a pod shares with others, if they are all on its node."""
+        pods = self._cluster.pods
+        for key in _claim_keys(pod.pod.spec, pod.namespace):
+            users = ClusterStorage.of(self._cluster).volume_users.pods_using(key)
+            if len(users) > 1 and self._holders(key) and {pods.node[user] for user in users} == {pods.node[pod.id]}:
+                return key if requires_attachment(self._cluster, *key) else None
+        return None
+
     def nodes_with_shared_claims(self) -> list[str]:
         """Return the nodes that hold a volume for several pods, whose replacements may be separated."""
         pods = self._cluster.pods
