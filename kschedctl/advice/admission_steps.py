@@ -9,12 +9,13 @@ from typing import Final
 
 from kschedctl.admission.limit_range import BrokenBound, apply_limit_ranges, limit_range_violations
 from kschedctl.advice.question import Failures
+from kschedctl.advice.suspect_steps import undo_steps
 from kschedctl.advice.trials import Trials
 from kschedctl.advice.workload_changes import patch_changes
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.kinds import FixKind, Risk
 from kschedctl.causes.steps.step import ChangeStep, Steps
-from kschedctl.causes.suspect import SuspectField, Tokens
+from kschedctl.causes.suspect import WITNESSES, SuspectField, Tokens
 from kschedctl.objects.core import LimitRange, ResourceQuota
 from kschedctl.objects.json_patch import (
     Operation,
@@ -57,7 +58,18 @@ def quota_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
             needed = {limit.name: str(limit.used + limit.requested) for _, limit in limits}
             steps.setdefault(quota.full_name, _quota_step(failures, quota, needed))
     if steps:
+        yield from _restored_defaults(trials, failures)
         yield tuple(steps.values())
+
+
+def _restored_defaults(trials: Trials, failures: Failures) -> Iterator[Steps]:
+    """The quota was sized for the running pods. If only a LimitRange makes new ones larger, that is at fault."""
+    suspects = trials.question.what_changed.suspects(failures.pods[0].workload)
+    if any(
+        (suspect.evidence[0].owner.kind, suspect.evidence[0].source) == ("LimitRange", WITNESSES)
+        for suspect in suspects
+    ):
+        yield from (steps for steps in undo_steps(trials, failures) if steps[0].evidence[0].source == WITNESSES)
 
 
 def _quota_step(failures: Failures, quota: ResourceQuota, needed: Mapping[str, str]) -> ChangeStep:

@@ -82,6 +82,7 @@ def _corrections(trials: Trials, cause: StageCause, helps: Callable[[ChangeStep]
     paths = [setting.path for setting in settings]
     if isinstance(cause, PolicyDenied):
         suspects += question.what_changed.label_changes(key)
+        suspects += question.what_changed.misspelled_labels(key, settings)
     proven = question.what_changed.proven(key)
     suspects.sort(key=lambda suspect: not (suspect in proven or _is_near(suspect, paths)))
     as_step = partial(suspect_step, key=key, question=question)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from functools import cached_property
@@ -15,7 +16,16 @@ from kschedctl.advice.fix_admission import FixAdmission
 from kschedctl.apiserver.request import AdmissionResponse, Admitted, Refused
 from kschedctl.causes.steps.edits import Reference
 from kschedctl.causes.steps.step import ChangeStep
-from kschedctl.objects.json_patch import Operation, add_op, remove_op, value_at
+from kschedctl.objects.json_patch import (
+    Operation,
+    add_op,
+    apply_patch,
+    pointer,
+    remove_op,
+    split_pointer,
+    to_document,
+    value_at,
+)
 from kschedctl.objects.kind_names import find_kind
 from kschedctl.objects.kinds import is_upstream_group
 from kschedctl.objects.meta import TopLevel
@@ -26,9 +36,11 @@ from kschedctl.simulation.store import Store
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, Delete, EvictPod, LabelNodes, Scale, TaintNodes
 from kschedctl.whatif.changes.immutable_patches import is_allowed_pod_update, is_recreated_by, with_recreation
+from kschedctl.whatif.changes.known_fields import has_whole_template, known_document
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, manifest_index, reference_key
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.pod_template import template_path
 
 
 def change_target(change: Change) -> Reference | None:
@@ -208,4 +220,29 @@ class Definitions(Struct, frozen=True, dict=True):
         is_immutable = (target.kind, target.group) == ("Job", "") or any(
             "/volumeClaimTemplates" in each["path"] for each in change.operations
         )
-        return [] if is_immutable or (obj and obj.metadata.controller) else [kubectl.patch(target, change.operations)]
+        if is_immutable or (obj and obj.metadata.controller):
+            return []
+        edits_volumes = any(operation["path"].startswith(_volumes_path(target)) for operation in change.operations)
+        if obj and edits_volumes and not has_whole_template(obj, known_document(obj, {})):
+            return _commands_by_volume_name(target, obj, change.operations)
+        return [kubectl.patch(target, change.operations)]
+
+
+def _volumes_path(target: Reference) -> str:
+    return pointer(*template_path(target.kind), "spec", "volumes")
+
+
+def _commands_by_volume_name(target: Reference, obj: TopLevel, operations: Sequence[Operation]) -> list[str]:
+    """A snapshot omits mounts and some volumes. So an index may mean another volume, and a removal needs a person."""
+    path = _volumes_path(target)
+    in_volumes = [operation for operation in operations if operation["path"].startswith(path)]
+    others = [operation for operation in operations if operation not in in_volumes]
+    if any(operation["op"] == "remove" for operation in in_volumes):
+        return []
+    document = to_document(obj)
+    before = value_at(document, path) or ()
+    patch: object = [volume for volume in value_at(apply_patch(document, in_volumes), path) if volume not in before]
+    for field in reversed(split_pointer(path)):
+        patch = {field: patch}
+    command = kubectl.kubectl("patch", target, "--type=strategic", "-p", json.dumps(patch))
+    return [kubectl.patch(target, others), command] if others else [command]

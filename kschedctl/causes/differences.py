@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from copy import deepcopy
-from itertools import chain
+from itertools import chain, product
 from typing import Any, Final, NamedTuple
 
 from kschedctl.causes.suspect import Suspect, SuspectField, Tokens, field_label, value_text
@@ -88,7 +88,7 @@ def undone_differences(
                 )
                 for each in sorted(group, key=lambda each: each.new is None)
             ),
-            tuple(_undo(each, written) for each in group),
+            tuple(chain(*((_undo(change, written), *_unmounts(change, written)) for change in group))),
             looks_meant=all(_looks_meant(each, is_known) for each in group),
             is_difference=True,
         )
@@ -121,6 +121,8 @@ def _position(operation: Operation) -> list[tuple[int, str]]:
 
 def _differences(old: Any, new: Any, path: Tokens, is_exact: bool) -> Iterator[_Difference]:
     if old == new or (None in (old, new) and _is_default(old, is_exact) and _is_default(new, is_exact)):
+        return
+    if path[-1:] == ("volumeMounts",):  # they go with their volumes
         return
     if isinstance(old, dict) and isinstance(new, dict):
         for key in dict.fromkeys([*new, *old]):
@@ -240,12 +242,27 @@ def _undo(difference: _Difference, written: Any) -> Operation:
     return add_with_parents(written, old, *path) if new is None else replace_op(old, *path)
 
 
+def _unmounts(difference: _Difference, written: Any) -> Iterator[Operation]:
+    """Remove the mounts of the volumes that were added. The API server refuses a mount without its volume."""
+    path, old, new = difference
+    if old is not None or "volumes" not in path[-2:]:
+        return
+    spec = path[: path.index("volumes")]
+    names = {volume.get("name") for volume in (new if isinstance(new, list) else [new])}
+    for group, field in product(("initContainers", "containers"), ("volumeMounts", "volumeDevices")):
+        for index, container in enumerate(value_at(written, pointer(*spec, group)) or ()):
+            for position, mount in reversed(list(enumerate(container.get(field) or ()))):
+                if mount.get("name") in names:
+                    yield remove_op(*spec, group, index, field, position)
+
+
 def _undo_text(group: Sequence[_Difference]) -> str:
     path, old, new = max(group, key=lambda each: each.old is not None)
     label = " and ".join(
         dict.fromkeys(field_label(each.path[:-1] if each.path[-1] == "-" else each.path) for each in group)
     )
     if old is None:
+        label += " and volumeMounts" * (label == "volumes")
         if new and _is_named(new):
             return f"Remove {format_names([each['name'] for each in new])} from {label}"
         entry = new["name"] if _is_named([new]) else value_text(new)

@@ -51,6 +51,7 @@ _ADAPTABLE: Final = {
     ("NodePool", "requirements"): (FixKind.SETTING, "the pool's other pods may then get such nodes too"),
     ("ClusterQueue", "stopPolicy"): (FixKind.SETTING, ""),
     ("LocalQueue", "stopPolicy"): (FixKind.SETTING, ""),
+    ("ClusterQueue", "borrowingLimit"): (FixKind.QUOTA, ""),
     ("ClusterQueue", "nominalQuota"): (FixKind.QUOTA, ""),
 }
 """The fields that may give way to a workload without any sign of a slip, with the kind of fix and its consequence."""
@@ -134,7 +135,7 @@ class MismatchEdits(Struct, frozen=True):
 
     def adaptations(self, mismatches: Sequence[Mismatch], workload: WorkloadKey) -> Iterator[Suspect]:
         """Yield the edits that make one side match the other, where neither is known to be at fault."""
-        for mismatch in _lasting(mismatches):
+        for mismatch in sorted(_lasting(mismatches), key=_adds_quota):
             if (owner := _owner(mismatch.has)) is None or mismatch.has is None:
                 continue
             with_owner = naming_owner if _owner(mismatch.needs) != workload else lambda suspect: suspect
@@ -270,6 +271,11 @@ class MismatchEdits(Struct, frozen=True):
 
 def _lasting(mismatches: Sequence[Mismatch]) -> list[Mismatch]:
     return [mismatch for mismatch in mismatches if mismatch.distance != Distance.TRANSIENT][:_MAX_MISMATCHES]
+
+
+def _adds_quota(mismatch: Mismatch) -> bool:
+    """New quota may promise more than the nodes have, so a queue first borrows what exists."""
+    return mismatch.has is not None and mismatch.has.path.endswith("/nominalQuota")
 
 
 def _owner(setting: Setting | None) -> WorkloadKey | None:

@@ -20,6 +20,7 @@ from kschedctl.objects.containers import ResourceRequirements
 from kschedctl.objects.core import LimitRangeItem, Namespace, Overhead, PriorityClass
 from kschedctl.objects.json_patch import add_op, pointer, remove_op, replace_op
 from kschedctl.objects.kind_names import find_kind
+from kschedctl.objects.kueue import ClusterQueue
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.quantity import Quantity, parse_quantity
@@ -94,13 +95,16 @@ class Vocabulary:
         )
         return {name: max(map(parse_quantity, values)) for name, values in amounts.items()}
 
-    def names(self, field: str, namespace: str) -> set[str] | None:
+    def names(self, field: str, namespace: str, owner_name: str = "") -> set[str] | None:
         """Return what a field such as `priorityClassName` or `namespaces` may name, or None if it is no reference."""
         noun = (
             field.removesuffix("Name") if field.endswith("Name") else field.removesuffix("s") * (field == "namespaces")
         )
         if noun == "scheduler":
             return set(self._session.scheduler.frameworks)
+        if noun == "cohort":  # it needs no object, and a name that only one queue has joins nothing
+            queues = self._session.cluster.objects.all(ClusterQueue).values()
+            return {queue.spec.cohort_name for queue in queues if queue.name != owner_name} - {""}
         if noun == "node":
             return set(self._session.cluster.nodes.names)
         if noun == "serviceAccount":
@@ -186,7 +190,7 @@ class _Walk(Struct, frozen=True):
                 evidence, values = SuspectField(self.owner, pointer(*path[:-1])), sorted(known)
                 text = f"Set {key} in {_section(path)} to that of the nodes ({format_names(values)})"
                 yield Suspect(text, (evidence,), (replace_op(values, *path[:-1]),))
-        elif (names := self.vocabulary.names(field, self.owner.namespace)) and (right := _closest_value(value, names)):
+        elif right := _closest_value(value, self.vocabulary.names(field, self.owner.namespace, self.owner.name) or ()):
             yield self._suspect(f"Change {field} from {value} to {right}", path, value, right)
 
     def _label_map(self, labels: Mapping[str, str], path: Tokens) -> Iterator[Suspect]:

@@ -36,7 +36,7 @@ _COUNTERPARTS: Final = {
 }
 """What other kinds have in place of a Deployment's field. Empty if they have nothing like it."""
 _BUILT_IN_KINDS: Final = frozenset(kind.__name__ for kind in (Pod, *WORKLOAD_TYPES))
-_PARTLY_READ: Final = frozenset({"securityContext", "volumes", "annotations", "env"})
+_PARTLY_READ: Final = frozenset({"securityContext", "volumes", "annotations", "env", "hostIPC", "hostPID"})
 """The input omits fields below these, so one that is absent may still be set."""
 _GITOPS_SOURCES: Final = {
     "helm.toolkit.fluxcd.io/name": "Flux HelmRelease",

@@ -18,7 +18,7 @@ from kschedctl.causes.differences import undone_differences
 from kschedctl.causes.mismatch_edits import MismatchEdits
 from kschedctl.causes.near_misses import Vocabulary, near_misses
 from kschedctl.causes.spellings import Spellings
-from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField, value_text
+from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField, Tokens, value_text
 from kschedctl.causes.witnessed_changes import NodeChanges, object_suspects
 from kschedctl.causes.witnesses import Witnesses
 from kschedctl.objects.apps import ReplicaSet, StatefulSet
@@ -32,7 +32,8 @@ from kschedctl.objects.mismatch import REPLICAS, Distance, Mismatch
 from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.report_object import Setting
-from kschedctl.objects.similar_names import is_similar
+from kschedctl.objects.security_fields import security_template
+from kschedctl.objects.similar_names import closest_name, is_similar
 from kschedctl.objects.storage import CsiStorageCapacity, PersistentVolume, PersistentVolumeClaim, StorageClass
 from kschedctl.scheduler.volumes.claims import claim_class_name, volume_class_name
 from kschedctl.simulation.session import Session
@@ -140,10 +141,27 @@ class WhatChanged:
             path = (*template_path(key.kind), *split_pointer(setting.path))
             value = value_at(self.document(key), pointer(*path))
             # Without its privileges, such a container is sure to fail.
-            if value is not None and "securityContext" in path and path[-1] != "privileged":
-                label = ".".join(map(str, path[path.index("securityContext") :]))
+            is_optional = "securityContext" in path and path[-1] != "privileged"
+            if value is not None and (is_optional or self._is_new_host_access(key, path)):
+                label = ".".join(map(str, path[path.index("securityContext") if is_optional else -1 :]))
                 evidence = SuspectField(key, pointer(*path), label, value_text(value))
                 yield Suspect(f"Remove {label}: {evidence.now}", (evidence,), (remove_op(*path),), looks_meant=True)
+
+    def _is_new_host_access(self, key: WorkloadKey, path: Tokens) -> bool:
+        live = self._cluster.ownership.workload(key)
+        template = security_template(pod_template(live)) if live and path[-1] in ("hostIPC", "hostPID") else None
+        return template is not None and not template["spec"].get(path[-1])
+
+    def misspelled_labels(self, key: WorkloadKey, settings: Iterable[Setting]) -> Iterator[Suspect]:
+        """Yield the correction of each pod label whose key is nearly one that a policy reads."""
+        path = (*template_path(key.kind), "metadata", "labels")
+        labels = value_at(self.document(key), pointer(*path)) or {}
+        for name in (split_pointer(setting.path)[-1] for setting in settings if "/labels/" in setting.path):
+            if name not in labels and (typo := closest_name(name, labels)):
+                evidence = SuspectField(key, pointer(*path, typo), "label", typo, name)
+                operations = (remove_op(*path, typo), add_op(labels[typo], *path, name))
+                note = "anything that selects the old key no longer matches"
+                yield Suspect(f"Change the key of label {typo} to {name}", (evidence,), operations, note=note)
 
     def label_changes(self, key: WorkloadKey) -> list[Suspect]:
         """Return the edits that restore the labels of a workload itself, which only a policy can object to."""
@@ -207,7 +225,9 @@ class WhatChanged:
 
     def _demanding_objects(self, mismatches: Sequence[Mismatch], key: WorkloadKey) -> Iterator[TopLevel]:
         """Yield the other objects that need something for a workload, such as its ClusterQueue."""
-        for owner in dict.fromkeys(mismatch.needs.object for mismatch in mismatches if mismatch.needs):
+        sides = (side for mismatch in mismatches for side in mismatch.sides())
+        demands = (side for side in sides if side.side == "needs" or side.path.endswith("/nominalQuota"))
+        for owner in dict.fromkeys(side.object for side in demands):
             kind = find_kind(owner.kind) if owner and owner.kind != key.kind else None
             if owner and kind and kind.type not in (*WORKLOAD_TYPES, *_PUBLISHED_BY_DRIVERS):
                 yield from filter(None, [self._find(kind.type, owner.name, owner.namespace or "")])

@@ -92,13 +92,15 @@ def _pod_set_mismatches(manager: QueueManager, workload: WorkloadInfo, queue: Cl
         has, *limits = _quota_fields(queue, shortage)
         required = _sufficient_quota(queue, has, shortage)
         yield Mismatch(needs, has, shortage.resource, required=required, via=(*via, *limits))
+        for limit in limits:
+            yield Mismatch(needs, limit, shortage.resource, required=_sufficient_quota(queue, limit, shortage))
     unfit = (manager.flavors[problem.flavor] for problem in waiting.problems if isinstance(problem, FlavorMismatch))
     for mismatches in sorted((_compare_flavor(spec, flavor) for flavor in unfit), key=total_distance):
         yield from mismatches
 
 
 def _sufficient_quota(queue: ClusterQueue, field: Setting, shortage: Shortage) -> str | UnsetType:
-    if not field.path.endswith("/nominalQuota"):
+    if not field.path.endswith(("/nominalQuota", "/borrowingLimit")):
         return UNSET
     quota = parse_quantity(value_at(to_document(queue), field.path) or 0)
     lacking = shortage.requested - shortage.available

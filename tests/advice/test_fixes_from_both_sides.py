@@ -11,6 +11,7 @@ from tests.support import recorded_states as s
 from tests.support.cases import Case, labeled, patched
 from tests.support.causes import NODES
 from tests.support.check_clusters import app
+from tests.support.reference_cluster import policy
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -100,6 +101,16 @@ CASES = {
     "device selector": (devices(speed="gigbit"), WITH_NIC, "ResourceClaimTemplate"),
     "queue label": (queues(), kueue.job(queue="traning"), "Job"),
     "name of a ClusterQueue": (queues("reserch"), JOB, "LocalQueue"),
+    "name of a cohort": (
+        [*queues(cpu="500m", cohortName="scince"), kueue.cluster_queue("other", cohortName="science")],
+        JOB,
+        "ClusterQueue",
+    ),
+    "label that a policy demands": (
+        [*NODES, *policy("owned", ["pods"], "'owner' in object.metadata.labels")],
+        patched(web(), spec={"template": {"metadata": {"labels": {"onwer": "shop"}}}}),
+        "Deployment",
+    ),
     "stopped queue": (queues(stopPolicy="Hold"), JOB, "ClusterQueue"),
     "quota of a queue": (queues(cpu="500m"), JOB, "ClusterQueue"),
     "misspelled namespace label": (*beside_cache("paymnts"), "Namespace"),
@@ -279,3 +290,40 @@ def test_runtime_class_keeps_its_other_tolerations():
     (change,) = Case("gate", cluster, [web(**fields, **NEW_IMAGE)]).run().report["fixes"][0]["changes"]
 
     assert [operation["path"] for operation in change["patch"]] == ["/scheduling/tolerations/-"]
+
+
+def patched_fields(fix):
+    return [op["path"].rpartition("/")[2] for change in fix["changes"] for op in change["patch"]]
+
+
+@pytest.mark.parametrize(
+    ("cohort", "limit", "spare", "field"),
+    [
+        ("scince", "4", 4, "cohortName"),
+        ("science", "100m", 4, "borrowingLimit"),
+        ("science", "100m", 0, "nominalQuota"),
+    ],
+)
+def test_queue_borrows_before_it_gets_more_quota(cohort, limit, spare, field):
+    cluster = [*queues(cpu="500m", cohortName=cohort), kueue.cluster_queue("other", spare, cohortName="science")]
+    cluster[-3]["spec"]["resourceGroups"][0]["flavors"][0]["resources"][0]["borrowingLimit"] = limit
+
+    assert patched_fields(Case("gate", cluster, [JOB]).run().report["fixes"][0]) == [field]
+
+
+def test_default_limit_is_restored_before_a_quota_grows_for_it():
+    *controllers, pod = app("web", "a1", cpu=100)
+    pod = deepcopy(pod)
+    pod["spec"]["containers"][0]["resources"]["limits"] = {"cpu": "1"}
+    limits = {"limits": [{"type": "Container", "default": {"cpu": "10"}}]}
+    rules = [m.manifest("v1", "LimitRange", "defaults", m.NAMESPACE, spec=limits), m.quota({"limits.cpu": "4"})]
+
+    assert_first_fix_edits(Case("drain a1", [*NODES, *controllers, pod, *rules]), "LimitRange")
+
+
+def test_host_namespace_that_pod_security_refuses_is_shown_and_removed():
+    baseline = namespace(m.NAMESPACE, **{"pod-security.kubernetes.io/enforce": "baseline"})
+    report = Case("gate", [*NODES, baseline, *app("web", "a1", cpu=100)], [web(hostPID=True)]).run().report
+
+    assert report["blocked"][0]["cause"]["settings"][0].get("value") != ""
+    assert patched_fields(report["fixes"][0]) == ["hostPID"]
