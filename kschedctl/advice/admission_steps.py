@@ -237,7 +237,7 @@ def _widening_step(target: Reference, violation: BrokenBound, amount: Quantity |
         changes=(JsonPatch(target.path, (operation,)),),
         subject=f"{target.path} {kind}.{name}",
         risk=Risk.TRADE_OFF,
-        consequence="that holds for the whole namespace, so ask its owner",
+        consequence="that holds for the whole namespace",
     )
 
 

@@ -43,6 +43,7 @@ _RULES: Final[Mapping[str, tuple[Harm, Callable[[Any], object]]]] = {
         Harm.POLICY,
         lambda bounds: [(item.min, item.max, item.max_limit_request_ratio) for item in bounds.spec.limits],
     ),
+    "RuntimeClass": (Harm.POLICY, lambda runtime: len(runtime.scheduling.node_selector) if runtime.scheduling else 0),
     "ValidatingAdmissionPolicy": (Harm.POLICY, attrgetter("spec")),
     "ValidatingAdmissionPolicyBinding": (Harm.POLICY, attrgetter("spec")),
     "ResourceQuota": (Harm.BUDGET, attrgetter("spec")),
@@ -195,7 +196,10 @@ def _weakened_rules(targets: Iterable[WorkloadKey], before: Store, after: Store)
             new = after.find(kind.type, key.name, key.namespace)
             # A rule that has changed, and lets through what it held back, is weaker.
             if old and (new is None or rule_of(old) != rule_of(new)):
-                yield harm, f"it weakens the rules of {key}" if harm is Harm.POLICY else ""
+                yield (
+                    harm,
+                    f"it weakens the rules of {key} for all pods, so ask its owner" if harm is Harm.POLICY else "",
+                )
 
 
 def _nodes(store: Store, names: Iterable[str]) -> list[Node]:

@@ -29,6 +29,7 @@ from kschedctl.errors import UsageError
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.json_patch import Operation, add_with_parents, apply_patch
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.similar_names import is_similar
 from kschedctl.whatif.changes.changes import Change, Cordon
 from kschedctl.whatif.changes.immutable_patches import is_recreated_by
 from kschedctl.whatif.changes.object_changes import JsonPatch
@@ -170,8 +171,12 @@ def _note(step: ChangeStep) -> str:
     field = step.evidence[0]
     if field.owner.kind == "PersistentVolume" and any(map(is_recreated_by, step.changes)):
         return "an existing PV must be recreated, so first set its reclaim policy to Retain"
+    is_typo = step.kind is FixKind.TYPO or is_similar(field.now, field.before)
     if field.owner.kind == "Node" and field.path and step.kind != FixKind.SETTING:
-        return "also set it where the nodes are configured"
+        doubt = "" if is_typo else "first find out why it changed, as it must be true of those nodes; "
+        return f"{doubt}also set it where the nodes are configured"
+    if step.kind is FixKind.REVERT and field.owner not in step.workloads and not is_typo:
+        return "other workloads may rely on that change, so first find out why it was made"
     is_guessed_amount = step.kind == FixKind.TYPO and "/resources/" in field.path and field.now[:1].isdecimal()
     return "the unit is a guess, so check actual usage" if is_guessed_amount else step.kind.consequence
 

@@ -22,6 +22,7 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.whatif.changes.changes import Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.workload import replica_count
 
 
 def workload_repairs(trials: Trials, failures: Failures) -> Iterator[Steps]:
@@ -33,11 +34,19 @@ def workload_repairs(trials: Trials, failures: Failures) -> Iterator[Steps]:
                 kind = fix.steps[0].kind
                 if Trait.CAPACITY in kind.traits or (kind == FixKind.ROLLOUT and len(failures.workloads) > 1):
                     break
+                if kind == FixKind.ROLLOUT and _has_one_replica_and_a_pool(failures, key):
+                    break  # an outage in every rollout is worse than repairing the pool
                 if kind == FixKind.TOLERATION and trials.question.what_changed.has_new_taint(key):
                     break  # a new taint is meant to keep pods off those nodes
                 if step := _confirmed_step(fix, confirmation):
                     yield from for_cause(step, key, keys, failures, alone=are_few)
                     break
+
+
+def _has_one_replica_and_a_pool(failures: Failures, key: WorkloadKey) -> bool:
+    result, pod = failures.workloads[key]
+    workload = result.api_state.ownership.workload(key)
+    return bool(pod.no_scale_up_reasons) and workload is not None and replica_count(workload) == 1
 
 
 def workload_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:

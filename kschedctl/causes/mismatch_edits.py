@@ -10,9 +10,11 @@ from typing import Any, Final
 from msgspec import UNSET, Struct, convert
 from msgspec.structs import replace
 
+from kschedctl.causes.base import named
 from kschedctl.causes.comparisons.nodes import allocatable_amount
 from kschedctl.causes.near_misses import Vocabulary
 from kschedctl.causes.nodes.managed_labels import is_maintenance_taint
+from kschedctl.causes.owners import in_workload
 from kschedctl.causes.spellings import Spellings
 from kschedctl.causes.steps.kinds import FixKind
 from kschedctl.causes.suspect import WITNESSES, Suspect, SuspectField, Tokens, field_label, naming_owner, value_text
@@ -35,6 +37,7 @@ from kschedctl.objects.quantity import parse_quantity
 from kschedctl.objects.report_object import Setting
 from kschedctl.objects.similar_names import closest_name, is_similar
 from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.workloads import WorkloadKey
@@ -139,7 +142,11 @@ class MismatchEdits(Struct, frozen=True):
             if (owner := _owner(mismatch.has)) is None or mismatch.has is None:
                 continue
             with_owner = naming_owner if _owner(mismatch.needs) != workload else lambda suspect: suspect
-            if not mismatch.has.path:
+            if mismatch.needs and not mismatch.has.path and mismatch.needs.path.endswith("/claimName"):
+                yield from self._claim_named_as_volume(
+                    in_workload(mismatch.needs, named(workload)) or mismatch.needs, owner
+                )
+            elif not mismatch.has.path:
                 yield from map(with_owner, self._other_name(mismatch, owner))
             elif mismatch.needs and mismatch.needs.path.endswith("/cel/expression"):
                 yield from map(with_owner, self._other_literal(mismatch.needs, self._value(mismatch.has)))
@@ -226,6 +233,15 @@ class MismatchEdits(Struct, frozen=True):
         elif missing.kind in _STAND_INS and len(names) == 1:
             suspect = self._replacement(mismatch.needs, min(names), missing.name, min(names))
             yield replace(suspect, looks_meant=True, kind=FixKind.SETTING, note=_STAND_INS[missing.kind])
+
+    def _claim_named_as_volume(self, needs: Setting, missing: WorkloadKey) -> Iterator[Suspect]:
+        """A volume is often named after its PVC. One that a pod uses holds the data of another workload."""
+        name = self._value(replace(needs, path=needs.path.replace("/persistentVolumeClaim/claimName", "/name")))
+        pods = (pod for pod in self.cluster.pods if pod.namespace == missing.namespace)
+        is_used = any(use.key.name == name for pod in pods for use in claim_uses(pod))
+        if not is_used and name in (self.vocabulary.names("claimName", missing.namespace) or ()):
+            note = "no pod uses that PVC, but check that its data is meant for this workload"
+            yield replace(self._replacement(needs, name, missing.name, name), kind=FixKind.SETTING, note=note)
 
     def _same_class(self, in_claim: Setting, in_volume: Setting) -> Iterator[Suspect]:
         """Give a PV without an existing StorageClass that of the PVC which selects it by label."""

@@ -205,3 +205,30 @@ def test_released_volume_of_an_earlier_pvc_holds_back_no_other_fix():
     assert outline(Case("gate", cluster, [m.deployment("web", 1, s.with_pvc("data"))]).run().report) == [
         ("toleration",)
     ]
+
+
+@pytest.mark.parametrize("volumes", [[], ["disk"]])
+def test_shared_claim_is_not_tied_to_one_node(volumes):
+    storage_class, claim, *others = local_storage(*volumes)
+    cluster = [m.node("c1"), storage_class, patched(claim, spec={"accessModes": ["ReadWriteMany"]}), *others]
+
+    assert Case("gate", cluster, [m.deployment("web", 2, s.with_pvc("data"))]).run().report["fixes"] == []
+
+
+@pytest.mark.parametrize("users", [[], ["c1"]])
+def test_unused_pvc_with_the_name_of_the_volume_comes_before_an_empty_one(users):
+    def mounting(name):
+        return {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": name}}]}
+
+    cluster = [m.node("c1"), m.storage_class(), *local_storage("disk"), *app("other", *users, pod=mounting("data"))]
+    report = Case("gate", cluster, [m.deployment("web", 1, m.pod_spec(100, **mounting("legacy")))]).run().report
+
+    assert (("setting",) in outline(report)[:1]) == (not users)
+
+
+def test_dropping_a_selector_of_a_runtime_class_weakens_a_policy():
+    runtime_class = m.manifest("node.k8s.io/v1", "RuntimeClass", "edge", handler="runc")
+    runtime_class["scheduling"] = {"nodeSelector": {"certified": "fips"}}
+    cluster = [m.node("a1"), m.node("a2"), runtime_class, *app("web", "a1", pod={"runtimeClassName": "edge"})]
+
+    assert Case("drain a1", cluster).run().report["fixes"][0]["harms"] == ["policy"]

@@ -32,6 +32,7 @@ from kschedctl.scheduler.cache.arrays import Ints
 from kschedctl.scheduler.volumes.claims import claim_class_name
 from kschedctl.scheduler.volumes.near_misses import near_misses
 from kschedctl.scheduler.volumes.provisioning import NO_PROVISIONER
+from kschedctl.workloads.workload import replica_count
 
 _MAX_SIZES: Final = 2
 _MAX_NODES: Final = 2
@@ -60,8 +61,15 @@ def volume_match_fixes(
     storage_class = context.cluster.objects.find(StorageClass, class_name, "")
     if storage_class is not None and storage_class.provisioner == NO_PROVISIONER:
         # A PVC that selects an existing PV asks for its data, which an empty volume would only pretend to have.
-        risk = Risk.DISRUPTIVE if selected_volumes(context, claim) else None
+        risk = Risk.DISRUPTIVE if selected_volumes(context, claim) or _is_shared(context, claim) else None
         yield from (replace(step, risk=risk) for step in _create_local_volume(context, claim, labels, node_rows))
+
+
+def _is_shared(context: FixContext, claim: PersistentVolumeClaim) -> bool:
+    """Return whether several replicas rely on reaching a PVC from any node."""
+    workload = context.ownership.workload(context.ownership.root_owner(context.pod))
+    has_replicas = workload is not None and replica_count(workload) != 1
+    return has_replicas and any(mode.endswith("Many") for mode in claim.spec.access_modes)
 
 
 def selected_volumes(context: FixContext, claim: PersistentVolumeClaim) -> list[PersistentVolume]:
@@ -88,7 +96,9 @@ def _match_volume(context: FixContext, claim: PersistentVolumeClaim, source: Cla
                 source.edits((replace_op if miss.field == "accessModes" else add_op)(value, "spec", miss.field)),
                 consequence=source.note or "recreates the unbound PVC, which gets the data of that PV",
                 # A container cannot mount a raw block device, so its pod would not start.
-                risk=Risk.DISRUPTIVE if value == "Block" else None,
+                risk=Risk.DISRUPTIVE
+                if value == "Block" or (miss.field == "accessModes" and _is_shared(context, claim))
+                else None,
                 dedup_key=f"mode of {claim.name}",
             )
 

@@ -35,6 +35,7 @@ from kschedctl.reports.simulate.pod_groups import group_blocks
 from kschedctl.reports.simulate.problems import split_waiting_replicas
 from kschedctl.reports.simulate.timeline import timeline_blocks
 from kschedctl.reports.simulate.utilization_tables import utilization_blocks
+from kschedctl.reports.suggest.fixes import without_spare_advice
 from kschedctl.reports.table import CellKind, Column, LazyRows, NodeNames, Row, Table, TableBuilder
 from kschedctl.reports.tone import Tone
 from kschedctl.reports.upgrade.document import failed_step_lines, step_table, upgrade_facts, upgrade_outlook
@@ -71,7 +72,8 @@ def document(report: Drain, context: DocumentContext) -> ReportDocument:
         fits_screen=True,
     )
     report_document = with_autoscaler(report_document, report.cluster)
-    return with_findings(report_document, report.cluster.caveats, report.simulated_answer())
+    caveats = without_spare_advice(report.cluster.caveats, report.fixes_for_question)
+    return with_findings(report_document, caveats, report.simulated_answer())
 
 
 def _leads_with_scale_down(report: Drain) -> bool:
