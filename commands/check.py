@@ -21,6 +21,7 @@ from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
 from .options import (
     AllNamespaces,
+    Jobs,
     ReportOptions,
     SchedulerOptions,
     SinceClusterOptions,
@@ -93,6 +94,7 @@ def check(
         ),
     ] = 900.0,
     save_fix: SaveFix = None,
+    jobs: Jobs = None,
 ) -> int:
     """Find the workloads that are stuck now, or that would not come back.
 
@@ -117,12 +119,19 @@ def check(
         fail_on=fail_on,
         baseline=None if baseline is None else _read_baseline(baseline),
         fail_mode=changes.fail_mode or FailMode.GONE,
+        is_fail_mode_assumed=changes.fail_mode is None,
     )
     prepared_changes = PreparedChanges.from_options(changes, option_order(context))
 
     def run(options: SchedulerOptions, observer: Observer) -> Check:
         loaded = load_cluster(
-            cluster, options, observer, other_paths=[baseline], namespace=question.namespace, allowed=report.allowed
+            cluster,
+            options,
+            observer,
+            other_paths=[baseline],
+            namespace=question.namespace,
+            allowed=report.allowed,
+            jobs=1 if listen else jobs,  # a process with a server thread must not fork
         )
         return run_request(prepared_changes.apply_to(loaded, namespace), question, observer=observer)
 

@@ -149,6 +149,8 @@ def suspect_step(suspect: Suspect, key: WorkloadKey, question: WholeQuestion) ->
     kind = suspect.kind or (meant_kind if suspect.looks_meant else FixKind.REVERT if evidence.source else FixKind.TYPO)
     live_object = definitions.live_object(owner) if definitions.file_of(owner) is None else None
     source = deployment_source(live_object) if live_object else ""
+    if live_object and (controller := live_object.metadata.controller):
+        source = f"{controller.kind} {controller.name}"
     step = ChangeStep(
         kind,
         suspect.text,

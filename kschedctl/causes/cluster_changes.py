@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from kschedctl.autoscaling.settings import LoadedCluster
 from kschedctl.causes.base import ComparisonCause, Remark
-from kschedctl.causes.facts import FailedAttempt, Origin, pods_by_owner
+from kschedctl.causes.facts import FailedAttempt, Origin, bound_pods_of, pods_by_owner
 from kschedctl.causes.reasons import SELECTING_CAUSES
 from kschedctl.causes.volumes.claims import bound_volume_affinity
 from kschedctl.objects.apps import Deployment, StatefulSet
@@ -211,9 +211,9 @@ def _remaining_replicas(attempt: FailedAttempt) -> Iterator[Remark]:
     cluster, owner = attempt.cluster, attempt.owner_of(attempt.decision.pod)
     if (workload := _current(owner, cluster)) is None:
         return
-    nodes = (node.name for row, node in enumerate(cluster.nodes.objects) if cluster.present.mask[row] and _is_up(node))
-    pods = (each for each in attempt.pods_on(nodes) if not cluster.pods.terminating[each.id])
-    running, total = len(pods_by_owner(pods, cluster).get(owner, ())), _replicas(workload)
+    rows = (cluster.pods.node[pod.id] for pod in bound_pods_of(owner, cluster) if not cluster.pods.terminating[pod.id])
+    running = sum(bool(cluster.present.mask[row] and _is_up(cluster.nodes.objects[row])) for row in rows)
+    total = _replicas(workload)
     is_minority = owner.kind == "StatefulSet" and 0 < running <= total / 2
     text = f"{owner.name} keeps {running} of {plural(total, 'replica')}" + ", not a majority" * is_minority
     yield Remark("RemainingReplicas", text)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 
+import numpy as np
 from msgspec import Struct
 
 from kschedctl.autoscaling.results import NoScaleUpReason
@@ -219,13 +220,7 @@ class PodFacts(Struct, frozen=True, dict=True):
     def own_nodes(self) -> set[str]:
         """The nodes that run pods of the same workload."""
         cluster = self.session.cluster
-        table = cluster.pods
-        groups = table.classes.groups.in_namespaces(self.pod.namespace.__eq__)
-        is_near = groups[table.classes.group[table.pod_class]] & (table.node >= 0)
-        records = map(table.records.__getitem__, is_near.nonzero()[0])
-        by_class = group_pairs((record.pod_class.index, record) for record in records)
-        own = (pods for pods in by_class.values() if root_owner(pods[0].pod, cluster.objects) == self.workload)
-        return {self.node_of(record).name for pods in own for record in pods}
+        return {cluster.nodes.names[cluster.pods.node[pod.id]] for pod in bound_pods_of(self.workload, cluster)}
 
     @cached_property
     def blocked_nodes(self) -> list[Node]:
@@ -255,3 +250,15 @@ def pods_by_owner(records: Iterable[PodRecord], cluster: ClusterState) -> dict[W
                 owners[record.pod_class.template] = owner
         groups.setdefault(owner, []).append(record)
     return groups
+
+
+def bound_pods_of(workload: WorkloadKey, cluster: ClusterState) -> list[PodRecord]:
+    """Return the pods of a workload that are on a node."""
+    pods = cluster.pods
+    # Kubernetes names a ReplicaSet after its Deployment, which spares looking up the owners of all other pods.
+    prefix = workload.name if workload.kind in ("Deployment", "StatefulSet") else ""
+    names = (pod_class.controller.name if pod_class.controller else "" for pod_class in pods.classes.since(0))
+    is_candidate = np.array([name.startswith(prefix) for name in names], bool)[pods.pod_class] & (pods.node >= 0)
+    return pods_by_owner(map(pods.records.__getitem__, np.flatnonzero(is_candidate).tolist()), cluster).get(
+        workload, []
+    )

@@ -10,8 +10,7 @@ from kschedctl.findings.subjects import CreatedPods
 from kschedctl.objects.apps import DaemonSet
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.pod import Pod
-from kschedctl.scheduler.cache.mutation.existing_pods import find_workload, root_owner
-from kschedctl.scheduler.cache.object_store import ObjectStore
+from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.whatif.evaluation.candidates import template_pod
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, replica_count, workload_key
 from kschedctl.workloads.paused_deployments import is_paused
@@ -50,16 +49,9 @@ def requested_pods(created: CreatedPods) -> list[RequestedPod]:
         manifest_id = id(pod.spec.written.get("spec")) if isinstance(pod.spec, ManifestPodSpec) else 0
         key = pod.namespace, pod.metadata.owner_references or pod.name, manifest_id, violations
         if key not in samples:
-            samples[key] = RequestedPod(pod, _workload_of(pod, objects), violations)
+            samples[key] = RequestedPod(pod, root_owner(pod, objects), violations)
     sent = {sample.workload for sample in samples.values()}
     return [*samples.values(), *_next_pods(created, sent)]
-
-
-def _workload_of(pod: Pod, objects: ObjectStore) -> WorkloadKey:
-    """Name the operator's resource that owns a Deployment, as simulations do."""
-    key = root_owner(pod, objects)
-    workload = find_workload(key, objects)
-    return key if workload is None else user_facing_key(workload)
 
 
 def _next_pods(created: CreatedPods, sent: Collection[WorkloadKey]) -> Iterator[RequestedPod]:
@@ -76,7 +68,7 @@ def _next_pods(created: CreatedPods, sent: Collection[WorkloadKey]) -> Iterator[
         workload = api_state.ownership.workload(workload_key(manifest))
         if workload is None or id(manifest) in ignored_ids:
             continue
-        key = user_facing_key(workload)
+        key = user_facing_key(manifest)
         nearby = api_state.nodes if isinstance(workload, DaemonSet) else api_state.replica_sets_of(workload)
         for pod in template_pod(manifest if is_paused(workload) else workload, nearby).pods[:1]:
             violations = created.session.admit(pod).violations

@@ -23,6 +23,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.handwritten import Omissions
 from kschedctl.simulation.replacement import is_guessed, rebuild_from_template, replacement_pod, running_pod
+from kschedctl.whatif.risks.effects import RiskEffect
 from kschedctl.workloads import WORKLOAD_TYPES
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
 from kschedctl.workloads.manifest_set import ManifestSet
@@ -397,6 +398,12 @@ class Disruptions(Subject, frozen=True):
     """A pod of each workload that got no result, because a scheduling gate or another scheduler decides."""
     objections: Sequence[AdmissionResponse] = ()
     """What admission said to requests of trials other than `drains`."""
+    fail_on: RiskEffect = RiskEffect.BLOCKS_MAINTENANCE
+    """The mildest effect that fails the question. An assumption with a milder one is only a note."""
+    passed_drains: DrainableExpectation | None = None
+    """Those of `drains` that are plain drains, unless one is known to fail."""
+    excused: Collection[WorkloadKey] = ()
+    """The workloads whose risks in a node failure are accepted."""
 
     @cached_property
     def drained_nodes(self) -> list[Node]:
@@ -499,7 +506,11 @@ class CheckedScenario(Subject, frozen=True):
             expected.survives_nodes, expected.survives_zones, expected.fail_mode, expected.is_fail_mode_assumed
         )
         is_survived = not any(outcome.findings or outcome.excused for outcome in self.outcomes)
-        yield Disruptions(self.cluster, self.result, failure_tolerance, drains, is_survived)
+        is_drainable = all(outcome.passed for outcome in self.outcomes if outcome.rule == "drainable")
+        passed_drains = expected.drainable if is_drainable else None
+        yield Disruptions(
+            self.cluster, self.result, failure_tolerance, drains, is_survived, passed_drains=passed_drains
+        )
 
 
 class NodeAutoscaling(Subject, frozen=True):

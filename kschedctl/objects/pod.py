@@ -251,3 +251,5 @@ class PodTemplateSpec(KubeObject, frozen=True):
     """The ConfigMaps and Secrets that the pods of a cluster's workload require. See `references.stored_form`."""
     kschedctl_security: str = ""
     """What Pod Security admission reads of a cluster's workload (see `security_fields`). Empty if it is unknown."""
+    kschedctl_no_host_data: bool = False
+    """Whether its hostPath volumes are known to hold no data of the workload (see `host_paths`)."""

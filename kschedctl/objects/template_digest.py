@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, Job, ReplicaSet, StatefulSet
 from kschedctl.objects.constraints import Affinity
 from kschedctl.objects.containers import Container
+from kschedctl.objects.host_paths import has_only_system_paths
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import PodSpec, PodTemplateSpec
 from kschedctl.objects.quantity import QuantityError, parse_quantity
@@ -121,6 +122,7 @@ def _with_admission_fields(template: PodTemplateSpec, source: Mapping[str, Any])
         template,
         kschedctl_references=tuple(map(stored_form, names)) or template.kschedctl_references,
         kschedctl_security=template.kschedctl_security or security_fields(source),
+        kschedctl_no_host_data=template.kschedctl_no_host_data or has_only_system_paths(source),
     )
 
 

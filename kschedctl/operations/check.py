@@ -72,6 +72,7 @@ class CheckQuestion(WithChoices, frozen=True, kw_only=True):
         fail_on: The mildest effect that makes the verdict no.
         baseline: The report of an earlier run. Its risks do not count unless their effect is worse now.
         fail_mode: Whether the Node objects of failed nodes are deleted, or stay unreachable.
+        is_fail_mode_assumed: Report it if a workload comes back only in that mode.
     """
 
     namespace: str | None = None
@@ -79,6 +80,7 @@ class CheckQuestion(WithChoices, frozen=True, kw_only=True):
     fail_on: RiskEffect = RiskEffect.DOWN
     baseline: Check | None = None
     fail_mode: FailMode = FailMode.GONE
+    is_fail_mode_assumed: bool = False
 
 
 _DEFAULT_QUESTION: Final = CheckQuestion()
@@ -101,9 +103,19 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
         is_match = not question.selector or any(selector.matches(each.metadata.labels) for each in objects)
         return is_match and question.namespace in (None, key.namespace)
 
+    def minds_node_loss(key: WorkloadKey, objects: Sequence[TopLevel]) -> bool:
+        return RiskEvent.NODE_LOSS not in _accepted_events(key, objects, SILENT)
+
     prepared = PreparedSimulation(cluster, SimulationOptions(), ManifestSet())
     settled = simulate(cluster.session, prepared.scheduling, prepared.plan())
-    risks = ClusterRisks(cluster, settled, selects, question.fail_mode)
+    risks = ClusterRisks(
+        cluster,
+        settled,
+        selects,
+        question.fail_mode,
+        fail_on=question.fail_on,
+        assumes_mode_for=minds_node_loss if question.is_fail_mode_assumed else None,
+    )
     stuck = StuckWorkloads(cluster.with_restorations({}), question.namespace)
     shortfalls = [
         report
@@ -117,7 +129,7 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
     found += _shortfall_risks(shortfalls, found, stuck)
     found = _traced(found, risks) if found else []
     rows = sorted(((_risk_report(each, risks, question, observer), each) for each in found), key=_rank)
-    groups = grouped(rows, lambda row: row[1].group)
+    groups = sorted(grouped(rows, lambda row: row[1].group), key=lambda group: _urgency(group[0], question))
     header = prepared.checked(prepared.settled(settled))
     caveats = [*risks.caveats, *(each for report in shortfalls for each in report.cluster.caveats if each.is_open)]
     summary = with_caveats(header.cluster, *caveats, *_order_caveats((row[0] for row in rows), question, cluster))
@@ -130,7 +142,10 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
         events=[event for event in RiskEvent if risks.search.has_trials(event)],
         workloads=[
             CheckedWorkload(
-                workload=named(key), running=len(risks.search.running.get(key, ())), desired=risks.desired(key)
+                workload=named(key),
+                running=len(risks.search.running.get(key, ())),
+                desired=risks.desired(key),
+                tried=risks.is_tried(key),
             )
             for key in sorted({*risks.pods, *map(_workload, shortfalls)})
         ],
@@ -218,7 +233,8 @@ def _grouped_by_root(found: Sequence[FoundRisk]) -> list[FoundRisk]:
 
 def _risk_report(risk: FoundRisk, risks: ClusterRisks, question: CheckQuestion, observer: Observer) -> WorkloadRisk:
     workload, worst = named(risk.workload), risk.impacts[0]
-    earlier_rank = question.baseline.worst_ranks.get((workload, risk.event)) if question.baseline else None
+    ranks = question.baseline.worst_ranks if question.baseline else {}
+    earlier_rank = ranks.get((workload, risk.event), ranks.get((named(risks.former_key(risk.workload)), risk.event)))
     return WorkloadRisk(
         workload=workload,
         event=risk.event,
@@ -249,6 +265,14 @@ def _rank(row: tuple[WorkloadRisk, FoundRisk]) -> tuple[object, ...]:
     risk = row[0]
     order = list(RiskEvent).index(risk.event)
     return not risk.is_open, risk.expected, risk.likelihood == "possible", risk.effect.rank, order, -risk.desired
+
+
+def _urgency(row: tuple[WorkloadRisk, FoundRisk], question: CheckQuestion) -> tuple[bool, ...]:
+    """Order the causes. Of those that fail the check, and of the others, a wrong setting comes before a shortage."""
+    worst, found = row
+    is_mild = worst.effect.rank > question.fail_on.rank
+    lacks_spare_nodes = found.is_shortage and worst.event is not RiskEvent.NOW
+    return not worst.is_open, worst.expected, worst.likelihood == "possible", is_mild, lacks_spare_nodes
 
 
 def _order_caveats(risks: Iterable[WorkloadRisk], question: CheckQuestion, cluster: Cluster) -> Iterator[Caveat]:

@@ -11,15 +11,16 @@ The result is a `kschedctl.reports.consolidation.model.Consolidation`, the model
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import islice
-from typing import BinaryIO, Final, Literal
+from typing import BinaryIO
 
 from msgspec.structs import replace
 
 from kschedctl.autoscaling.settings import read_instance_types
 from kschedctl.errors import UnsupportedError
 from kschedctl.findings.checks.cluster_input import missing_pod_findings, uncollected_claims
+from kschedctl.findings.checks.drains import HOST_PATH_DATA
 from kschedctl.findings.checks.kinds import unevaluated_findings
 from kschedctl.findings.required_kinds import Effects
 from kschedctl.findings.subjects import Disruptions, NodeAutoscaling
@@ -36,8 +37,11 @@ from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
-from kschedctl.whatif.changes.utilization import ZONE_KEYS
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, unscheduled_after_node_loss
+from kschedctl.whatif.disruption.failure_tolerance import (
+    FailureTolerance,
+    FailureUnit,
+    failure_domains,
+)
 from kschedctl.whatif.disruption.scale_down.check_nodes import check_all_nodes
 from kschedctl.whatif.disruption.scale_down.recorded import with_records
 from kschedctl.whatif.node_planning.consolidation import (
@@ -47,11 +51,10 @@ from kschedctl.whatif.node_planning.consolidation import (
 )
 from kschedctl.whatif.node_planning.consolidation import consolidate as shrink
 from kschedctl.whatif.node_planning.node_type_catalog import catalog_for_cluster
-from kschedctl.whatif.node_planning.unremovable_nodes import SCALE_DOWN_REASONS
+from kschedctl.whatif.node_planning.unremovable_nodes import SCALE_DOWN_REASONS, KeepReasonCode
+from kschedctl.whatif.risks.new_risks import lost_pods
 from kschedctl.whatif.scenarios.margins import is_too_large
 from kschedctl.whatif.simulate import SimulationSpec, build_api_state, start_simulator
-
-_MAX_FAILURES: Final = 3
 
 
 class ConsolidationQuestion(SimulationOptions, frozen=True, kw_only=True):
@@ -114,6 +117,7 @@ def consolidate(
             question.survive_nodes, question.survive_zones, question.fail_mode, question.is_fail_mode_assumed
         ),
         question.most_walks,
+        [KeepReasonCode.DATA] if HOST_PATH_DATA.id in cluster.allowed_caveats else [],
     )
     explain_decision = make_explainer(prepared.head, every_failure=True)
     result = shrink(
@@ -161,12 +165,13 @@ def consolidate(
     drainable = None
     is_protected = any(reason.code in SCALE_DOWN_REASONS for reason in result.keep_reasons.values())
     if is_protected and not is_too_large(result.simulation):
-        unprotected = replace(requirements, waived=SCALE_DOWN_REASONS)
+        unprotected = replace(requirements, waived=(*requirements.waived, *SCALE_DOWN_REASONS))
         drainable = len(shrink(cluster.session, prepared.scheduling, unprotected).removals)
     return replace(
         report,
         drainable=drainable,
-        no_longer_survives=list(_lost_tolerances(result, requirements.survival)),
+        no_longer_survives=list(_lost_tolerances(result, question.fail_mode)),
+        failures_compared=not is_too_large(result.simulation),
         on_one_node=_workloads_on_one_node(result),
     )
 
@@ -199,18 +204,21 @@ def _workloads_on_one_node(result: ConsolidationResult) -> list[str]:
     return sorted(counts, key=lambda name: -counts[name])
 
 
-def _lost_tolerances(result: ConsolidationResult, survival: FailureTolerance) -> Iterator[LostTolerance]:
-    """Yield the first zone and the first node whose loss the cluster survives only with the removed nodes."""
+def _lost_tolerances(result: ConsolidationResult, mode: FailMode) -> Iterator[LostTolerance]:
+    """Yield the worst zone and the worst node whose loss costs some workload more pods than any does today."""
     if not result.removals or is_too_large(result.simulation):
         return
-    before = result.simulation.simulator
     after = start_simulator(result.session, result.session.scheduler.options, SimulationSpec(), pending=False)
-    for tolerance in (FailureTolerance(zones=1, mode=survival.mode), FailureTolerance(nodes=1, mode=survival.mode)):
-        for failure in islice(tolerance.fatal_failures(after), _MAX_FAILURES):
-            zone_nodes = [n.name for n in before.api_state.nodes if n.metadata.first_label(ZONE_KEYS) in failure.zones]
-            if failure.pending and not unscheduled_after_node_loss(
-                before, zone_nodes or failure.nodes, survival.mode, failure.zones
-            ):
-                kind: Literal["node", "zone"] = "zone" if tolerance.zones else "node"
-                yield LostTolerance(kind, failure.failed[0], pod_count(failure.pending))
-                break
+    for unit in (FailureUnit.ZONES, FailureUnit.NODES):
+        if not (new := lost_pods(after, unit, mode)) or len(failure_domains(result.simulation.simulator, unit)) < 2:
+            continue
+        old = lost_pods(result.simulation.simulator, unit, mode)
+        counts = Counter[str]()
+        workloads = set()
+        for key, losses in new.items():
+            worst_today = max((pod_count(loss.pods) for loss in old.get(key, ())), default=0)
+            for loss in (loss for loss in losses if pod_count(loss.pods) > worst_today):
+                counts[loss.domain] += pod_count(loss.pods)
+                workloads.add(str(key))
+        for domain, count in sorted(counts.items(), key=lambda item: (-item[1], item[0]))[:1]:
+            yield LostTolerance("zone" if unit is FailureUnit.ZONES else "node", domain, count, sorted(workloads))

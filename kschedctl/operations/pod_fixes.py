@@ -82,7 +82,8 @@ class _Asked(Struct, frozen=True, dict=True):
 
     @cached_property
     def workloads(self) -> frozenset[WorkloadKey]:
-        return frozenset([*self.refused, *(chain[-1] for chain in self._chains)])
+        # Either of the last two can be the workload, depending on the manifests. See `Ownership.root_owner`.
+        return frozenset([*self.refused, *(key for chain in self._chains for key in chain[1:][-2:])])
 
     @cached_property
     def rivals(self) -> list[WorkloadKey]:

@@ -12,7 +12,7 @@ from kschedctl.causes.reasons import SHORTAGES, main_reason
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.causes.stages.controllers import ReplicasTogether
 from kschedctl.causes.stages.registry import cause_of_reason
-from kschedctl.findings.checks.failures import spread_step
+from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST, spread_step
 from kschedctl.findings.checks.jobs import JOB_FAILS
 from kschedctl.findings.checks.volumes import multi_attach
 from kschedctl.findings.subjects import SettledCluster
@@ -35,6 +35,7 @@ from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.scheduler.volumes.multi_attach import are_revisions
 from kschedctl.simulation.attachments import waiting_for_volumes
 from kschedctl.simulation.drain_requests import refused_write
+from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count, workload_reason
@@ -66,6 +67,7 @@ class Diagnoser:
         refusals: The blockers of the checks, by the workload whose pods they refuse.
         caveats: Why some pods could not be evaluated.
         unjudged: A pod of each workload that waits for a scheduling gate or another scheduler.
+        unevaluated: The workloads whose pods need a kind that the input lacks.
         cycles: How many pods each trial with a blocked workload scheduled.
         held_by_pdb: The trials in which a PDB waits for a workload's replacement pod.
     """
@@ -78,6 +80,7 @@ class Diagnoser:
         self.cycles: dict[Disruption, int] = {}
         self.held_by_pdb: set[tuple[Disruption, WorkloadKey]] = set()
         self.unjudged: dict[WorkloadKey, Pod] = {}
+        self.unevaluated: set[WorkloadKey] = set()
 
     def __call__(
         self, disruption: Disruption, result: SimulationResult, keys: Sequence[WorkloadKey]
@@ -85,7 +88,7 @@ class Diagnoser:
         """Return each affected workload that can be judged."""
         from kschedctl.operations.blocked import kept_on_nodes  # a healthy cluster does not need it
 
-        pods = by_workload(result.unscheduled)
+        pods = by_workload(sorted(result.unscheduled, key=lambda pod: not pod.pending))  # others only wait for those
         evictions = {entry.workload: entry for entry in kept_on_nodes(result)}
         self.cycles[disruption] = len(result.tasks)
         self.held_by_pdb.update((disruption, key) for key in evictions if key in pods)
@@ -103,6 +106,7 @@ class Diagnoser:
         unevaluated = self._unevaluated(result) if new_keys else ()
         for key in new_keys:
             is_judged = not any(pod.name in unevaluated for pod in pods.get(key, ()))
+            self.unevaluated.update(() if is_judged else [key])
             self._entries[signatures[key]] = self._entry(key, pods.get(key, ()), result) if is_judged else None
         entries = (
             evictions[key] if key in evictions and key not in pods else self._entries[signatures[key]] for key in keys
@@ -138,6 +142,13 @@ class Diagnoser:
             return None
         if (refusal := self.refusals.get(key)) is not None and reason.code == refusal.code:
             reason = replace(reason, text=refusal.message, next_step=refusal.next_step)
+        elif node := _unreachable_host(reason, result.api_state.loaded):
+            reason = replace(
+                reason,
+                blocker=WorkloadKey("Node", "", node),
+                text=f"node {node} is unreachable, so its pods never finish terminating, and new ones wait for them",
+                next_step="Repair the node. If its machine is shut down for good, delete the Node object",
+            )
         elif reason.is_waiting:
             reason = replace(reason, text=f"new pods wait for {reason.text}")
             if reason.exceeds_quota and (increases := increases_for_blocked_pods(own, result.session.quotas)):
@@ -147,6 +158,14 @@ class Diagnoser:
         else:
             return replace(next(blocked_pods(own[:1])), pod_count=pod_count(pods))
         return cause_of_reason(reason, key).entry(pod_count(pods), own[0].pod)
+
+
+def _unreachable_host(reason: BlockReason, store: Store) -> str:
+    """Return the node of the old pod that a new one waits for, if that node is unreachable already."""
+    blocker = reason.blocker if reason.code == BlockCode.OLD_POD_TERMINATING else None
+    pod = store.find(Pod, blocker.name, blocker.namespace) if blocker else None
+    node = store.find(Node, pod.spec.node_name) if pod else None
+    return node.name if node and is_unreachable(node) else ""
 
 
 def _signature(pod: TrackedPod) -> Hashable:
@@ -198,6 +217,13 @@ def lost_together(key: WorkloadKey, pods: Sequence[Pod]) -> BlockedWorkload:
     return BlockedWorkload(key, None, cause, len(pods))
 
 
+def without_control_plane(entry: BlockedWorkload) -> BlockedWorkload:
+    """Describe a workload whose pods are lost together with the control plane. All such workloads share this cause."""
+    text = "the control plane stops too, so nothing replaces the pods"
+    reason = BlockReason(Stage.CREATE, CONTROL_PLANE_LOST.id, None, text, next_step=CONTROL_PLANE_LOST.next_step)
+    return replace(entry, cause=cause_of_reason(reason, entry.workload))
+
+
 def is_expected(impact: RiskImpact[BlockedWorkload], pods: Sequence[Pod], store: Store) -> bool:
     """Return whether a workload with these running `pods` was designed to take an impact."""
     if impact.obstacle is None:
@@ -208,7 +234,7 @@ def is_expected(impact: RiskImpact[BlockedWorkload], pods: Sequence[Pod], store:
     confined_by = confining_code(impact.obstacle)
     if not confined_by or event not in (RiskEvent.NODE_LOSS, RiskEvent.DRAIN, RiskEvent.ZONE_LOSS):
         return False
-    nodes = (store.find(Node, pod.spec.node_name) for pod in pods)
+    nodes = (store.find(Node, name) for name in [pod.spec.node_name for pod in pods] or [impact.disruption.target])
     if all(node and not CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels) for node in nodes) and not pods[1:]:
         return True
     if event is RiskEvent.ZONE_LOSS:

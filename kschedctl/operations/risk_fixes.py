@@ -29,6 +29,7 @@ from kschedctl.operations.pod_fixes import fixes_for_all
 from kschedctl.operations.prepared import PreparedSimulation
 from kschedctl.operations.risk_causes import Diagnoser
 from kschedctl.operations.risks import ClusterRisks, FoundRisk, Selects
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.whatif.changes.object_changes import JsonPatch
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.risks.disruption import Disruption
@@ -54,6 +55,8 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
         return _spread_fixes(risks, group, cause.topology_key)
     if not group[0].is_fixable or group[0].cycles * MIN_RUNS > MAX_CYCLES:
         return []
+    if event is RiskEvent.ZONE_LOSS and code == CauseCode.VOLUME_TOPOLOGY:
+        return []  # only giving up the data would help
     cluster, keys = risks.cluster, {risk.workload for risk in group}
     if event is RiskEvent.NOW and not group[0].cycles:  # the cluster has recorded a refusal
         return fixes_for_all(cluster, (), sorted(keys))
@@ -75,16 +78,25 @@ def fixes_for_group(risks: ClusterRisks, group: Sequence[FoundRisk]) -> list[Fix
         is_comparable = risk.event is RiskEvent.ROLLOUT or not risk.blocked.reasons
         return is_comparable and risk.blocked.cause.code == code
 
+    events = dict.fromkeys(
+        risk.event for risk in group if risk.event in (event, RiskEvent.ROLLOUT) or not group[0].blocked.reasons
+    )
+
     def review(result: SimulationResult, inputs: TrialInputs) -> Review:
         if main.problem(result):
             return Review([main])
         settled = simulate(inputs.session, prepared.scheduling, inputs.spec)
         if _NEW_PODS.problem(settled):
             return Review([_NEW_PODS])
-        changed = ClusterRisks(cluster, settled, _among(keys), risks.fail_mode, is_review=True)
+        # The loss of a node without their pods hits the workloads only through preemption.
+        hosts = {pod.spec.node_name for key in keys for pod in risks.pods.get(key, ())}
+        on_nodes = (risk for risk in group if risk.event in (RiskEvent.NODE_LOSS, RiskEvent.DRAIN))
+        are_victims = any(not hosts.issuperset(risk.targets) for risk in on_nodes)
+        suspects = None if are_victims else {target for risk in group for target in risk.targets}
+        changed = ClusterRisks(cluster, settled, _among(keys), risks.fail_mode, is_review=True, suspects=suspects)
         failing = dict.fromkeys(
             impact.disruption
-            for risk in changed.find(dict.fromkeys(risk.event for risk in group))
+            for risk in changed.find(events)
             for impact in risk.impacts
             if impact.obstacle and not risk.is_expected and (risk.event is event or has_cause(risk))
         )

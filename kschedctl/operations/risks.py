@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Container, Hashable, Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import get_args
 
@@ -12,13 +12,19 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockedWorkload
 from kschedctl.causes.stages.admission import AdmissionDenied
 from kschedctl.causes.stages.base import StageCause
+from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST
 from kschedctl.findings.subjects import Disruptions
-from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.observer import SILENT, Observer
 from kschedctl.operations.cluster import Cluster
-from kschedctl.operations.risk_causes import Diagnoser, confining_code, is_expected, lost_together
+from kschedctl.operations.risk_causes import (
+    Diagnoser,
+    confining_code,
+    is_expected,
+    lost_together,
+    without_control_plane,
+)
 from kschedctl.reports.blocked import named_workload
 from kschedctl.reports.blocked_by import blocked_by_caveat
 from kschedctl.reports.grouping import grouped
@@ -26,14 +32,14 @@ from kschedctl.reports.model import Caveat
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.whatif.changes.targets import ALL_NODES
+from kschedctl.whatif.disruption.control_plane import ControlPlaneNodes
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
-from kschedctl.whatif.risks.disruption import has_rollouts
 from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
 from kschedctl.whatif.risks.search import RiskImpact, RiskSearch, pods_by_workload
 from kschedctl.whatif.scenarios.values import DrainableExpectation
 from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import Workload, WorkloadKey, workload_key
+from kschedctl.workloads import WorkloadKey
 
 Selects = Callable[[WorkloadKey, Sequence[TopLevel]], bool]
 """Is given a workload, and its object and first pod, as far as the input has them."""
@@ -60,11 +66,18 @@ class FoundRisk(Struct, frozen=True):
     def is_fixable(self) -> bool:
         """Whether a simulation reproduces it, and so can verify a fix."""
         cause = self.blocked.cause
+        if cause.code == CONTROL_PLANE_LOST.id:
+            return False
         if self.event is RiskEvent.NOW and not self.cycles:
             return self.blocked.stage is Stage.CREATE
         if isinstance(cause, AdmissionDenied) and self.blocked.stage in (Stage.EVICT, Stage.APPLY):
             return False
         return not isinstance(cause, StageCause) or cause.is_fixable
+
+    @property
+    def is_shortage(self) -> bool:
+        """Whether its pods would fit on nodes with more free capacity."""
+        return bool(self.blocked.reasons) and not confining_code(self.blocked)
 
     @property
     def workload(self) -> WorkloadKey:
@@ -100,6 +113,9 @@ class ClusterRisks:
         selects: Chooses the workloads.
         fail_mode: How nodes fail.
         is_review: Whether only the effects matter, and not their causes or the findings of checks.
+        suspects: See `RiskSearch`.
+        fail_on: The mildest effect that fails the question.
+        assumes_mode_for: Tells whether to report that a workload comes back only in `fail_mode`.
     """
 
     def __init__(
@@ -110,21 +126,17 @@ class ClusterRisks:
         fail_mode: FailMode,
         *,
         is_review: bool = False,
+        suspects: Container[str] | None = None,
+        fail_on: RiskEffect = RiskEffect.DOWN,
+        assumes_mode_for: Selects | None = None,
     ) -> None:
+        self._suspects = suspects
+        self._fail_on = fail_on
+        self._assumes_mode_for = assumes_mode_for
         self.cluster, self.settled, self.fail_mode, self._is_review = cluster, settled, fail_mode, is_review
         self._store = store = settled.api_state
         pods = pods_by_workload(store)
-        workloads: list[Workload] = [
-            *store.all(Deployment),
-            *store.all(StatefulSet),
-            *store.all(DaemonSet),
-            *store.all(CronJob),
-        ]
-        for workload in workloads:
-            is_wanted = desired_count(workload) or isinstance(workload, CronJob)
-            if has_rollouts(workload) and is_wanted and workload.metadata.controller is None:
-                pods.setdefault(workload_key(workload), [])
-        self.pods = {key: pods[key] for key in sorted(pods) if selects(key, self._objects(key, pods[key]))}
+        self.pods = {key: pods[key] for key in pods if selects(key, self._objects(key, pods[key]))}
 
     def objects_of(self, key: WorkloadKey) -> list[TopLevel]:
         """Return a workload's object and its first pod, as far as the input has them."""
@@ -139,11 +151,42 @@ class ClusterRisks:
         count = desired_count(workload) if workload and key.kind != "CronJob" else 0
         return count or sum(not pod.is_terminating for pod in self.pods.get(key, ()))
 
+    def is_tried(self, key: WorkloadKey) -> bool:
+        """Return whether the trials so far have reached a result for a workload."""
+        has_trials = key in self.pods and bool(self.search.running[key] or self.search.is_idle(key))
+        return has_trials and key not in self._diagnoser.unjudged and key not in self._diagnoser.unevaluated
+
+    def former_key(self, key: WorkloadKey) -> WorkloadKey:
+        """Return the name that a baseline of 0.7.0 has for a workload: that of its operator's resource."""
+        return next((self._store.ownership.top_owner(pod) for pod in self.pods.get(key, ())), key)
+
     @cached_property
     def _findings(self) -> list[Caveat]:
-        survival, drains = FailureTolerance(nodes=1, mode=self.fail_mode), [DrainableExpectation(ALL_NODES)]
-        subject = Disruptions(self.cluster.input, self.settled, survival, drains, restarted=self.pods)
-        return self.cluster.caveats(subject) if self._store.nodes and not self._is_review else []
+        if self._is_review or not self._store.nodes:
+            return []
+        assumes = self._assumes_mode_for if self._store.nodes[1:] else None
+        drains = DrainableExpectation(ALL_NODES)
+        subject = Disruptions(
+            self.cluster.input,
+            self.settled,
+            FailureTolerance(nodes=1, mode=self.fail_mode, is_mode_assumed=assumes is not None),
+            [drains],
+            restarted=self.pods,
+            fail_on=self._fail_on,
+            passed_drains=drains,
+            excused=[key for key in self.pods if assumes and not assumes(key, self.objects_of(key))],
+        )
+        return self.cluster.caveats(subject)
+
+    @cached_property
+    def _control_plane(self) -> ControlPlaneNodes:
+        return ControlPlaneNodes(self._store)
+
+    def _stops_control_plane(self, impact: RiskImpact[BlockedWorkload]) -> bool:
+        """Return whether pods that would have a node are not rescheduled, because nothing is left to do that."""
+        if impact.effect is not RiskEffect.INTERRUPTED or not self._control_plane.names:
+            return False
+        return bool(self._control_plane.outage(impact.disruption.nodes(self.settled.simulator)))
 
     @property
     def caveats(self) -> list[Caveat]:
@@ -161,12 +204,12 @@ class ClusterRisks:
     def _diagnoser(self) -> Diagnoser:
         named = ((named_workload(name), each) for each in self._findings if each.blocks for name in each.workloads)
         refusals = {WorkloadKey(key.kind, key.namespace or "", key.name): each for key, each in named}
-        # A finding may name a Deployment, while its risks are those of the custom resource that owns it.
-        refusals = {self._top_owner(key): finding for key, finding in refusals.items()}
+        # A finding may name an operator's resource, while the risks are those of its workloads.
+        refusals = {own: finding for key, finding in refusals.items() for own in self._workloads_below(key)}
         return Diagnoser(self.cluster, refusals, diagnoses=not self._is_review)
 
-    def _top_owner(self, key: WorkloadKey) -> WorkloadKey:
-        return next(map(self._store.workload_of, self._store.descendant_pods(key)), key)
+    def _workloads_below(self, key: WorkloadKey) -> list[WorkloadKey]:
+        return list(map(self._store.workload_of, self._store.descendant_pods(key))) or [key]
 
     @cached_property
     def search(self) -> RiskSearch[BlockedWorkload]:
@@ -174,7 +217,9 @@ class ClusterRisks:
         refusals = self._diagnoser.refusals.items()
         reasons = {key: replace(blocked_by_caveat(finding).reason, stage=Stage.CREATE) for key, finding in refusals}
         orders = self.cluster.options.orders if self.cluster.transport is None else 1
-        return RiskSearch(self.settled.simulator, self.pods, self._diagnoser, reasons, self.fail_mode, orders)
+        return RiskSearch(
+            self.settled.simulator, self.pods, self._diagnoser, reasons, self.fail_mode, orders, self._suspects
+        )
 
     def find(self, events: Iterable[RiskEvent], observer: Observer = SILENT) -> Iterator[FoundRisk]:
         """Yield the risks of some events, in their order."""
@@ -186,6 +231,8 @@ class ClusterRisks:
             ):
                 key = same[0].workload
                 blocked = same[0].obstacle or lost_together(key, self.search.running[key])
+                if self._stops_control_plane(same[0]):
+                    blocked = without_control_plane(blocked)
                 cycles = self._diagnoser.cycles.get(same[0].disruption, 0)
                 risk = FoundRisk(same, blocked, self._is_expected(same[0]), cycles=cycles)
                 risk = _with_group(risk, earlier.get(key, ()))
@@ -214,6 +261,8 @@ def _with_group(risk: FoundRisk, earlier: Collection[FoundRisk]) -> FoundRisk:
     """
     cause = risk.blocked.cause
     code = cause.code
+    if code == CONTROL_PLANE_LOST.id:
+        return replace(risk, group=(risk.is_expected, code))
     is_replacement = risk.is_fixable and risk.blocked.stage is not Stage.EVICT and code != BlockCode.RETURNS_TO_NODE
     for other in earlier:
         is_basic = other.event in (RiskEvent.NOW, RiskEvent.POD_DELETION)
@@ -227,6 +276,5 @@ def _with_group(risk: FoundRisk, earlier: Collection[FoundRisk]) -> FoundRisk:
             return replace(risk, group=other.group)
         if has_no_pod or (is_alike and (other.blocked.cause.code, other.is_expected) == (code, risk.is_expected)):
             return replace(risk, blocked=other.blocked, group=other.group, is_expected=other.is_expected)
-    is_shortage = risk.blocked.reasons and not confining_code(risk.blocked)
-    key = (risk.event, cause.summary()) if is_shortage else cause.key() or cause.summary()
+    key = (risk.event, cause.summary()) if risk.is_shortage else cause.key() or cause.summary()
     return replace(risk, group=(risk.is_expected, key))

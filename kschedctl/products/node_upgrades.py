@@ -24,6 +24,9 @@ class UpgradeStrategy(ProductFact, frozen=True):
         cordons_all: Cordon all old nodes once a new one exists.
         needs_empty_node: Fail if a replacement pod returns to the drained node.
         drain_timeout: The seconds that the platform waits for a drain.
+        forces_drain: Delete the pods that have no controller.
+        can_surge: Whether it can add nodes for an upgrade. If not, pods that cannot move wait for their node.
+        chooses_zones: Whether the cloud provider decides in which of a pool's zones a new node starts.
     """
 
     name: str
@@ -37,9 +40,12 @@ class UpgradeStrategy(ProductFact, frozen=True):
     needs_empty_node: bool = False
     drain_timeout: int | None = None
     max_surge: int | str = 1
+    forces_drain: bool = False
+    can_surge: bool = True
+    chooses_zones: bool = False
 
 
-GENERIC_STRATEGY: Final = UpgradeStrategy("generic")
+GENERIC_STRATEGY: Final = UpgradeStrategy("generic", chooses_zones=True)
 UPGRADE_STRATEGIES: Final = (
     # EKS may add up to two nodes per zone, but guarantees only one.
     UpgradeStrategy(
@@ -51,6 +57,7 @@ UPGRADE_STRATEGIES: Final = (
         cordons_all=True,
         needs_empty_node=True,
         drain_timeout=900,
+        chooses_zones=True,
         source="awsdocs/amazon-eks-user-guide 4d52b4d0: latest/ug/nodes/managed-node-update-behavior.adoc",
     ),
     UpgradeStrategy(
@@ -73,7 +80,10 @@ UPGRADE_STRATEGIES: Final = (
         max_unavailable=1,
         temporary_surge=True,
         in_place=True,
-        source="openshift/openshift-docs 22a44cce66: modules/update-mco-process.adoc",
+        forces_drain=True,
+        can_surge=False,
+        source="openshift/openshift-docs 22a44cce66: modules/update-mco-process.adoc; "
+        "openshift/machine-config-operator 04b17f35a0: pkg/controller/drain/drain_controller.go",
     ),
 )
 

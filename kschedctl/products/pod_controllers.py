@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from kschedctl.objects.meta import OwnerReference
+from kschedctl.objects.meta import ObjectMeta, OwnerReference
 from kschedctl.products.fact import ProductFact
 
 
@@ -27,6 +27,36 @@ NODE_AGENT_KINDS: Final = (
 def is_node_agent(owner: OwnerReference) -> bool:
     """Return whether the pods of an owner stay with their node."""
     return any(owner.kind == row.kind and owner.api_version.startswith(f"{row.group}/") for row in NODE_AGENT_KINDS)
+
+
+class PlatformPods(ProductFact, frozen=True):
+    """Pods without a controller that a platform keeps on a node, and creates again when the node is back."""
+
+    namespaces: tuple[str, ...]
+    label: str
+    values: tuple[str, ...]
+
+
+PLATFORM_PODS: Final = (
+    PlatformPods(
+        (
+            "openshift-etcd",
+            "openshift-kube-apiserver",
+            "openshift-kube-controller-manager",
+            "openshift-kube-scheduler",
+        ),
+        "app",
+        ("guard", "installer", "pruner"),
+        source="openshift/library-go 0e815f6ccd: pkg/operator/staticpod/controller/",
+    ),
+)
+
+
+def belongs_to_node(pod: ObjectMeta) -> bool:
+    """Return whether a pod is no workload, but a part of its node that something outside Kubernetes maintains."""
+    if (owner := pod.controller) is not None:
+        return is_node_agent(owner)
+    return any(pod.namespace in row.namespaces and pod.labels.get(row.label) in row.values for row in PLATFORM_PODS)
 
 
 class SimulatedQueue(ProductFact, frozen=True):

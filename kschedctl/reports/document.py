@@ -132,7 +132,8 @@ class Fact(Struct, frozen=True):
     """A short label with one line per text.
 
     `nested_lines` holds nested lines as (depth, text), and `limits` caps how many of those are shown. A `table`
-    follows them. `essential_lines` are the nested lines to keep if space is short.
+    follows them. `essential_lines` are the nested lines to keep if space is short. A fact that `is_required`
+    is never left to `-o wide`.
     """
 
     label: str
@@ -141,6 +142,7 @@ class Fact(Struct, frozen=True):
     limits: RowLimits = UNLIMITED
     table: Table | None = None
     essential_lines: Sequence[tuple[int, str]] = ()
+    is_required: bool = False
 
     @property
     def has_details(self) -> bool:
@@ -188,7 +190,7 @@ class TextLines(Struct, frozen=True):
 
 
 class Section(Struct, frozen=True):
-    """Blocks under a title. Markdown shows only the title at first if it `is_folded`."""
+    """Blocks under a title. Markdown and HTML show only the title at first if it `is_folded`."""
 
     title: str
     blocks: Sequence[Block]

@@ -46,6 +46,8 @@ from kschedctl.workloads.readiness import is_ready, is_starting, revision_of, un
 from kschedctl.workloads.release import ReleaseStep
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
 
+TERMINATION_GRACE: Final = 300
+"""How long after its grace period a pod may still exist."""
 OVERDUE_TIMESTAMP: Final = "1970-01-01T00:00:00Z"
 """The deletionTimestamp of a pod that is stuck terminating after its grace period."""
 _TERMINATING_TIMESTAMP: Final = "9999-01-01T00:00:00Z"

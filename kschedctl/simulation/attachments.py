@@ -1,12 +1,18 @@
-"""The scheduled pods of a simulation that cannot start, because their volume is attached to another node."""
+"""The volumes that do not follow a pod to another node: those that are attached elsewhere, and host paths."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 
+from kschedctl.objects.host_paths import has_only_system_paths
+from kschedctl.objects.manifest_spec import ManifestPodSpec
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.scheduler.volumes.multi_attach import AttachConflict, attach_conflicts
 from kschedctl.simulation.session import Session
+from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.workloads.workload import pod_template
 
 
 def waiting_for_volumes(session: Session, pods: Iterable[TrackedPod]) -> dict[TrackedPod, AttachConflict]:
@@ -22,3 +28,26 @@ def blocked_by_volumes(session: Session, pods: Iterable[TrackedPod]) -> dict[Tra
     if "multi-attach" in session.admission_inputs.accepted:
         return {}
     return {pod: conflict for pod, conflict in waiting_for_volumes(session, pods).items() if conflict.is_certain}
+
+
+def host_data_volume(pod: Pod, store: Store, disposable: Container[str] = ()) -> str:
+    """Return the name of a volume that may hold a pod's data on its node, although nothing ties the pod there."""
+    for volume in (volume for volume in pod.spec.volumes if volume.name not in disposable):
+        if volume.host_path is not None and not _has_no_host_data(pod, store):
+            return volume.name
+        source = volume.persistent_volume_claim
+        claim = source and store.find(PersistentVolumeClaim, source.claim_name, pod.namespace)
+        bound = claim and store.find(PersistentVolume, claim.spec.volume_name)
+        if bound and bound.spec.host_path is not None and bound.spec.node_affinity is None:
+            return volume.name
+    return ""
+
+
+def _has_no_host_data(pod: Pod, store: Store) -> bool:
+    for workload in filter(None, map(store.ownership.workload, store.ownership.owner_chain(pod))):
+        template = pod_template(workload)
+        if template.kschedctl_no_host_data or (
+            isinstance(template.spec, ManifestPodSpec) and has_only_system_paths(template.spec.written)
+        ):
+            return True
+    return False

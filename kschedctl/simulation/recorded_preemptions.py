@@ -76,4 +76,4 @@ class RecordedPreemptions:
             workload_key(workload): workload_key(records.owner(workload) or workload) for workload in records.workloads
         }
         chains = map(records.store.ownership.owner_chain, records.store.all(Pod))
-        return roots | {chain[0]: chain[-1] for chain in chains}
+        return roots | {chain[0]: records.store.ownership.workload_among(chain) for chain in chains}

@@ -13,6 +13,7 @@ from kschedctl.scheduler.cache.pod_class import PodClass
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.scheduler.cycle.decision import Decision
 from kschedctl.workloads.controllers import is_daemon_set_pod
+from kschedctl.workloads.daemon_set import matches_node
 
 _SAMPLED_NODES: Final = 24
 """A sample of the feasible nodes gives a lower bound, at a cost that does not grow with the cluster."""
@@ -26,10 +27,12 @@ class SlackMeter:
         slack: How many more pods, each as large as the largest scheduled so far, it would take to fill the nodes that
             the worst-off pod fits on. It is 0 if a pod had to wait or to preempt, and infinite without any pod.
         cycles: The number of scheduling cycles, as a measure of what a repetition costs.
+        skips_hopeless_pods: Whether to ignore a pod whose selectors match no node, which no order can change.
     """
 
     def __init__(self) -> None:
         self.slack, self.cycles = inf, 0
+        self.skips_hopeless_pods = False
         self._placements: dict[tuple[object, ...], tuple[PodClass, int, Ints]] = {}
         self._domain_keys: dict[int, tuple[tuple[str, ...], bool]] = {}
         self._classes: set[int] = set()
@@ -40,6 +43,12 @@ class SlackMeter:
         self.cycles += 1
         pod_class, row, feasible = decision.pod.pod_class, decision.selected, decision.feasible
         if row is None or feasible is None:
+            if (
+                self.slack
+                and self.skips_hopeless_pods
+                and not any(matches_node(pod_class.spec, node) for node in decision.cluster.nodes.objects)
+            ):
+                return
             if not was_pending or decision.nominated_by_preemption:
                 self.slack = 0
             return

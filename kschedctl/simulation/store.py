@@ -190,7 +190,7 @@ class Store:
         return self._indexes.ownership
 
     def workload_of(self, pod: Pod) -> WorkloadKey:
-        """Return the top of a pod's chain of owners, or the pod itself if it has no controller."""
+        """See `Ownership.root_owner`."""
         return self.ownership.root_owner(pod)
 
     def get_or_add_pod(self, pod: Pod) -> Pod:

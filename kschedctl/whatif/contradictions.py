@@ -40,7 +40,7 @@ from kschedctl.simulation.records import (
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.stages import BlockCode, Stage
 from kschedctl.whatif.evaluation.evaluate_pod import evaluate_pod
-from kschedctl.whatif.shortfalls import missing_count, model_refusal, root_key
+from kschedctl.whatif.shortfalls import highest_owners, missing_count, model_refusal
 from kschedctl.workloads import Workload, WorkloadKey
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.workload import key_of, pod_template
@@ -165,7 +165,7 @@ class Contradictions:
         records = self.records
         rejection = records.kubelet_rejection(controller)
         if rejection is not None and not pod_template(controller).spec.node_name:  # the simulation asks that kubelet
-            yield Contradiction(Stage.START, root_key(records, controller), rejection)
+            yield Contradiction(Stage.START, highest_owners(records, controller)[-1], rejection)
         has_sign = records.events_of(controller) or records.condition(controller, "ReplicaFailure")
         refusal = records.refusal(controller) if has_sign else None
         if refusal is None or controller.metadata.deletion_timestamp or not missing_count(records, controller):
@@ -180,7 +180,7 @@ class Contradictions:
             is_foreign = "webhook" in refusal.message or "AdmissionPolicy" in refusal.message
             return not is_foreign and ("quota" in refusal.message) == (reason.code == BlockCode.QUOTA)
 
-        scopes = [root_key(records, controller)]
+        scopes = [highest_owners(records, controller)[-1]]
         if "failed calling webhook" in refusal.message:
             scope = Scope("Namespace", "", controller.namespace)
             scopes += [] if self._has_recovered(scope, refusal.time) else [scope]
@@ -203,7 +203,7 @@ class Contradictions:
 
     def _start_scopes(self, pod: Pod, record: Record) -> list[Scope]:
         created, node = pod.metadata.creation_timestamp, Scope("Node", "", pod.spec.node_name)
-        scopes = [self.records.store.workload_of(pod)]
+        scopes = [self.records.store.ownership.top_owner(pod)]
         # Without an Event, a volume is a likelier cause than the node.
         is_on_node = record.reason in _NODE_FAILURES or (record.reason in _SILENT_FAILURES and not any(pvc_names(pod)))
         if is_on_node and not self._has_recovered(node, created):

@@ -22,6 +22,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.times import epoch_seconds
 from kschedctl.products.podless_kinds import MACHINE_KINDS, podless_kind
 from kschedctl.products.sidecar_injectors import injector_of
+from kschedctl.simulation.api_state import TERMINATION_GRACE
 from kschedctl.simulation.control_plane import controller_manager_stall
 from kschedctl.simulation.nodes import is_unreachable, tolerates_forever
 from kschedctl.simulation.records import (
@@ -48,8 +49,6 @@ from kschedctl.workloads.workload import is_status_outdated, key_of, pod_templat
 CONTROLLER_STALLED: Final = "control-plane-stalled"
 _NAMED_CONTAINERS: Final = re.compile(r'(?:cpu|memory) for: ([-a-z0-9,]+)(?=;|$)|\bcontainers? "([-a-z0-9]+)"')
 """How ResourceQuota and Pod Security name containers."""
-TERMINATION_GRACE: Final = 300
-"""How long after its grace period a pod may still exist."""
 
 
 class Shortfall(Struct, frozen=True):
@@ -89,7 +88,8 @@ def find_shortfalls(
     workloads = [
         workload
         for workload in records.workloads
-        if namespace in (None, workload.namespace) and only in (None, key_of(workload), root_key(records, workload))
+        if namespace in (None, workload.namespace)
+        and only in (None, key_of(workload), *highest_owners(records, workload))
     ]
     shortfalls = [*filter(None, (_bound_pod_shortfall(records, pod) for pod in unready_pods if pod.spec.node_name))]
     stuck_pods = {pod.full_name for shortfall in shortfalls for pod in shortfall.pods}
@@ -116,13 +116,21 @@ def find_shortfalls(
 
 
 def root_key(records: Records, workload: Workload) -> WorkloadKey:
-    """Return the top of a workload's chain of owners."""
+    """Return the workload that reports name for a controller's pods."""
+    return records.store.ownership.workload_among(highest_owners(records, workload))
+
+
+def highest_owners(records: Records, workload: Workload) -> list[WorkloadKey]:
+    """Return the last workload in a chain of owners, and then its controller if the input lacks that."""
     for _ in range(8):  # handwritten input may have a cycle
         if (owner := records.owner(workload)) is None:
             break
         workload = owner
     reference = workload.metadata.controller
-    return key_of(workload) if reference is None else WorkloadKey(reference.kind, workload.namespace, reference.name)
+    return [
+        key_of(workload),
+        *([WorkloadKey(reference.kind, workload.namespace, reference.name)] if reference else []),
+    ]
 
 
 def desired_count(workload: Workload) -> int:

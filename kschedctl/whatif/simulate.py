@@ -16,6 +16,7 @@ from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.scheduler.framework.configuration import SchedulerConfiguration
 from kschedctl.simulation.api_state import ApiState, AppliedWorkload
+from kschedctl.simulation.attachments import blocked_by_volumes
 from kschedctl.simulation.bulk.pod_limit import has_hooked_workload, max_pods_to_create
 from kschedctl.simulation.controllers.gate_owners import GateOwners
 from kschedctl.simulation.controllers.release import install_release
@@ -168,6 +169,13 @@ class SimulationResult:
     def not_created(self) -> list[TrackedPod]:
         """The pods that a quota or another pod keeps from being created."""
         return [tracked_pod for tracked_pod in self.unscheduled if tracked_pod.not_created]
+
+    @property
+    def affected_workloads(self) -> list[WorkloadKey]:
+        """The workloads that lack running pods, or whose rollout does not finish."""
+        keys = [pod.workload for pod in self.unscheduled] + [rollout.workload for rollout in self.stuck_rollouts]
+        keys += (pod.workload for pod in blocked_by_volumes(self.session, self.tasks))
+        return list(dict.fromkeys(keys))
 
     @property
     def succeeds(self) -> bool:

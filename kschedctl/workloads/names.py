@@ -54,7 +54,11 @@ def template_hash(template: PodTemplateSpec) -> str:
     # Leave out local storage and references, so that generated names stay the same across releases.
     spec = replace(spec, volumes=tuple(replace(v, empty_dir=None, host_path=None) for v in spec.volumes))
     template = replace(
-        template, spec=replace(spec, service_account_name=""), kschedctl_references=(), kschedctl_security=""
+        template,
+        spec=replace(spec, service_account_name=""),
+        kschedctl_references=(),
+        kschedctl_security="",
+        kschedctl_no_host_data=False,
     )
     checksum_digits = str(zlib.crc32(_encode(template)))
     return "".join(ALPHABET[ord(digit) % len(ALPHABET)] for digit in checksum_digits)

@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from functools import cached_property
 from itertools import groupby
+from typing import Final
 
 from kschedctl.objects.apps import CronJob, Job, ReplicationController
 from kschedctl.objects.meta import LabelSelector, TopLevel
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.selectors import Selector, lenient_selector
+from kschedctl.sources.embedded_template import embedded_template_path
 from kschedctl.workloads.replica_sets import HASH_LABEL
-from kschedctl.workloads.workload import WORKLOAD_TYPES, Workload, WorkloadKey, workload_key
+from kschedctl.workloads.workload import WORKLOAD_TYPES, Workload, WorkloadKey, user_facing_key, workload_key
+
+_SEPARATE_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
 
 
 def _owner_fields(pod: Pod) -> object:
@@ -40,8 +45,32 @@ class Ownership:
         return self._workloads.get(owner_key)
 
     def root_owner(self, pod: Pod) -> WorkloadKey:
-        """Return the pod's top-level owner, or the pod's own key if it has no controller."""
+        """Return the workload that has the pod as a replica, or the pod's own key if it has no controller.
+
+        The Deployments of one operator are separate workloads. But if its resource is among the manifests,
+        that is what the user can change, and its old and new pods belong together.
+        """
+        return self.workload_among(self.owner_chain(pod))
+
+    def top_owner(self, pod: Pod) -> WorkloadKey:
+        """Return the end of the pod's chain of owners, which may be an operator's resource."""
         return self.owner_chain(pod)[-1]
+
+    def workload_among(self, chain: Sequence[WorkloadKey]) -> WorkloadKey:
+        """Return `root_owner` for a chain of owners, nearest first."""
+        if len(chain) > 1 and chain[-2].kind in _SEPARATE_KINDS and chain[-1] not in self._resources_with_templates:
+            return chain[-2]
+        return chain[-1]
+
+    @cached_property
+    def _resources_with_templates(self) -> set[WorkloadKey]:
+        return {user_facing_key(obj) for obj in self._workloads.values() if embedded_template_path(obj) is not None}
+
+    def _forget_owners(self, workload: Workload) -> None:
+        self._owner_chain_cache.clear()
+        self.revision += 1
+        if workload.metadata.controller is not None:
+            vars(self).pop("_resources_with_templates", None)
 
     def owner_chain(self, pod: Pod) -> tuple[WorkloadKey, ...]:
         """Return the pod's controllers, nearest first, or only the pod's own key if it has none."""
@@ -83,14 +112,12 @@ class Ownership:
     def put(self, workload: Workload) -> None:
         """Add or update a workload."""
         self._workloads[workload_key(workload)] = workload
-        self._owner_chain_cache.clear()
-        self.revision += 1
+        self._forget_owners(workload)
 
     def remove(self, workload: Workload) -> None:
         """Remove a workload."""
         self._workloads.pop(workload_key(workload), None)
-        self._owner_chain_cache.clear()
-        self.revision += 1
+        self._forget_owners(workload)
 
 
 class PodsByWorkload:

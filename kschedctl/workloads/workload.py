@@ -124,3 +124,8 @@ def setting_of(key: WorkloadKey, *path: str | int) -> Setting:
     """Name a field of an object."""
     owner = NamedObject(kind=key.kind, namespace=key.namespace or None, name=key.name)
     return Setting(object=owner, path=pointer(*path))
+
+
+def is_scaled_to_zero(workload: Workload | None) -> bool:
+    """Return whether a workload wants no replicas."""
+    return isinstance(workload, Deployment | StatefulSet) and replica_count(workload) == 0

@@ -91,11 +91,8 @@ def report_gauges(report: Check) -> list[Gauge]:
         Gauge("pool_nodes", "A pool's schedulable nodes.", {(each.pool,): each.nodes for each in pools}, ("pool",)),
         Gauge(
             "pool_headroom_ratio",
-            "What a pool has free after its worst node loss, as a part of what it has now. Negative if it is short.",
-            {
-                (each.pool, each.resource): (each.after.allocatable - each.after.requested) / each.now.allocatable
-                for each in pools
-            },
+            "The share of a pool that is free after its worst node loss. Negative if it is short.",
+            {(each.pool, each.resource): each.free_share for each in pools},
             ("pool", "resource"),
         ),
     ]

@@ -302,6 +302,7 @@ SCHEDULER = [
     unblocks("--node-groups groups.json", "-c full.json --autoscale"),
     Effect("--jobs 2", received("jobs"), None, 2, RACE, question="-f racing.json"),
     Effect("--jobs 2", received("jobs"), None, 2, f"{RACE} -f racing.json", only="drain"),
+    Effect("--jobs 2", received("jobs"), None, 2, only="check"),
     turns_off("--jobs 1", is_refused, f"{EXTENDER} --allow-extenders --extender-recording out.jsonl", only="sweep"),
 ]
 UNCERTAIN = "--kubernetes-version 1.20 --allow-caveat kind-absent"

@@ -20,7 +20,7 @@ def annotated(obj, **metadata):
     return obj | {"metadata": obj["metadata"] | metadata}
 
 
-def running(workload, *node_names):
+def running(workload, *node_names, zones=NODES):
     """Return a workload with a ready pod on each of the nodes, and a pending one for an empty name."""
     name, namespace, template = (
         workload["metadata"]["name"],
@@ -40,7 +40,7 @@ def running(workload, *node_names):
             claim = m.manifest("v1", "PersistentVolumeClaim", f"data-{name}-{index}", namespace)
             claim = annotated(claim, uid=f"{name}-{index}", annotations={"pv.kubernetes.io/bind-completed": "yes"})
             claim |= {"spec": m.CLAIM_SPEC | {"volumeName": f"pvc-{name}-{index}"}, "status": {"phase": "Bound"}}
-            objects += [claim, m.zonal_volume(claim, NODES[node])]
+            objects += [claim, m.zonal_volume(claim, zones[node])]
             spec["volumes"] = [{"name": "data", "persistentVolumeClaim": {"claimName": claim["metadata"]["name"]}}]
         pod = m.manifest("v1", "Pod", f"{owner['metadata']['name']}-{index}", namespace, spec=spec)
         objects.append(
@@ -72,3 +72,10 @@ def checked(tmp_path, *objects, fixes=False, **question):
 
 def risks(report, *, is_open=True):
     return {(risk.workload.name, risk.event, risk.effect) for risk in report.risks if risk.is_open == is_open}
+
+
+def etcd(node):
+    """Return the mirror pod of an etcd member."""
+    owner = {"apiVersion": "v1", "kind": "Node", "name": node, "controller": True}
+    pod = m.pod(f"etcd-{node}", m.pod_spec(100, nodeName=node), "kube-system")
+    return annotated(pod, labels={"component": "etcd"}, ownerReferences=[owner])

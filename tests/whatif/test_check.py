@@ -223,7 +223,7 @@ def test_proofs_agree_with_simulations(tmp_path, monkeypatch, seed):
     monkeypatch.setattr(SpareNodes, "covers_rollout", lambda *args: proven.append(covers_rollout(*args)) or proven[-1])
     with_proofs = checked(tmp_path, *objects)
     for name in ("covers_rollout", "covers_deletion", "covers_failure", "covers_drain"):
-        monkeypatch.setattr(SpareNodes, name, lambda *_: False)
+        monkeypatch.setattr(SpareNodes, name, lambda *_, **__: False)
     assert any(proven)
     assert checked(tmp_path, *objects).risks == with_proofs.risks
 

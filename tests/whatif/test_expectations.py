@@ -78,7 +78,7 @@ def operated(*on: str) -> list[Data]:
         pytest.param(
             Expectations(schedulable=("default/StatefulSet/prom",)),
             ("n1", "n1", "n2", "n2", "n3", "n3", ""),
-            "1 pod of Prometheus/main stays pending: 0/3 nodes are available: 3 Insufficient cpu",
+            "1 pod of StatefulSet/prom stays pending: 0/3 nodes are available: 3 Insufficient cpu",
             id="schedulable",
         ),
     ],

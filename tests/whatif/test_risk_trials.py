@@ -87,4 +87,4 @@ def test_most_valuable_node_offers_the_most_beside_its_own_pods():
     ).cluster
     cpu, *others = pool_usages(cluster)
     assert (cpu.nodes, cpu.worst_node, cpu.after.requested, cpu.after.allocatable) == (2, "b", 5000, 6000)
-    assert [each.resource for each in others] == ["memory", "example.com/used"]
+    assert [each.resource for each in others] == ["memory", "example.com/used", "pods"]

@@ -151,7 +151,7 @@ def test_slow_drain_is_a_caveat_in_drain_and_gate(ask, fields):
     _, report = ask(UPGRADE, c=[*pool("eks", "a1"), replica("w", "a1", **fields)])
     _, gate = ask("gate g.json -c c.json", g=scenario({"upgradable": "*"}))
     for result in (report, gate["scenarios"][0]["simulation"]):
-        assert {"upgrade-assumed", "upgrade-timeout"} <= set(caveats(result))
+        assert "upgrade-timeout" in caveats(result)
 
 
 @pytest.mark.parametrize("seed", range(8))

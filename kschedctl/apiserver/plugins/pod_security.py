@@ -136,7 +136,7 @@ def _required_values(controls: Sequence[BrokenControl]) -> RequiredValues:
 
 def _pod_owners(cluster: KnownCluster) -> set[WorkloadKey]:
     ownership = Ownership(obj for obj in cluster.store if isinstance(obj, WORKLOAD_TYPES))
-    return {ownership.root_owner(obj) for obj in cluster.objects if type(obj) is Pod}
+    return {ownership.top_owner(obj) for obj in cluster.objects if type(obj) is Pod}
 
 
 def host_access_step(namespace: str) -> str:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockCause, BlockedWorkload, named
 from kschedctl.causes.blocked_cluster import BlockedCluster
 from kschedctl.causes.nodes.node_agents import inspection_command
-from kschedctl.causes.pods.awaited_pods import AwaitedPods, is_scaled_to_zero
+from kschedctl.causes.pods.awaited_pods import AwaitedPods
 from kschedctl.causes.refusals import with_recorded_rule
 from kschedctl.causes.stages.registry import cause_of_reason
 from kschedctl.objects.grouping import group_pairs
@@ -19,14 +19,16 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.api_state import TERMINATION_GRACE
 from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store, pod_key
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.shortfalls import TERMINATION_GRACE, Shortfall, down_node_step, find_shortfalls, next_pod
+from kschedctl.whatif.shortfalls import Shortfall, down_node_step, find_shortfalls, next_pod
 from kschedctl.workloads import Ownership, Workload, WorkloadKey
 from kschedctl.workloads.daemon_set import pinned_node
 from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.workload import is_scaled_to_zero
 
 
 class ScaledToZero(BlockCause, frozen=True, kw_only=True):

@@ -18,8 +18,8 @@ from kschedctl.objects.pod import PodSpec
 from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.object_store import ObjectStore
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
-from kschedctl.workloads import Workload, WorkloadKey, replica_count
-from kschedctl.workloads.workload import key_of
+from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads.workload import is_scaled_to_zero, key_of
 
 _ONE_PER_DOMAIN: Final = (CauseCode.POD_ANTI_AFFINITY, CauseCode.EXISTING_POD_ANTI_AFFINITY, CauseCode.HOST_PORT)
 _WEAKER_AFFINITY: Final = frozenset({FixKind.AFFINITY_DROP, FixKind.AFFINITY_RELAX})
@@ -36,11 +36,6 @@ def lasting_workloads(objects: ObjectStore) -> Iterator[Deployment | StatefulSet
     yield from objects.all(Deployment).values()
     yield from objects.all(StatefulSet).values()
     yield from objects.all(DaemonSet).values()
-
-
-def is_scaled_to_zero(workload: Workload | None) -> bool:
-    """Return whether a workload wants no replicas."""
-    return isinstance(workload, Deployment | StatefulSet) and replica_count(workload) == 0
 
 
 def with_awaited_pods(cause: BlockCause, facts: PodFacts) -> BlockCause:

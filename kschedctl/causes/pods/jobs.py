@@ -139,7 +139,7 @@ def _job(facts: PodFacts, record: PodRecord) -> WorkloadKey | None:
     owners = record.pod.metadata.owner_references
     if driver := next((owner for owner in owners if owner.kind == "Pod"), None):
         return WorkloadKey("Pod", record.namespace, driver.name)
-    job = facts.ownership.root_owner(record.pod.source) if owners and record.pod.source else None
+    job = facts.ownership.top_owner(record.pod.source) if owners and record.pod.source else None
     if job and any(job.kind in row.kinds for row in GANG_KINDS):
         return job
     owner = record.pod.metadata.controller

@@ -171,7 +171,7 @@ class _RemovalTrial:
             source_pod = self._pod_records[pod].pod.source
             if source_pod is None or source_pod.metadata.controller is None or not self._is_evictable(pod):
                 continue
-            workload_key = ownership.root_owner(source_pod)
+            workload_key = ownership.top_owner(source_pod)  # so would an operator
             if (
                 workload_key.kind in _SCALABLE_KINDS
                 and workload_key != own_workload

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
 
 from kschedctl.admission.admitted_pod import AdmittedPod
 from kschedctl.causes.base import named
@@ -16,6 +16,7 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.report_object import Setting
 from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP
+from kschedctl.simulation.attachments import host_data_volume
 from kschedctl.simulation.controllers.node_drainer import DrainAction
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.modes import EffectsModel
@@ -24,6 +25,7 @@ from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import pod_key
 from kschedctl.workloads import workload_key
 from kschedctl.workloads.controllers import is_static_pod
+from kschedctl.workloads.workload import WorkloadKey
 
 DRAIN_BLOCKED_BY_PDB = register(
     "drain-blocked-by-pdb",
@@ -54,6 +56,20 @@ DRAIN_TIMEOUT = register(
     Weight.UNKNOWN,
     "The drain may take longer than `--timeout`.",
     "the drain may time out",
+)
+REPLICA_WAITS_FOR_NODE = register(
+    "replica-waits-for-node",
+    Stage.SCHEDULE,
+    Weight.NOTE,
+    "By design, a replica stays pending until its drained node is back. Its other replicas run.",
+    "a replica of {} waits for its node",
+)
+HOST_PATH_DATA = register(
+    "host-path-data",
+    Stage.START,
+    Weight.NOTE,
+    "A pod that moves leaves hostPath data behind. Unless this is accepted, `plan --shrink` keeps its node.",
+    "{} leaves its hostPath data behind",
 )
 QUOTA_DELAY_IGNORED = register(
     "quota-delay-ignored",
@@ -145,3 +161,23 @@ def waits(drained_nodes: DrainedNodes) -> Iterator[Finding]:
             map(workload_key, stuck_pods),
             weight=blocker_if(any(node and is_unreachable(node) for node in nodes)),
         )
+
+
+@runs_on(DrainedNodes)
+def left_behind(drained_nodes: DrainedNodes) -> Iterator[Finding]:
+    """Report the replicas and the data that do not move."""
+    drain = drained_nodes.result
+    yield from waiting_replicas({pod.workload for pod in drain.waiting_for_node})
+    moved = (drained for drained in drain.pods if drained.task)
+    if workloads := sorted({drained.workload for drained in moved if host_data_volume(drained.pod, drain.api_state)}):
+        yield HOST_PATH_DATA.finding(
+            f"pods of {format_names(list(map(str, workloads)))} start elsewhere without their hostPath data",
+            workloads,
+        )
+
+
+def waiting_replicas(workloads: Set[WorkloadKey]) -> Iterator[Finding]:
+    """Yield the note about the workloads that lack a replica by design, if there are any."""
+    if names := format_names(list(map(str, sorted(workloads)))):
+        message = f"a replica of {names} cannot move, and stays pending until its node is back"
+        yield REPLICA_WAITS_FOR_NODE.finding(message, sorted(workloads))

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import combinations
 from typing import Final
 
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import Disruptions, SettledCluster
 from kschedctl.objects.node import Node
@@ -15,8 +16,9 @@ from kschedctl.objects.well_known import HOSTNAME, UNREACHABLE_TAINT
 from kschedctl.simulation.stages import Stage
 from kschedctl.whatif.changes.changes import FailDomain
 from kschedctl.whatif.changes.utilization import ZONE_KEYS, is_tainted_control_plane
+from kschedctl.whatif.disruption.control_plane import ControlPlaneNodes
 from kschedctl.workloads import WorkloadKey
-from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
 from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_sets import HASH_LABEL
 
@@ -40,6 +42,15 @@ PODS_NOT_REPLACED = register(
     Weight.NOTE,
     "Some pods would not be replaced if their node failed.",
     "some pods would not be replaced",
+)
+CONTROL_PLANE_LOST = register(
+    "control-plane-lost",
+    Stage.CREATE,
+    Weight.BLOCKER,
+    "A failure stops the control plane, so no pod is replaced. Uncertain if only node roles show that; a note in "
+    "`check`, or if no pod has to move.",
+    "a failure stops the control plane",
+    "Run three control plane nodes, in three zones if the cluster must survive the loss of one",
 )
 
 _MAX_WORKLOADS: Final = 5
@@ -121,6 +132,51 @@ def replicas_on_failed_nodes(settled: SettledCluster) -> Iterator[Finding]:
         lost,
         next_step=spread_step(extent, key, (pod for pods in lost.values() for pod in pods)),
     )
+
+
+@runs_on(Disruptions)
+def control_plane_at_risk(disruptions: Disruptions) -> Iterator[Finding]:
+    """Report the first failure that stops the control plane, preferably one that displaces pods."""
+    from kschedctl.whatif.disruption.failure_tolerance import FailureUnit, failure_domains
+
+    tolerance = disruptions.survival
+    if not tolerance.is_required:
+        return
+    api_state = disruptions.result.api_state
+    control_plane = ControlPlaneNodes(api_state)
+    findings: list[Finding] = []
+    is_scan = disruptions.restarted is not None
+    for unit, count in ((FailureUnit.NODES, tolerance.nodes), (FailureUnit.ZONES, tolerance.zones or is_scan)):
+        domains = failure_domains(disruptions.result.simulator, unit) if count and control_plane.names else {}
+        own = sorted(name for name, nodes in domains.items() if not control_plane.names.isdisjoint(nodes))
+        for failed in combinations(own, min(count, len(own))) if len(domains) > 1 else ():
+            nodes = [node for name in failed for node in domains[name]]
+            # Any further domain that fails at the same time may be one with pods.
+            pods = api_state.pods_on(nodes) if count <= len(own) else api_state.pods
+            subject = f"{unit.singular} {' and '.join(failed)}"
+            findings += _control_plane_loss(control_plane, subject, nodes, () if is_scan else pods)
+    yield from sorted(findings, key=lambda finding: finding.weight is Weight.NOTE)[:1]
+
+
+@runs_on(SettledCluster)
+def control_plane_on_failed_nodes(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the failures among the changes that stop the control plane."""
+    api_state = settled.result.api_state
+    if any(isinstance(change, FailDomain) for change in settled.result.spec.changes):
+        nodes = sorted({pod.spec.node_name for pod in api_state.failed_pods})
+        control_plane = ControlPlaneNodes(api_state.loaded)
+        subject = format_names([node for node in nodes if node in control_plane.names])
+        yield from _control_plane_loss(control_plane, subject, nodes, api_state.failed_pods)
+
+
+def _control_plane_loss(
+    control_plane: ControlPlaneNodes, subject: str, nodes: Iterable[str], pods: Iterable[Pod]
+) -> Iterator[Finding]:
+    if reason := control_plane.outage(nodes):
+        yield CONTROL_PLANE_LOST.finding(
+            f"losing {subject} stops the control plane: {reason}, so no pod is replaced until it is back",
+            weight=blocker_if(control_plane.is_proven) if any(map(is_recreated, pods)) else Weight.NOTE,
+        )
 
 
 def spread_step(extent: str, topology_key: str, pods: Iterable[Pod], workloads: Sequence[str] = ()) -> str:

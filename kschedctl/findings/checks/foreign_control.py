@@ -15,14 +15,13 @@ from kschedctl.findings.checks.scheduler_configuration import UNKNOWN_SCHEDULER
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import CreatedPods, Disruptions, SettledCluster, SinglePod
-from kschedctl.objects.apps import Deployment
 from kschedctl.objects.core import Namespace, Service
 from kschedctl.objects.extensions import WebhookService
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
 from kschedctl.products.platforms import PLATFORM_BY_SCHEDULER
 from kschedctl.products.pod_controllers import is_simulated_key
-from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
+from kschedctl.scheduler.cache.mutation.existing_pods import find_workload, root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.simulation.controllers.gate_owners import foreign_gates
@@ -244,8 +243,8 @@ def _operator_note(pods: Iterable[AdmittedPod], session: Session) -> Iterator[Fi
     owners = set()
     for pod in pods:
         owner = root_owner(pod, objects)
-        if owner.kind == "Deployment" and (deployment := objects.find(Deployment, owner.name, owner.namespace)):
-            owner = user_facing_key(deployment)
+        if workload := find_workload(owner, objects):
+            owner = user_facing_key(workload)
         if owner.kind not in _BUILT_IN_OWNERS:
             owners.add(owner)
     if owners:

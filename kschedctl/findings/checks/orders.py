@@ -6,14 +6,19 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
-from kschedctl.findings.finding import Finding, Weight
+from msgspec.structs import replace
+
+from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import CheckedScenario, Disruptions, DrainedNodes, RepeatedQuestion, UpgradedPools
+from kschedctl.findings.subjects import Disruptions, DrainedNodes, RepeatedQuestion, UpgradedPools
 from kschedctl.objects.node import Taint
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.simulation.stages import Stage
+from kschedctl.whatif.risks.effects import RiskEffect
+from kschedctl.workloads.controllers import is_recreated
+from kschedctl.workloads.workload import WorkloadKey
 
 if TYPE_CHECKING:
     from kschedctl.objects.pod import Pod
@@ -92,13 +97,37 @@ def assumed_fail_mode(disruptions: Disruptions) -> Iterator[Finding]:
     if not disruptions.survival.is_mode_assumed or disruptions.cluster.options.orders == 1:
         return
     simulator = disruptions.result.simulator
-    if failure := disruptions.survival.fatal_only_if_unreachable(simulator, is_survived=disruptions.is_survived):
-        from kschedctl.whatif.orders import describe_unscheduled
+    for workloads, weight in _by_weight_of_a_lost_pod(disruptions):
+        if failure := disruptions.survival.fatal_only_if_unreachable(
+            simulator, is_survived=disruptions.is_survived, workloads=workloads
+        ):
+            from kschedctl.whatif.orders import describe_unscheduled
 
-        yield FAIL_MODE_ASSUMED.finding(
-            f"if {' and '.join(failure.failed)} stays unreachable, {describe_unscheduled(failure.pending)}",
-            sorted({tracked_pod.workload for tracked_pod in failure.pending}),
-        )
+            yield FAIL_MODE_ASSUMED.finding(
+                f"if {' and '.join(failure.failed)} stays unreachable, {describe_unscheduled(failure.pending)}",
+                sorted({tracked_pod.workload for tracked_pod in failure.pending}),
+                weight=weight,
+            )
+            return
+
+
+def _by_weight_of_a_lost_pod(disruptions: Disruptions) -> Iterator[tuple[set[WorkloadKey] | None, Weight]]:
+    """Yield the workloads that fail the question if a node's pods are not replaced, and then the others.
+
+    For `check`, it is by design that one of several replicas waits for its node.
+    """
+    if disruptions.restarted is None:
+        yield None, Weight.UNKNOWN
+        return
+    api_state = disruptions.result.api_state
+    workloads = set(disruptions.restarted).difference(disruptions.excused)
+
+    on_one_node = {
+        key for key in workloads if len({pod.spec.node_name for pod in api_state.descendant_pods(key)}) == 1
+    }
+    failing = on_one_node if RiskEffect.DOWN.rank <= disruptions.fail_on.rank else set()
+    yield failing, Weight.UNKNOWN
+    yield workloads - failing, Weight.NOTE
 
 
 @runs_on(DrainedNodes)
@@ -119,17 +148,21 @@ def may_return_in_upgrade(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
     yield from _may_return_after(result, (drained.pod for step in steps for drained in step.pods if drained.task))
 
 
-@runs_on(CheckedScenario)
-def may_return_if_drained(scenario: CheckedScenario) -> Iterator[Finding]:
-    """Like `may_return_in_drain`, for a `drainable` expectation that holds."""
-    drainable, api_state = scenario.expectations.drainable, scenario.result.api_state
-    if drainable is None or not all(outcome.passed for outcome in scenario.outcomes if outcome.rule == "drainable"):
+@runs_on(Disruptions)
+def may_return_if_drained(disruptions: Disruptions) -> Iterator[Finding]:
+    """Like `may_return_in_drain`, for the drains that succeed in a scenario or in `check`."""
+    if disruptions.passed_drains is None:
         return
-    from kschedctl.simulation.controllers.node_drainer import DrainAction, drain_action
     from kschedctl.whatif.changes.targets import find_nodes_to_drain
 
-    pods = api_state.pods_on(node.name for node in find_nodes_to_drain(api_state, drainable.nodes))
-    yield from _may_return(api_state, (pod for pod in pods if drain_action(pod, force=False) is DrainAction.EVICT))
+    api_state = disruptions.result.api_state
+    nodes = {node.name for node in find_nodes_to_drain(api_state, disruptions.passed_drains.nodes)}
+    pods = (pod for pod in api_state.pods_on(nodes) if is_recreated(pod) and not pod.is_terminating)
+    selected = disruptions.restarted
+    for finding in _may_return(
+        api_state, (pod for pod in pods if selected is None or api_state.workload_of(pod) in selected)
+    ):
+        yield replace(finding, weight=unknown_if(disruptions.fail_on is RiskEffect.BLOCKS_MAINTENANCE))
 
 
 def _may_return_after(drain: DrainSimulation, evicted_pods: Iterable[Pod]) -> Iterator[Finding]:

@@ -17,7 +17,7 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import PodTemplateSpec
 from kschedctl.objects.security_fields import security_template
 from kschedctl.objects.well_known import OS
-from kschedctl.scheduler.cache.mutation.existing_pods import find_workload, owner_chain
+from kschedctl.scheduler.cache.mutation.existing_pods import find_workload, owner_chain, root_owner
 from kschedctl.simulation.stages import Stage
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.daemon_set import pinned_node, should_run_on
@@ -135,4 +135,4 @@ def _workload(created: CreatedPods, pod: AdmittedPod) -> WorkloadKey:
     assert pod.source is not None
     if created.simulator is not None:
         return created.simulator.api_state.workload_of(pod.source)
-    return owner_chain(pod.source, created.session.cluster.objects)[-1]
+    return root_owner(pod.source, created.session.cluster.objects)

@@ -30,6 +30,7 @@ from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.evidence import bounded
+from kschedctl.whatif.shortfalls import highest_owners
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.daemon_set import should_run_on
 from kschedctl.workloads.replica_sets import template_changed
@@ -253,7 +254,6 @@ def _pod_findings(
     skipped_objects: Sequence[SkippedObject] = (),
 ) -> Iterator[Finding]:
     from kschedctl.whatif.contradictions import binding_webhook
-    from kschedctl.whatif.shortfalls import root_key
 
     if not (contradictions := _contradictions(cluster.session)):
         return
@@ -268,9 +268,9 @@ def _pod_findings(
     }
     for pod_record, nodes in pods:
         pod = pod_record.pod.source or to_api_pod(pod_record.pod)
-        workload = store.workload_of(pod)
+        workload = store.ownership.top_owner(pod)  # a release may have only the manifest of that
         if workload.kind == "Job" and (job := session.cluster.objects.find(Job, workload.name, workload.namespace)):
-            workload = root_key(contradictions.records, job)  # a CronJob's next Job is not in the store
+            workload = highest_owners(contradictions.records, job)[-1]  # a CronJob's next Job is not in the store
         scopes = [*contradictions.scopes_of(pod, workload, session), *(WorkloadKey("Node", "", n) for n in nodes)]
         for contradiction in contradictions.within(scopes):
             if contradiction.stage is Stage.CREATE and (pod.metadata.creation_timestamp or dry_run_of(pod.spec)):

@@ -7,16 +7,23 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from kschedctl.findings.checks.drains import waiting_replicas
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import UpgradedPools
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.karpenter import NodePool
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names
+from kschedctl.objects.pod import Pod
+from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.products.node_upgrades import is_platform_label
+from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.stages import Stage
+from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
+from kschedctl.whatif.orders import can_repeat
 from kschedctl.workloads.controllers import is_recreated
 from kschedctl.workloads.daemon_set import matches_node
 
@@ -30,8 +37,17 @@ UPGRADE_ASSUMED = register(
     "upgrade-assumed",
     Stage.EVICT,
     Weight.UNKNOWN,
-    "A node pool upgrade was not simulated in every node order, and assumes that new nodes start.",
-    "not every node order was simulated",
+    "A node pool upgrade assumes that new nodes start. A note, unless only one node order was tried.",
+    "only one node order was simulated",
+)
+UPGRADE_ZONES_ASSUMED = register(
+    "upgrade-zones-assumed",
+    Stage.SCHEDULE,
+    Weight.UNKNOWN,
+    "An upgraded pool spans zones and chooses those of its new nodes, but some pods need the zone of a single node.",
+    "{} needs a new node in its zone",
+    "Use one node pool for each zone, or check after each step that every zone still has a node",
+    former_id=UPGRADE_ASSUMED.id,
 )
 UPGRADE_LOSES_LABELS = register(
     "upgrade-loses-labels",
@@ -61,7 +77,13 @@ UPGRADE_TIMEOUT = register(
 def upgrade_assumptions(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
     """Report what the simulation assumes, and the drains that may outlast the platform's timeout."""
     upgrade_simulation = upgraded_pools.result
-    yield UPGRADE_ASSUMED.finding("not every possible node order was simulated; cloud quota and stock are unknown")
+    session = upgrade_simulation.session
+    has_order = bool(upgrade_simulation.steps[1:] and upgrade_simulation.waves)
+    if has_order and not can_repeat(session, session.scheduler.options, upgrade_simulation.spec):
+        yield UPGRADE_ASSUMED.finding("pods move in several steps, and only one order of the nodes was simulated")
+    else:
+        yield UPGRADE_ASSUMED.finding("assuming that upgraded nodes start, within cloud quota", weight=Weight.NOTE)
+    yield from waiting_replicas(upgrade_simulation.waited_for_node)
     yield from map(UPGRADE_RESTRICTED.finding, _upgrade_restrictions(upgrade_simulation))
     for step_number, step in enumerate(upgrade_simulation.steps, 1):
         timeout = step.pool.strategy.drain_timeout
@@ -76,6 +98,44 @@ def upgrade_assumptions(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
             continue
         yield UPGRADE_TIMEOUT.finding(message)
         return
+
+
+@runs_on(UpgradedPools)
+def zones_of_new_nodes(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
+    """Report the pods that need a zone in which their pool has one node. The simulation copies that node."""
+    upgrade = upgraded_pools.result
+    store = upgrade.api_state.loaded
+    for pool in upgrade.pools if upgrade.succeeds else ():
+        if not (pool.name and pool.strategy.chooses_zones) or NODE_POOL in pool.nodes[0].metadata.labels:
+            continue
+        peers = (node for node in store.nodes if node_pool(node) == pool.name)
+        by_zone = group_pairs((node.metadata.first_label(ZONE_KEYS), node) for node in peers)
+        alone = {nodes[0].name: nodes[0] for zone, nodes in by_zone.items() if zone and not nodes[1:]}
+        workloads = {
+            drained.workload
+            for drained in (upgrade.pods if len(by_zone) > 1 else ())
+            if drained.task and drained.node in alone and _needs_zone(drained.pod, alone[drained.node], store)
+        }
+        if workloads:
+            yield UPGRADE_ZONES_ASSUMED.finding(
+                f"pool {pool.name} spans zones and chooses those of its new nodes; if it leaves a zone without one, "
+                f"pods of {format_names(list(map(str, sorted(workloads))))} may stay pending",
+                sorted(workloads),
+            )
+
+
+def _needs_zone(pod: Pod, node: Node, store: Store) -> bool:
+    claims = filter(
+        None,
+        (
+            store.find(PersistentVolumeClaim, use.key.name, pod.namespace)
+            for use in claim_uses(pod)
+            if not use.ephemeral
+        ),
+    )
+    volumes = filter(None, (store.find(PersistentVolume, claim.spec.volume_name) for claim in claims))
+    zones = {other.metadata.first_label(ZONE_KEYS) for other in (node, *store.nodes) if matches_node(pod.spec, other)}
+    return len(zones) == 1 or any(volume.spec.node_affinity for volume in volumes)
 
 
 @runs_on(UpgradedPools)

@@ -1,4 +1,4 @@
-"""Lay out a `check` report: each cause with its risks and its fix, the worst first, and then the pools."""
+"""Lay out a `check` report: a row for each cause, the details of the worst, and then the pools."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.report_object import NamedObject
 from kschedctl.reports.cause.settings import setting_rows, with_evidence
 from kschedctl.reports.charts import PoolChart, ShareChange
 from kschedctl.reports.check import sentences
@@ -25,6 +26,7 @@ from kschedctl.reports.document import (
     KeyFigure,
     MediaSpecificBlock,
     ReportDocument,
+    Section,
     default_only,
     wide_only,
 )
@@ -40,11 +42,8 @@ from kschedctl.reports.tone import Tone
 from kschedctl.reports.verdicts import caveat_blocks, with_findings
 from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
 
-_LINES_FOR_CAUSES: Final = {"no": 27, "yes": 11}
-"""What one screen has left beside the headline, a caveat and the pools."""
-_TEXT_WIDTH: Final = 58
 _HEAT: Final = dict(zip(RiskEffect, (1.0, 1.0, 0.6, 0.4, 0.2), strict=True))
-_GROUPS_BESIDE_CHART: Final = 3
+_MAX_ROWS: Final = 20
 _HTML: Final = frozenset({OutputMedium.HTML})
 _NON_HTML_DETAIL: Final = frozenset({OutputMedium.WIDE, OutputMedium.MARKDOWN})
 
@@ -56,7 +55,7 @@ def documents(reports: Iterable[Check], context: DocumentContext) -> Iterator[Re
             Headline(
                 Tone.NO if report.failing else Tone.YES,
                 sentences.verdict(report),
-                is_qualified=any(risk.is_open for risk in report.risks),
+                is_qualified=any(risk.is_open for risk in report.risks) or bool(report.untried),
             ),
             header_line=header_line(report, context.now),
             changes=report.cluster.changes,
@@ -75,29 +74,36 @@ def names(reports: Iterable[Check]) -> Iterator[str]:
 
 
 def _blocks(report: Check) -> Iterator[Block]:
-    groups = grouped((risk for risk in report.risks if risk.is_open), lambda risk: risk.group)
-    shown = list(_fitting_groups(report, groups))
-    yield from (default_only(FactList(facts, is_separate=True)) for facts in shown)
-    all_facts = [FactList(_group_facts(report, each), is_separate=True) for each in groups]
-    yield from (_only_in(_NON_HTML_DETAIL, each) for each in all_facts)
-    yield from (_only_in(_HTML, _page_summary(report, each)) for each in groups[:_GROUPS_BESIDE_CHART])
+    open_risks = sorted((risk for risk in report.risks if risk.is_open), key=lambda risk: risk.group)
+    groups = grouped(open_risks, lambda risk: risk.group)
+    if groups[1:]:
+        yield _cause_table(report, groups)
+    for group in groups[:1]:
+        yield default_only(FactList(_group_facts(report, group, is_brief=True), is_separate=True))
+    for number, group in enumerate(groups, 1):
+        facts = FactList(_group_facts(report, group), is_separate=True)
+        yield _only_in(_NON_HTML_DETAIL, facts)
+        yield _only_in(_HTML, replace(facts, title=f"cause {number} of {len(groups)}"))
     yield FactList([], is_separate=True)
-    if omitted := groups[len(shown) :]:
-        titles = list(dict.fromkeys(risk.title for group in omitted for risk in group))
-        text = f"{plural(len(omitted), 'more cause')}, for {format_names(titles, 2)}; see -o wide"
-        yield default_only(FactList.from_pairs([("also", text)]))
+    if control_plane_risk := sentences.control_plane_risk(report):
+        yield FactList([Fact("cluster", [control_plane_risk], is_required=True)])
     closed = grouped((risk for risk in report.risks if not risk.is_open), sentences.status)
     yield default_only(
         FactList.from_pairs((sentences.status(own[0]), sentences.closed_risks_text(own)) for own in closed)
     )
+    if report.untried:
+        yield FactList.from_pairs([("not tried", format_names(list(map(workload_title, report.untried)), 2))])
     if untried := [sentences.EVENT_LABELS[event] for event in RiskEvent if event not in report.events]:
         unit = "zone" if RiskEvent.NODE_LOSS in report.events else "node"
         yield FactList.from_pairs([("not tried", f"{format_names(untried)}, as the cluster has no second {unit}")])
     yield wide_only(FactList.from_pairs([("lost nodes", report.fail_mode.assumption)]))
-    yield from caveat_blocks(report.cluster.caveats)
-    yield MediaSpecificBlock(_HTML, lambda: _matrix(report))
-    for number, facts in enumerate(all_facts if groups[_GROUPS_BESIDE_CHART:] else (), 1):
-        yield _only_in(_HTML, replace(facts, title=f"cause {number} of {len(groups)}"))
+    yield from caveat_blocks([caveat for caveat in report.cluster.caveats if caveat.message != control_plane_risk])
+    at_risk = dict.fromkeys(risk.workload for risk in open_risks)
+    if at_risk:
+        yield MediaSpecificBlock(_HTML, lambda: _matrix(report, list(at_risk)))
+    if others := [entry.workload for entry in report.workloads if entry.tried and entry.workload not in at_risk]:
+        title = f"{plural(len(others), 'workload')} without an open risk"
+        yield MediaSpecificBlock(_HTML, lambda: Section(title, [_matrix(report, others)], is_folded=True))
     if report.pools:
         yield _pool_table(report)
     if report.risks:
@@ -108,14 +114,21 @@ def _only_in(media: frozenset[OutputMedium], block: Block) -> Block:
     return MediaSpecificBlock(media, lambda: block)
 
 
-def _page_summary(report: Check, risks: Sequence[WorkloadRisk]) -> FactList:
-    """A page lists its causes before its steps, so each must name its workload."""
-    worst, group = risks[0], report.groups[risks[0].group]
-    state = f"{sentences.EFFECT_LABELS[worst.effect]} {sentences.risk_text(worst)}"
-    problem = Problem(group.facts[:1], worst.title, state=state, hint=group.next_step, cause=group.diagnosis)
-    (label, step), *rest = _steps(problem, group.fixes_for_question[:1]) or [("", "")]
-    steps = [(label, step if worst.title in step else f"{worst.title}: {step}"), *rest] if step else []
-    return FactList([*cause_facts([problem]), *FactList.from_pairs(steps).facts])
+def _cause_table(report: Check, groups: Sequence[Sequence[WorkloadRisk]]) -> Table:
+    """Causes that would read the same share a row."""
+
+    def cells(risks: Sequence[WorkloadRisk]) -> tuple[str, str, str]:
+        worst = risks[0]
+        cause = sentences.short_cause(worst, report.groups[worst.group])
+        return sentences.EFFECT_LABELS[worst.effect], sentences.EVENT_LABELS[worst.event], cause
+
+    rows = []
+    for same in grouped(groups, cells):
+        effect, event, cause = cells(same[0])
+        first, *others = dict.fromkeys(risk.title for risks in same for risk in risks)
+        rows.append(Row([effect, f"{first} +{len(others)}" if others else first, event, cause]))
+    columns = [Column("effect", CellKind.NAME), Column("workloads"), Column("event", CellKind.NAME), Column("cause")]
+    return Table(columns, rows, "cause", {OutputMedium.TABLE: _MAX_ROWS}, is_essential=True, min_rows=_MAX_ROWS)
 
 
 def _steps(problem: Problem, fixes: Sequence[FixReport]) -> list[tuple[str, str]]:
@@ -123,18 +136,6 @@ def _steps(problem: Problem, fixes: Sequence[FixReport]) -> list[tuple[str, str]
     if fixes and fixes[0].removes_cause:
         return question_rows(fixes, [problem.cause])
     return list(step_rows([problem], fixes))
-
-
-def _fitting_groups(report: Check, groups: Iterable[Sequence[WorkloadRisk]]) -> Iterator[list[Fact]]:
-    """Yield the first groups in brief. The screen would show every cause and step that it is given."""
-    lines_left = _LINES_FOR_CAUSES["no" if report.failing else "yes"]
-    for index, group in enumerate(groups):
-        facts = _group_facts(report, group, is_brief=True)
-        texts = (text for fact in facts for text in (*fact.texts, *(line for _, line in fact.nested_lines)))
-        lines_left -= 1 + sum(1 + len(text) // _TEXT_WIDTH for text in texts)
-        if index and lines_left < 0:
-            return
-        yield facts
 
 
 def _group_facts(report: Check, risks: Sequence[WorkloadRisk], *, is_brief: bool = False) -> list[Fact]:
@@ -152,11 +153,11 @@ def _group_facts(report: Check, risks: Sequence[WorkloadRisk], *, is_brief: bool
     rows = setting_rows(
         listed or with_evidence([entry], report.findings, report.fixes if group.fixes_for_question else ())
     )
-    if is_brief:  # only the worst cause has the lines for its settings
-        settings = [row for row in rows if row[0] != CHANGED_LABEL and worst is report.risks[0]]
+    if is_brief:
+        settings = [row for row in rows if row[0] != CHANGED_LABEL]
         rows = [*settings, *[row for row in rows if row[0] == CHANGED_LABEL][:1]]
     return [
-        Fact(sentences.EFFECT_LABELS[worst.effect], [worst.title], [(0, line) for line in lines]),
+        Fact(sentences.EFFECT_LABELS[worst.effect], [worst.title], [(0, line) for line in lines], is_required=True),
         *cause_facts([problem]),
         *FactList.from_pairs([*rows, *steps]).facts,
     ]
@@ -171,10 +172,9 @@ def _risk_table(report: Check) -> Table:
     return Table(columns, LazyRows(report.risks, row), row_noun="risk")
 
 
-def _matrix(report: Check) -> HeatMap:
+def _matrix(report: Check, workloads: Sequence[NamedObject]) -> HeatMap:
     """Show every workload's worst risk in each event, with all of them and their causes behind the cell."""
     risks = {(own[0].workload, own[0].event): own for own in grouped(report.risks, lambda r: (r.workload, r.event))}
-    workloads = list(dict.fromkeys([workload for workload, _ in risks] + [each.workload for each in report.workloads]))
     cells = [[_cell(risks.get((each, event), ())) for event in report.events] for each in workloads]
     titles, events = list(map(workload_title, workloads)), [sentences.EVENT_LABELS[each] for each in report.events]
     note = "Open a cell to see its causes. A dash means that no risk was found."
@@ -203,10 +203,7 @@ def _pool_table(report: Check) -> Table:
     rows = []
     for pool in pools:
         first = next(iter(pool.values()))
-        free = {
-            name: sentences.free_text(name, each.after.requested, each.after.allocatable)
-            for name, each in pool.items()
-        }
+        free = {name: sentences.free_text(each) for name, each in pool.items()}
         rows.append(
             Row([sentences.pool_name(first, report), first.nodes, *(free.get(name, "") for name in resources)])
         )
@@ -223,7 +220,7 @@ def _pool_charts(report: Check) -> list[PoolChart]:
     def change(pool: PoolReserve | None) -> ShareChange | None:
         if pool is None:
             return None
-        text = sentences.free_text(pool.resource, pool.after.requested, pool.after.allocatable)
+        text = sentences.free_text(pool)
         return ShareChange(pool.now.share, pool.after.share if pool.after.allocatable else None, f"headroom: {text}")
 
     resources, pools = _by_pool(report)

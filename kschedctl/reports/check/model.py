@@ -33,9 +33,12 @@ def workload_title(workload: NamedObject) -> str:
 class CheckedWorkload(ReportObject, frozen=True, kw_only=True):
     """A workload that was checked."""
 
-    workload: Annotated[NamedObject, doc("The top of a chain of owners, or a pod without a controller.")]
+    workload: Annotated[NamedObject, doc("What has the replicas, or a pod without a controller.")]
     running: Annotated[int, doc("Its running pods.")]
     desired: Annotated[int, doc("The pods that it should have.")]
+    tried: Annotated[bool, doc("False if it has no running pod to try, or its new pods could not be evaluated.")] = (
+        True
+    )
 
 
 class WorkloadRisk(ReportObject, frozen=True, kw_only=True):
@@ -87,12 +90,17 @@ class RiskGroup(ReportObject, frozen=True, kw_only=True):
 class PoolReserve(ReportObject, frozen=True, kw_only=True):
     """The headroom of one resource in one node pool."""
 
-    pool: Annotated[str, doc("The pool, or else the instance type. Empty for the nodes that have neither.")]
+    pool: Annotated[str, doc("The pool or instance type, if any, and what sets these nodes apart from its others.")]
     nodes: Annotated[int, doc("The number of its schedulable nodes.")]
     resource: Annotated[str, doc("The resource.")]
     now: Load
     worst_node: Annotated[str, doc("The node whose loss leaves the least of it.")]
     after: Annotated[Load, doc("The requests and the allocatable amount if that node's pods stay in the pool.")]
+
+    @property
+    def free_share(self) -> float:
+        """The share that is free after that loss, negative if short. If no node is left, of today's size."""
+        return (self.after.allocatable - self.after.requested) / (self.after.allocatable or self.now.allocatable)
 
 
 class Check(DiagnosedReport, frozen=True, kw_only=True, dict=True):
@@ -106,7 +114,7 @@ class Check(DiagnosedReport, frozen=True, kw_only=True, dict=True):
     events: Annotated[list[RiskEvent], doc("The events that were tried. The only node or zone is not failed.")]
     workloads: Annotated[list[CheckedWorkload], doc("The workloads that were checked, by name.")]
     risks: Annotated[list[WorkloadRisk], doc("The risks: the open ones first, then by effect and event.")]
-    groups: Annotated[list[RiskGroup], doc("Their causes, in the same order.")]
+    groups: Annotated[list[RiskGroup], doc("Their causes, the most urgent first.")]
     pools: Annotated[list[PoolReserve], doc("The headroom of each pool.")]
     fixes: Annotated[list[FixReport], FIXES_DOC] = []
 
@@ -115,6 +123,12 @@ class Check(DiagnosedReport, frozen=True, kw_only=True, dict=True):
         """The risks that make the verdict no."""
         severe = (risk for risk in self.risks if risk.effect.rank <= self.fail_on.rank)
         return [risk for risk in severe if risk.is_open and risk.likelihood != "possible"]
+
+    @property
+    def untried(self) -> list[NamedObject]:
+        """The workloads without a result."""
+        at_risk = {risk.workload for risk in self.risks if not risk.expected}
+        return [entry.workload for entry in self.workloads if not entry.tried and entry.workload not in at_risk]
 
     @cached_property
     def worst_ranks(self) -> dict[tuple[NamedObject, RiskEvent], int]:

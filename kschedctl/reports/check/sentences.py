@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from textwrap import shorten
 from typing import Final
 
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.units import format_resource_amount
-from kschedctl.reports.check.model import Check, PoolReserve, WorkloadRisk
+from kschedctl.reports.check.model import Check, PoolReserve, RiskGroup, WorkloadRisk
 from kschedctl.reports.grouping import grouped
+from kschedctl.scheduler.framework.rejection_cause import CauseCode
+from kschedctl.simulation.stages import BlockCode
 from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
 
 EFFECT_LABELS: Final = {
@@ -26,6 +29,29 @@ EVENT_LABELS: Final = {
     RiskEvent.DRAIN: "drain",
     RiskEvent.ZONE_LOSS: "zone loss",
 }
+_CONTROL_PLANE: Final = "control-plane-lost"
+_SHORT_CAUSES: Final[Mapping[str, str]] = {
+    CauseCode.TOO_MANY_PODS: "no free pod slot",
+    CauseCode.CORDONED: "its nodes are cordoned",
+    CauseCode.UNTOLERATED_TAINT: "untolerated taint",
+    CauseCode.NODE_SELECTOR: "nodeSelector",
+    CauseCode.NODE_AFFINITY: "node affinity",
+    CauseCode.HOST_PORT: "host port in use",
+    CauseCode.POD_AFFINITY: "pod affinity",
+    CauseCode.POD_ANTI_AFFINITY: "pod anti-affinity",
+    CauseCode.EXISTING_POD_ANTI_AFFINITY: "pod anti-affinity",
+    CauseCode.SPREAD_SKEW: "topology spread",
+    CauseCode.SPREAD_MIN_DOMAINS: "topology spread",
+    CauseCode.VOLUME_TOPOLOGY: "volume out of reach",
+    BlockCode.DISRUPTION_BUDGET: "PDB blocks evictions",
+    BlockCode.NO_CONTROLLER: "no controller",
+    BlockCode.QUOTA: "ResourceQuota",
+    BlockCode.OLD_POD_TERMINATING: "pod stuck terminating",
+    BlockCode.RETURNS_TO_NODE: "tolerates the cordon",
+    "multi-attach": "Multi-Attach",
+    _CONTROL_PLANE: "control plane stops",
+}
+_SHORT_CAUSE_WIDTH: Final = 44
 _ORDERS: Final = {"certain": "", "likely": ", in most orders of events", "possible": ", in a few orders of events"}
 _PREDICATES: Final = {
     RiskEffect.DOWN: "would stay down",
@@ -44,19 +70,40 @@ def verdict(report: Check) -> str:
     """Count the workloads by their worst open risk."""
     total = plural(len(report.workloads), "workload")
     open_risks = worst_by_workload(risk for risk in report.risks if risk.is_open)
-    by_effect = grouped(open_risks, lambda risk: (risk.effect, risk.likelihood == "possible"))
+    by_effect = grouped(open_risks, lambda risk: _predicate(risk, 1))
     clauses = [f"{len(same)} {_predicate(same[0], len(same))}" for same in by_effect]
+    untried = report.untried
+    if untried and len(untried) == len(report.workloads):
+        return f"No result: {total} could not be tried"
+    if untried:
+        predicate = "show no new risk" if _has_old_risks(report) else "would come back"
+        rest = [] if clauses else [f"{len(report.workloads) - len(untried)} {predicate}"]
+        clauses += [*rest, f"{len(untried)} could not be tried"]
     if report.failing:
         worst = by_effect[0]
         return ", ".join([f"{len(worst)} of {total} {_predicate(worst[0], len(worst))}", *clauses[1:]])
     if clauses:
         return f"Of {total}, {', '.join(clauses)}"
-    if any(risk.known or risk.accepted for risk in report.risks if not risk.expected):
+    if _has_old_risks(report):
         return f"No new risk in {total}"
-    return f"{'All ' * bool(report.workloads[1:])}{total} would come back"
+    while_up = ", unless the control plane is lost" if control_plane_risk(report) else ""
+    return f"{'All ' * bool(report.workloads[1:])}{total} would come back{while_up}"
+
+
+def _has_old_risks(report: Check) -> bool:
+    return any(risk.known or risk.accepted for risk in report.risks if not risk.expected)
+
+
+def control_plane_risk(report: Check) -> str:
+    """Say which loss stops the control plane, if one does."""
+    return next(
+        (note.message for note in report.cluster.caveats if note.code == _CONTROL_PLANE and not note.accepted), ""
+    )
 
 
 def _predicate(risk: WorkloadRisk, count: int) -> str:
+    if risk.cause.code == _CONTROL_PLANE:
+        return "would go down with the control plane"
     if risk.effect is RiskEffect.STUCK:
         return "is stuck" if count == 1 else "are stuck"
     return _PREDICATES[risk.effect].replace("would", "may" if risk.likelihood == "possible" else "would")
@@ -79,7 +126,7 @@ def condition(risk: WorkloadRisk) -> str:
         case RiskEvent.ROLLOUT if risk.targets:
             return f"in the next rollout of {names}"
         case RiskEvent.ROLLOUT:
-            return f"in its next {'run' if risk.workload.kind == 'CronJob' else 'rollout'}"
+            return f"in its next {'run' if risk.workload.kind == 'CronJob' or not risk.desired else 'rollout'}"
     unit = "zone" if risk.event is RiskEvent.ZONE_LOSS else "node"
     subject = f"any of {len(risk.targets)} {unit}s" if risk.targets[1:] else f"{unit} {names}"
     return f"if {subject} is {'drained' if risk.event is RiskEvent.DRAIN else 'lost'}"
@@ -88,7 +135,9 @@ def condition(risk: WorkloadRisk) -> str:
 def outcome(risk: WorkloadRisk) -> str:
     """Say how many pods run then."""
     if risk.effect is RiskEffect.INTERRUPTED:
-        return "down until rescheduled"
+        return f"down until {'the control plane is back' if risk.cause.code == _CONTROL_PLANE else 'rescheduled'}"
+    if not risk.desired:
+        return "its next pods do not start"
     if risk.running >= risk.desired:
         return "it does not finish" if risk.event in (RiskEvent.ROLLOUT, RiskEvent.DRAIN) else "new pods are missing"
     return f"{risk.running}/{risk.desired} running"
@@ -97,6 +146,14 @@ def outcome(risk: WorkloadRisk) -> str:
 def risk_text(risk: WorkloadRisk) -> str:
     """Say when a risk comes true, and what follows."""
     return f"{condition(risk)} ({outcome(risk)}{_ORDERS[risk.likelihood]})"
+
+
+def short_cause(risk: WorkloadRisk, group: RiskGroup) -> str:
+    """Name a cause in a few words, for a table."""
+    text = group.facts[0]
+    if risk.cause.code == CauseCode.INSUFFICIENT_RESOURCE:
+        text = text.partition(" on ")[0]
+    return _SHORT_CAUSES.get(risk.cause.code) or shorten(text, _SHORT_CAUSE_WIDTH, placeholder="…")
 
 
 def status(risk: WorkloadRisk) -> str:
@@ -117,9 +174,9 @@ def pool_name(pool: PoolReserve, report: Check) -> str:
     return pool.pool or ("(no pool label)" if any(each.pool for each in report.pools) else "all nodes")
 
 
-def free_text(resource: str, requested: int, allocatable: int) -> str:
-    """Say how much is free, or missing."""
-    if not allocatable:
+def free_text(pool: PoolReserve) -> str:
+    """Say how much is free after the worst node loss, or missing."""
+    if not pool.after.allocatable:
         return "no node left"
-    amount = format_resource_amount(resource, abs(allocatable - requested))
-    return f"{amount} ({1 - requested / allocatable:.0%})" if requested <= allocatable else f"{amount} short"
+    amount = format_resource_amount(pool.resource, abs(pool.after.allocatable - pool.after.requested))
+    return f"{amount} ({pool.free_share:.0%})" if pool.free_share >= 0 else f"{amount} short"

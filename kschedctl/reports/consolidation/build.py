@@ -6,6 +6,9 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import accumulate
 
+import numpy as np
+from msgspec.structs import replace
+
 from kschedctl.admission.defaults import default_node
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.reports.consolidation.model import Consolidation, RemovedNode, StayingNodes
@@ -22,7 +25,7 @@ from kschedctl.reports.simulate.build import not_created_groups, pending_groups
 from kschedctl.reports.simulate.utilization_build import unschedulable_node_reports, utilization_changes
 from kschedctl.scheduler.cache.node_table import node_allocatable
 from kschedctl.scheduler.cycle.decision import Decision
-from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS
+from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS, Utilization, is_tainted_control_plane
 from kschedctl.whatif.node_planning.consolidation import ConsolidationRequirements, ConsolidationResult, NodeRemoval
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason
 
@@ -76,12 +79,18 @@ def consolidation_report(
         not_created=not_created_groups(consolidation.unscheduled_pods),
         pending=pending_groups(pod for pod in simulation.tasks if pod not in consolidation.unscheduled_pods),
         load=utilization_changes(consolidation.utilization_before, final_utilization),
+        worker_load=utilization_changes(_workers(consolidation.utilization_before), _workers(final_utilization)),
         not_counted=unschedulable_node_reports(consolidation.utilization_before, final_utilization),
         rooms=node_capacities,
         fragmentation=measure_fragmentation(node_capacities, consolidation.session.cluster),
         trials=consolidation.orders_tried,
         all_tried=consolidation.search_finished,
     )
+
+
+def _workers(usage: Utilization) -> Utilization:
+    is_worker = np.array([not is_tainted_control_plane(node) for node in usage.nodes], bool)
+    return replace(usage, is_schedulable=usage.is_schedulable & is_worker)
 
 
 def _removed_node_report(removal: NodeRemoval, cumulative_savings: float) -> RemovedNode:

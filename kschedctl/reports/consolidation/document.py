@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from kschedctl.objects.phrases import plural
+from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.consolidation.model import Consolidation
@@ -115,6 +115,8 @@ def _lower_bound_lines(report: Consolidation) -> Iterator[str]:
     if report.bound is None or not report.total or (report.drainable or 0) > len(report.nodes):
         return  # the bound counts protected nodes as needed
     gap_text = gap_to_lower_bound_text(report.cost_after, report.bound, report.survives, has_prices=report.priced)
+    if gap_text is None and any(group.hold == "trials" for group in report.stays):
+        return  # a further node could be emptied, so the bound does not hold
     if gap_text is None:
         bound_text = lower_bound_text(report.bound, has_prices=report.priced)
         yield f"Remaining: {bound_text}, which matches the lower bound"
@@ -181,20 +183,22 @@ def _removals_table(report: Consolidation, *, is_wide: bool) -> Table:
     return Table(table.columns, table.rows, row_noun="node", is_essential=True)
 
 
-def _margin_text(report: Consolidation) -> str:
-    free_texts = [
-        f"{load.resource} from {1 - load.before.requested / load.before.allocatable:.0%} to "
-        f"{1 - load.after.requested / load.after.allocatable:.0%}"
-        for load in report.load
+def _lost_margins(report: Consolidation) -> Iterator[str]:
+    if failures := report.no_longer_survives:
+        losses = " or ".join(f"{loss.kind} {loss.name} ({plural(loss.pods, 'pod')} pending)" for loss in failures)
+        workloads = sorted({name for failure in failures for name in failure.workloads})
+        victims = f", for {format_names(workloads, 1)}" if workloads else ""
+        yield f"Surviving the loss of {losses}{victims} (see --survive)"
+    shares = [
+        (load.resource, *(f"{1 - side.requested / side.allocatable:.0%}" for side in (load.before, load.after)))
+        for load in report.worker_load or report.load
         if load.resource in ("cpu", "memory") and load.before and load.after
         if load.before.allocatable and load.after.allocatable
     ]
-    losses = [
-        f"the loss of {failure.kind} {failure.name} would leave {plural(failure.pods, 'pod')} pending"
-        for failure in report.no_longer_survives
-    ]
-    loss_text = f". Unlike today, {', and '.join(losses)} (see --survive)" if losses else ""
-    return f"Free capacity falls: {', '.join(free_texts)}{loss_text}"
+    if free_texts := [f"{resource} from {before} to {after}" for resource, before, after in shares if before != after]:
+        yield f"Free capacity falls: {', '.join(free_texts)}"
+    if not (report.failures_compared or any(report.survives.values())):
+        yield "Node and zone failures were not compared in a cluster of this size (see --survive)"
 
 
 def _note_rows(report: Consolidation) -> Iterator[tuple[str, str]]:
@@ -208,8 +212,12 @@ def _note_rows(report: Consolidation) -> Iterator[tuple[str, str]]:
         if report.on_one_node:
             step += f". This leaves all replicas of {join_names(report.on_one_node, 2)} on one node (see --survive)"
         yield "next step", step
-        yield "gives up", _margin_text(report)
-        freed_texts = (f"{format_resource_amount(name, amount)} {name}" for name, amount in report.given_back.items())
+        yield from (("" if index else "gives up", text) for index, text in enumerate(_lost_margins(report)))
+        freed_texts = (
+            f"{format_resource_amount(name, amount)} {name}"
+            for name, amount in report.given_back.items()
+            if not name.startswith("attachable-volumes-")
+        )
         yield "frees", ", ".join(freed_texts)
         delaying_pdbs = {pdb_name for node in report.nodes for pdb_name in node.waited_for}
         if delaying_pdbs:

@@ -37,6 +37,8 @@ HoldName = Literal[
     "drain",
     "trials",
     "autoscaler",
+    "data",
+    "restart",
 ]
 
 
@@ -64,6 +66,9 @@ class LostTolerance(ReportObject, frozen=True):
     kind: Annotated[Literal["node", "zone"], doc("What fails.")]
     name: Annotated[str, doc("Its name.")]
     pods: Annotated[int, doc("Number of pods that would stay unscheduled.")]
+    workloads: Annotated[
+        list[str], doc("The workloads that lose more pods than today in a failure of this kind.")
+    ] = []
 
 
 class StayingNodes(ReportObject, frozen=True):
@@ -76,7 +81,8 @@ class StayingNodes(ReportObject, frozen=True):
             "annotation protects it. price: its price is unknown. bare-pod: it runs a pod without a "
             "controller. budget: a PDB blocks an eviction. room: its pods fit nowhere else. return: its pods "
             "tolerate the cordon. failure: it is needed to survive a failure. drain: its drain does not "
-            "complete. trials: the search reached its limit. autoscaler: another scale-down rule protects it."
+            "complete. trials: the search reached its limit. autoscaler: another scale-down rule protects it. "
+            "data: a pod may have data in a hostPath volume. restart: a workload needs it to run or roll out."
         ),
     ]
     text: Annotated[str, doc("The reason in a sentence.")]
@@ -128,6 +134,7 @@ class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
         list[PendingGroup], doc("Already pending pods that do not fit the full cluster. They are ignored.")
     ]
     load: Annotated[list[ResourceLoad], doc("By resource, before and after.")]
+    worker_load: Annotated[list[ResourceLoad], doc("The same without tainted control plane nodes.")] = []
     not_counted: Annotated[list[ClosedNode], doc("Nodes excluded from load, sorted by name.")]
     rooms: NodeCapacitiesField = field(default_factory=list)
     fragmentation: FragmentationField = None
@@ -136,6 +143,7 @@ class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
     no_longer_survives: Annotated[
         list[LostTolerance], doc("A zone and a node whose loss leaves pods unscheduled only after the removals.")
     ] = []
+    failures_compared: Annotated[bool, doc("False if the cluster is too large for `noLongerSurvives`.")] = True
     on_one_node: Annotated[list[str], doc("Workloads whose replicas all share one node only after the removals.")] = []
     drainable: Annotated[
         int | None,

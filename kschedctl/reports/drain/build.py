@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from kschedctl.causes.filter_wording import SEVERAL_BUDGETS
+from kschedctl.products.pod_controllers import belongs_to_node
 from kschedctl.reports.drain.model import DeniedRequest, Drain, DrainedPod, HeldByBudget, WaitsForRemoval
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.free_capacity.build import node_capacities_before_after
@@ -105,6 +106,7 @@ def _drained_pod_report(drained_pod: PodOnDrainedNode) -> DrainedPod:
         workload=str(drained_pod.workload),
         node=drained_pod.node,
         treatment=drained_pod.action.value,
+        returns_with_node=belongs_to_node(drained_pod.pod.metadata),
         wave=drained_pod.wave or None,
         waited_for=[pdb_state.name for pdb_state in drained_pod.blocking_pdbs],
         placed_on=drained_pod.task.node if drained_pod.task else None,

@@ -62,6 +62,7 @@ class DrainedPod(ReportObject, frozen=True, kw_only=True):
     not_created: Annotated[bool, doc("Whether a ResourceQuota or another pod blocks the replacement's creation.")]
     refused: Annotated[bool, doc("Whether the replacement sets spec.nodeName and the kubelet rejects it.")] = False
     replaced: Annotated[bool, doc("False if it was evicted and nothing creates a replacement.")] = True
+    returns_with_node: Annotated[bool, doc("Whether a platform creates it again once its node is back.")] = False
 
     @property
     def full_name(self) -> str:

@@ -57,6 +57,7 @@ class ScaleDownReason(ReportObject, frozen=True):
     condition: Annotated[str, doc("When it applies. Empty if it lasts until the cluster is changed.")]
     pods: Annotated[list[str], doc("The pods involved, as namespace/name.")]
     workloads: Annotated[list[str], doc("The owners of those pods.")] = []
+    next_step: Annotated[str, doc("What to do, if the autoscaler takes a preference of the pods as a rule.")] = ""
 
 
 class ScaleDownReport(ReportObject, frozen=True):
@@ -74,6 +75,13 @@ class ScaleDownReport(ReportObject, frozen=True):
     allowed_by: Annotated[str, doc("The policy and budget under which it is removed. Empty if it has blockers.")] = ""
     needed_after_others: Annotated[str, doc("Why Cluster Autoscaler keeps it once other nodes are gone, if so.")] = ""
     recorded_before_change: Annotated[bool, doc("Whether `recorded` predates a change, and may not hold.")] = False
+
+
+def _preference_step(workloads: Sequence[str]) -> str:
+    return (
+        f"Run {format_names(workloads, 2)} on nodes that Karpenter does not manage, or set Karpenter's "
+        "PREFERENCE_POLICY=Ignore, which holds for all pods"
+    )
 
 
 def scale_down_reports(results: Sequence[NodeScaleDown]) -> list[ScaleDownReport]:
@@ -97,7 +105,8 @@ def scale_down_report(scale_down: NodeScaleDown) -> ScaleDownReport:
                 limit=blocker.limit,
                 condition=blocker.condition,
                 pods=list(blocker.pods),
-                workloads=list(dict.fromkeys(scale_down.owners.get(pod, pod) for pod in blocker.pods)),
+                workloads=(owners := list(dict.fromkeys(scale_down.owners.get(pod, pod) for pod in blocker.pods))),
+                next_step=_preference_step(owners) if blocker.is_preference else "",
             )
             for blocker in scale_down.blockers
         ],

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT
-from kschedctl.objects.phrases import format_names, plural
+from kschedctl.objects.phrases import format_names, lower_first, plural
 from kschedctl.reports.document import CAUSE_LABEL, NEXT_STEP_LABEL, Headline
 from kschedctl.reports.drain.scale_down import ScaleDownReason, ScaleDownReport, shared_message
 from kschedctl.reports.tone import Tone
@@ -78,7 +78,9 @@ def scale_down_causes(reports: Sequence[ScaleDownReport]) -> Iterator[tuple[str,
         nodes, blocker = list(dict.fromkeys(node for node, _ in members)), members[0][1]
         owners = format_names(list(dict.fromkeys(owner for _, each in members for owner in each.workloads)), 2)
         yield CAUSE_LABEL, f"{_nodes_text(nodes)} stay{'s' * (len(nodes) == 1)}: {text}{owners and f' ({owners})'}"
-        if _has_step(blocker) and any(_is_held(report) for report in managed if report.node in nodes):
+        if blocker.next_step and not _has_step(blocker):
+            steps.append(lower_first(blocker.next_step))
+        elif _has_step(blocker) and any(_is_held(report) for report in managed if report.node in nodes):
             steps.append(_step(blocker, members, owners))
     if len(groups) > _MAX_ROWS:
         yield CAUSE_LABEL, f"{plural(len(groups) - _MAX_ROWS, 'more reason')} to keep nodes, see -o wide"

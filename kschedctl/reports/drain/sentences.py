@@ -16,6 +16,7 @@ from kschedctl.reports.upgrade.document import upgrade_verdict
 
 _NOT_RESCHEDULED = {
     "delete": ("deleted", "permanently: no controller"),
+    "restored": ("deleted", "the platform creates them again"),
     "finished": ("deleted", "already completed"),
     "daemon": ("ignored", "DaemonSet-managed"),
     "static": ("ignored", "static"),
@@ -26,10 +27,14 @@ _NOT_RESCHEDULED = {
 def verdict(report: Drain) -> str:
     """Summarize the result in one sentence, including the pods that `--force` deletes."""
     verdict_text = upgrade_verdict(report, report.upgrade) if report.upgrade else _drain_verdict(report)
-    deleted_pods = [pod for pod in report.evicted if pod.treatment == "delete"]
+    deleted_pods = [pod for pod in report.evicted if _fate(pod) == "delete"]
     if not deleted_pods:
         return verdict_text
     return f"{verdict_text}; --force permanently deletes {plural(len(deleted_pods), 'pod')} without a controller"
+
+
+def _fate(pod: DrainedPod) -> str:
+    return "restored" if pod.treatment == "delete" and pod.returns_with_node else pod.treatment
 
 
 def _drain_verdict(report: Drain) -> str:
@@ -118,7 +123,7 @@ def not_rescheduled_rows(report: Drain) -> list[tuple[str, str]]:
     return [
         (label, f"{join_names(pod_names)} ({reason})")
         for treatment, (label, reason) in _NOT_RESCHEDULED.items()
-        if (pod_names := [pod.full_name for pod in report.pods if pod.treatment == treatment])
+        if (pod_names := [pod.full_name for pod in report.pods if _fate(pod) == treatment])
     ]
 
 

@@ -157,7 +157,8 @@ def _object_change(
     field_changes = [
         FieldChange(field=path_text(path), before=old_value, after=new_value)
         for path, old_value, new_value in _differences(_comparable_data(old_object), _comparable_data(new_object), ())
-        if {"kschedctlDigest", "kschedctlDigests", "managedByHelm"}.isdisjoint(path)  # scheduling ignores these
+        # Scheduling ignores these.
+        if {"kschedctlDigest", "kschedctlDigests", "kschedctlNoHostData", "managedByHelm"}.isdisjoint(path)
         if path[-1] != "kschedctlSecurity" or (old_value and new_value)  # reading an old List derives an empty one
     ]
     return ObjectChange(name=name, fields=field_changes)

@@ -7,6 +7,7 @@ from types import MappingProxyType
 from typing import Final
 
 from kschedctl.objects.phrases import nodes_phrase, plural
+from kschedctl.products.node_upgrades import UPGRADE_STRATEGIES
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.document import CAUSE_LABEL
 from kschedctl.reports.drain.model import Drain
@@ -24,6 +25,7 @@ _PROCEDURES: Final = {
     "aks": "AKS rolling upgrade",
     "openshift": "OpenShift in-place update",
 }
+_WITHOUT_SURGE: Final = [strategy.name for strategy in UPGRADE_STRATEGIES if not strategy.can_surge]
 WITHOUT_SURGE_SETTING: Final = {"eks": "EKS", "openshift": "OpenShift"}
 
 
@@ -94,7 +96,10 @@ def upgrade_outlook(upgrade: UpgradeReport | None) -> Iterator[tuple[str, str]]:
     if upgrade.other_blocking_pdbs:
         yield "other PDBs", f"{join_names(upgrade.other_blocking_pdbs)} may block later steps"
     smallest_surge = upgrade.smallest_surge
-    if upgrade.blocked_step is None:
+    if all(pool.strategy in _WITHOUT_SURGE and not pool.max_surge for pool in upgrade.pools):
+        if smallest_surge:
+            yield "next step", f"Add {plural(smallest_surge, 'node')} before the upgrade, and test with --add-node"
+    elif upgrade.blocked_step is None:
         if smallest_surge is not None:
             yield "surge", f"The smallest --max-surge that works is {smallest_surge}"
     elif upgrade.karpenter_blockers:

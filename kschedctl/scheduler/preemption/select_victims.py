@@ -77,6 +77,8 @@ def _select_victims_on_nodes(
     rejected_rows = potential_rows[rejected_positions].tolist()
     failed.update(zip(rejected_rows, row_statuses(filters, rejected_positions), strict=True))
     feasible_positions = np.flatnonzero(filters.feasible)
+    if not len(feasible_positions):
+        return DryRunResult(Candidates.empty(), failed)
     candidates, reprieved_rows = _reprieve_pods(
         framework, phase, pod, trial_rows.take(feasible_positions), _victims_on_rows(victims, feasible_positions)
     )

@@ -25,7 +25,7 @@ class VolumeUsers:
     def sync(self) -> VolumeUsers:
         """Index the pod classes that were added since the last call."""
         classes = self._pods.classes
-        for pod_class in classes.since(self._indexed_count):
+        for pod_class in (pod_class for pod_class in classes.since(self._indexed_count) if pod_class.spec.volumes):
             for claim_use in claim_uses(pod_class.pod):
                 if not claim_use.ephemeral:
                     self._classes_by_claim_name[claim_use.key.name][pod_class.index] += 1
@@ -46,7 +46,9 @@ class VolumeUsers:
         pod_classes = [index for index in class_indexes if classes[index].namespace == claim.namespace]
         if not pod_classes:
             return []
-        uses_claim = np.isin(self._pods.pod_class, pod_classes)
+        is_user = np.zeros(len(classes), bool)
+        is_user[pod_classes] = True
+        uses_claim = is_user[self._pods.pod_class]
         pod_ids: list[int] = np.flatnonzero(uses_claim & (self._pods.node >= 0)).tolist()
         return pod_ids
 

@@ -11,17 +11,20 @@ from typing import Final
 import numpy as np
 
 from kschedctl.admission.admitted_pod import AdmittedPod
+from kschedctl.objects.node import Node
 from kschedctl.scheduler.cache.pod_group_members import pod_group_key
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.start_times import NO_START_TIME, parse_start_time
 from kschedctl.scheduler.cycle.decision import Decision, Outcome
+from kschedctl.scheduler.cycle.post_filter import SKIP_POST_FILTER
 from kschedctl.scheduler.framework.fit_error import ERR_NO_NODES_AVAILABLE
 from kschedctl.scheduler.queue.clock import EPOCH
 from kschedctl.scheduler.queue.event_log import EventType, RunEvent
 from kschedctl.scheduler.queue.event_loop import RunOptions, SchedulerRun
 from kschedctl.scheduler.queue.pod_groups import GANG_PLUGIN
-from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP, ShutdownMode
+from kschedctl.simulation.api_state import OVERDUE_TIMESTAMP, TERMINATION_GRACE, ShutdownMode
 from kschedctl.simulation.informer import Informer
+from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.pod_groups import GROUP_GATED_MESSAGE
 from kschedctl.simulation.replacement import running_pod
 from kschedctl.simulation.scheduler.loop import ReportingOptions, SchedulerLoop
@@ -68,12 +71,22 @@ class InFlightLoop(SchedulerLoop):
         )
         self._run = informer.run = SchedulerRun(cluster, scheduler, options)
         self.events = self._run.event_log.events
+        for pod_record in filter(self._is_slightly_late, terminating_pods):
+            self._run.api.schedule_termination(pod_record.full_name)
         for pod_record in informer.deferred_resizes():
             self._run.add_resize(pod_record)
         if self._run.groups is not None:
             self.group_messages = self._run.groups.messages
         elif scheduler.configuration.gates.enabled("GenericWorkload"):
             self.group_messages = {}  # 1.35 tries members one at a time, and they wait for each other in Permit
+
+    def _is_slightly_late(self, record: PodRecord) -> bool:
+        """A dump takes minutes, and a kubelet needs a while after the grace period. Such a pod is not stuck."""
+        now = self._session.cluster.looked_at
+        node = self._api_state.find(Node, record.pod.node_name)
+        if now is None or node is None or is_unreachable(node):
+            return False
+        return 0 <= now - parse_start_time(record.pod.metadata.deletion_timestamp) <= TERMINATION_GRACE * 10**9
 
     def run_until_idle(self) -> None:
         """Advance time until no pod is terminating or can be scheduled."""
@@ -104,7 +117,7 @@ class InFlightLoop(SchedulerLoop):
             if key not in fits_by_class:
                 fits_by_class[key] = (
                     not scheduler.is_known_unschedulable(pod, cluster=cluster)
-                    and scheduler.decide(pod, cluster).outcome is Outcome.SCHEDULED
+                    and scheduler.decide(pod, cluster, post_filter=SKIP_POST_FILTER).outcome is Outcome.SCHEDULED
                 )
             names += [pod.full_name] if fits_by_class[key] else []
         if not names:

@@ -186,6 +186,7 @@ def _patched_template(old: PodTemplateSpec, new: PodTemplateSpec, edit: PartialD
         kschedctl_digest=CHANGED_DIGEST if is_changed else old.kschedctl_digest,
         kschedctl_references=_references(old, edit),
         kschedctl_security=_security(old, edit),
+        kschedctl_no_host_data=old.kschedctl_no_host_data and old.spec.volumes == spec.volumes,
     )
 
 

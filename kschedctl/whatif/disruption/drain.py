@@ -14,6 +14,7 @@ from kschedctl.objects.node import Taint
 from kschedctl.objects.tolerations import tolerates
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.attachments import blocked_by_volumes
 from kschedctl.simulation.controllers.node_drainer import DrainAction, DrainOptions, NodeDrainer, PodOnDrainedNode
 from kschedctl.simulation.disruption_budgets import PdbState
 from kschedctl.simulation.drain_requests import DrainRefusal, DrainRequests
@@ -24,6 +25,7 @@ from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.targets import find_nodes_to_drain
+from kschedctl.whatif.disruption.control_plane import runs_on_each_control_plane_node
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod
@@ -61,6 +63,7 @@ class DrainSimulation(SimulationResult):
         duration: The seconds that the drain takes if every pod uses its whole grace period.
         unscheduled_per_batch: The pods left unscheduled by the drain, after each node or after all.
         refusals: The cordons and evictions that admission refuses.
+        waiting_for_node: The replicas that by design stay pending until their node is back. They fail no drain.
     """
 
     def __init__(
@@ -89,6 +92,7 @@ class DrainSimulation(SimulationResult):
         self.pods, self.waves, self.unscheduled_per_batch = (list[PodOnDrainedNode](), 0, list[list[TrackedPod]]())
         self._already_pending_pods = {pod for pod in self.tasks if pod.was_pending and not pod.placed}
         self.refusals: list[DrainRefusal] = []
+        self.waiting_for_node: list[TrackedPod] = []
 
     def _cordon(self, nodes: Iterable[str]) -> None:
         requests = DrainRequests(self.api_state)
@@ -101,6 +105,9 @@ class DrainSimulation(SimulationResult):
         self.pods += drainer.pods
         self.refusals += (pod.refusal for pod in drainer.pods if pod.refusal)
         self.waves, self.tasks = drainer.waves, self.simulator.tasks
+        self.waiting_for_node += [
+            pod for pod in self.unscheduled if runs_on_each_control_plane_node(pod, self.api_state)
+        ]
         return drainer.pods
 
     def _finish(self, spec: SimulationSpec, base_session: Session) -> None:
@@ -115,8 +122,9 @@ class DrainSimulation(SimulationResult):
 
     @property
     def unscheduled(self) -> list[TrackedPod]:
-        """The pods without a node, other than those that were pending anyway."""
-        return [pod for pod in self.tasks if not pod.placed and pod not in self._already_pending_pods]
+        """The pods without a node, other than those that were pending anyway or that wait by design."""
+        excused = self._already_pending_pods.union(self.waiting_for_node)
+        return [pod for pod in self.tasks if not pod.placed and pod not in excused]
 
     @property
     def unmanaged_pods(self) -> list[PodOnDrainedNode]:
@@ -153,6 +161,23 @@ class DrainSimulation(SimulationResult):
         return not (
             self.refusals or self.unmanaged_pods or self.pdb_blocked_pods or self.unscheduled or self.returning_pods
         )
+
+    @property
+    def affected_workloads(self) -> list[WorkloadKey]:
+        """See `SimulationResult.affected_workloads`. A drain also affects those that it cannot move."""
+        keys = [*super().affected_workloads, *self.refused_workloads]
+        keys += (pod.workload for pod in (*self.pdb_blocked_pods, *self.unmanaged_pods))
+        keys += (pod.workload for pod in self.returning_pods)
+        return list(dict.fromkeys(keys))
+
+    @property
+    def first_failing_node(self) -> str | None:
+        """The first node with a pod that does not run elsewhere, if the nodes were drained one by one."""
+        stranded = (*self.returning_pods, *blocked_by_volumes(self.session, self.tasks))
+        failing = {pod.node for pod in (*self.unmanaged_pods, *self.pdb_blocked_pods)}
+        failing |= {pod.running_on for pod in stranded} | {refusal.node for refusal in self.refusals}
+        batches = zip(self.nodes, self.unscheduled_per_batch, strict=True)
+        return next((node for node, unscheduled in batches if unscheduled or node in failing), None)
 
     @property
     def held_back(self) -> int:

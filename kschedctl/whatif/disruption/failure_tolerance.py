@@ -17,6 +17,7 @@ from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import plural
 from kschedctl.observer import SILENT, Observer
 from kschedctl.parallel import IN_PROCESS, Workers, parallel_map
+from kschedctl.scheduler.cache.mutation.existing_pods import root_owner
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.modes import FailMode
@@ -29,6 +30,7 @@ from kschedctl.whatif.changes.utilization import ZONE_KEYS
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.orders import Course, Question, slack_of, tightest
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
+from kschedctl.workloads.workload import WorkloadKey
 
 _MAX_TRIALS = 20_000
 _PROGRESS_INTERVAL = 16
@@ -125,11 +127,14 @@ class FailureTolerance(Struct, frozen=True):
             trials.append((failure.slack, Question(run, title=title, passed=failure.course)))
         return tightest(trials)
 
-    def fatal_only_if_unreachable(self, simulator: Simulator, *, is_survived: bool = False) -> FatalFailure | None:
+    def fatal_only_if_unreachable(
+        self, simulator: Simulator, *, is_survived: bool = False, workloads: Container[WorkloadKey] | None = None
+    ) -> FatalFailure | None:
         """Return a failure that the cluster survives if the Node objects are deleted, but not if they stay.
 
         A failure is tried only if it displaces a kind of pod for which the modes can differ, and which no earlier
         trial has displaced. Pass `is_survived` if every failure is known to be survived with the Node objects deleted.
+        With `workloads`, only those count, each by itself.
         """
         cluster = simulator.session.cluster
         label_counts = Counter(label for node in simulator.api_state.nodes for label in node.metadata.labels.items())
@@ -143,7 +148,12 @@ class FailureTolerance(Struct, frozen=True):
                     label for row in rows for label in cluster.nodes.objects[row].metadata.labels.items()
                 )
                 lost_domains = {label[0] for label, lost in lost_labels.items() if lost == label_counts[label]}
-                sensitive = {pod.pod_class.index for pod in pods if _may_depend_on_mode(simulator, pod, lost_domains)}
+                sensitive = {
+                    pod.pod_class.index
+                    for pod in pods
+                    if _may_depend_on_mode(simulator, pod, lost_domains)
+                    if workloads is None or root_owner(pod.pod, cluster.objects) in workloads
+                }
                 if not sensitive or (failure_unit is FailureUnit.NODES and sensitive <= tried):
                     continue
                 tried |= sensitive
@@ -151,11 +161,14 @@ class FailureTolerance(Struct, frozen=True):
                 with simulator.fork() as fork:
                     fork.reporting = ReportingOptions(simulator.reporting.inspect)
                     pending = lose_nodes(fork, nodes, FailMode.UNREACHABLE, failure.zones)
-                    fork.explain(pending[:1])
+                    pending = tuple(pod for pod in pending if workloads is None or pod.workload in workloads)
+                    fork.explain(pending[:1] if workloads is None else pending)
+                if pending and not is_survived:
+                    in_both = unscheduled_after_node_loss(simulator, nodes, FailMode.GONE, failure.zones)
+                    if in_both and workloads is None:
+                        return None  # the answer is no in any case
+                    pending = tuple(pod for pod in pending if all(pod.workload != other.workload for other in in_both))
                 if pending:
-                    # If it is fatal in both modes, the answer is no in any case.
-                    if not is_survived and unscheduled_after_node_loss(simulator, nodes, FailMode.GONE, failure.zones):
-                        return None
                     return replace(failure, pending=pending)
         return None
 
@@ -302,7 +315,7 @@ def _simulate_failure(
     nodes = tuple(node for domain_name in failed_domains for node in nodes_by_domain[domain_name])
     unscheduled_pods: tuple[TrackedPod, ...] = ()
     slack, course = inf, None
-    if not spare_nodes.covers_failure(nodes):
+    if not spare_nodes.covers_failure(nodes, fail_mode):
         with simulator.fork() as forked_simulator:
             if measures_slack:
                 forked_simulator.measure_slack()

@@ -15,10 +15,11 @@ import numpy as np
 from msgspec import Struct
 
 from kschedctl.admission.admitted_pod import AdmittedPod
-from kschedctl.objects.apps import Deployment
+from kschedctl.objects.apps import Deployment, StatefulSet
 from kschedctl.objects.core import PodDisruptionBudget
 from kschedctl.objects.node import Taint
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import Pod, PodSpec
+from kschedctl.objects.storage import PersistentVolumeClaim
 from kschedctl.objects.tolerations import is_tolerated
 from kschedctl.objects.well_known import CORDON_TAINT
 from kschedctl.scheduler.cache.node_rows import Rows
@@ -31,10 +32,13 @@ from kschedctl.scheduler.framework.scoring import run_score_plugins
 from kschedctl.scheduler.plugins import affinity_counts, spread_counts
 from kschedctl.scheduler.plugins.resource_fast_path import ResourceTable
 from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
+from kschedctl.scheduler.volumes.claims import claim_uses
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
 from kschedctl.simulation.api_state import ShutdownMode
 from kschedctl.simulation.controllers.kueue import admission_of
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets, selector_keys
 from kschedctl.simulation.drain_requests import DrainRequests
+from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.nodes import UNREACHABLE_NO_EXECUTE, shutdown_mode, tolerates_forever
 from kschedctl.simulation.operator_budgets import lifting_rule
 from kschedctl.simulation.scheduler.in_flight import InFlightLoop
@@ -43,8 +47,11 @@ from kschedctl.simulation.store import pod_key
 from kschedctl.whatif.orders import ENOUGH_SLACK
 from kschedctl.workloads import replica_count
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.workloads.deployment import is_rolling_update, resolve_fenceposts
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
 from kschedctl.workloads.replica_sets import expand_deployment, with_changed_template
+from kschedctl.workloads.revisions import outdated_pods
+from kschedctl.workloads.stateful_set import desired_ordinals, pod_ordinal
 
 _INDEPENDENT_REPLICAS: Final = ("ReplicaSet", "ReplicationController", "Job")
 _KNOWN_CONTROLLERS: Final = frozenset(
@@ -64,6 +71,8 @@ _KNOWN_CONTROLLERS: Final = frozenset(
 )
 """These neither add nor remove a replica because a node is lost. Any other controller turns the proof off."""
 _PER_NODE: Final = (Reads.NODES, Reads.USAGE, Reads.ROW)
+_ALSO_PER_NODE: Final = (affinity_counts.PLUGIN_NAME, "NodeVolumeLimits", "VolumeBinding", "VolumeZone")
+"""These read other nodes only for topology keys and unbound PVCs, which the proof does not cover."""
 _CORDON: Final = Taint(key=CORDON_TAINT, effect="NoSchedule")
 
 
@@ -83,8 +92,9 @@ class SpareNodes:
     """Settles the easy trials of `survives`, `drainable` and `check`. False means only that one must be simulated.
 
     The proof covers replicas that are created at once and that only resources, host ports, node constraints,
-    anti-affinity between nodes and one hard spread constraint can keep pending. It does not cover StatefulSets,
-    PVCs, devices, pod groups, quotas, hooks, required pod affinity, extenders or custom plugins and controllers.
+    anti-affinity between nodes and one hard spread constraint can keep pending. So it does the pods of a settled
+    StatefulSet with their own bound PVCs, unless their node stays unreachable. It does not cover other PVCs, devices,
+    pod groups, quotas, hooks, required pod affinity, extenders or custom plugins and controllers.
 
     Args:
         simulator: A settled cluster, which must not change while this object is in use.
@@ -94,13 +104,14 @@ class SpareNodes:
         self._simulator = simulator
         self._replacements: dict[Hashable, _Replacement] = {}
         self._profiles_that_score: set[str] = set()
-        self._is_failure_covered: dict[tuple[str, ...], bool] = {}
+        self._displaced: dict[tuple[str, ...], list[tuple[Pod, _Replacement]] | None] = {}
 
-    def covers_failure(self, nodes: Sequence[str]) -> bool:
-        """Return whether every replacement pod is certain to be scheduled after nodes fail, in either mode."""
-        if (key := tuple(nodes)) not in self._is_failure_covered:
-            self._is_failure_covered[key] = self._displaced_pods(nodes) is not None
-        return self._is_failure_covered[key]
+    def covers_failure(self, nodes: Sequence[str], mode: FailMode = FailMode.UNREACHABLE) -> bool:
+        """Return whether every replacement pod is certain to be scheduled. The default mode implies the other."""
+        displaced = self._displaced_pods(nodes)
+        return displaced is not None and (
+            mode is FailMode.GONE or all(self._is_independent(pod) for pod, _ in displaced)
+        )
 
     def covers_drain(self, nodes: Sequence[str]) -> bool:
         """Return whether a drain of nodes is certain to succeed.
@@ -122,23 +133,72 @@ class SpareNodes:
         """Return whether running pods are certain to come back after they are deleted."""
         return self._replaced_pods(pods, 0) is not None
 
+    def covers_replacement(self, pods: Sequence[Pod]) -> bool:
+        """Return whether running pods are certain to be replaced in turn, as in a StatefulSet's rollout."""
+        api_state = self._simulator.api_state
+        return self.covers_deletion(pods) and all(
+            shutdown_mode(api_state, pod) is ShutdownMode.GRACEFUL for pod in pods
+        )
+
     def covers_rollout(self, deployment: Deployment) -> bool:
-        """Return whether a Deployment is certain to get all pods of a new revision, even beside its old ones."""
-        api_state, session = self._simulator.api_state, self._simulator.session
-        needed_nodes = self._needed_nodes(replica_count(deployment) or 0)
-        if needed_nodes is None or not all(
-            self._is_independent(pod) and shutdown_mode(api_state, pod) is ShutdownMode.GRACEFUL
-            for pod in api_state.pods_of(deployment)
+        """Return whether a Deployment is certain to get all pods of a new revision."""
+        api_state = self._simulator.api_state
+        replicas = replica_count(deployment) or 0
+        pods = api_state.pods_of(deployment)
+        are_plain = all(
+            self._is_independent(pod) and shutdown_mode(api_state, pod) is ShutdownMode.GRACEFUL for pod in pods
+        )
+        if not are_plain or self._pending_priorities is None or (pod := self._next_pod(deployment)) is None:
+            return False
+        spare = self._feasible_nodes(pod)
+        if (needed_nodes := self._needed_nodes(replicas)) is not None and spare >= needed_nodes:
+            return True
+        # A new pod that finds no slot waits for an old one to go, unless it can preempt.
+        goes_first = not is_rolling_update(deployment) or resolve_fenceposts(deployment, replicas)[1] > 0
+        may_preempt = self._simulator.session.cluster.pods.classes.has_priority_below(pod.spec.priority or 0)
+        needed_slots = replicas if may_preempt else 0 if goes_first else 1
+        return len(pods) == replicas and spare >= needed_slots and self._takes_their_slots(pod, pods)
+
+    def _takes_their_slots(self, new_pod: AdmittedPod, pods: Sequence[Pod]) -> bool:
+        """Return whether a new pod fits exactly wherever an old one leaves, so that the spare slots stay as many."""
+        session = self._simulator.session
+        cluster = session.cluster
+        is_one_revision = len({pod.metadata.owner_references for pod in pods}) == 1
+        are_ready = all(map(self._simulator.api_state.is_available, pods))
+        if self._pending_priorities or not (is_one_revision and are_ready and _ignores_revisions(new_pod.spec)):
+            return False
+        rows = [cluster.nodes.row_of[pod.spec.node_name] for pod in pods]
+        names = {pod.name for pod in pods}
+        on_nodes = (cluster.pods.records[pod_id] for row in set(rows) for pod_id in cluster.usage.pods[row])
+        old = [record for record in on_nodes if record.name in names and record.namespace == new_pod.namespace]
+        is_overcommitted = (cluster.usage.requested[rows] > cluster.nodes.allocatable[rows]).any()
+        framework = session.scheduler.framework(new_pod.spec.scheduler_name)
+        if (
+            framework is None
+            or is_overcommitted
+            or (cluster.usage.pod_count[rows] > cluster.nodes.allowed_pods[rows]).any()
         ):
             return False
+        with cluster.fork():
+            record = cluster.add_pod(new_pod)
+            requests = cluster.pods.classes.requests
+            is_exclusive = record.pod_class.terms.required_anti or record.pod_class.ports
+            if (is_exclusive and len(set(rows)) < len(rows)) or not all(
+                (requests[other.pod_class.index] == requests[record.pod_class.index]).all() for other in old
+            ):
+                return False
+            for other in old:
+                cluster.remove(other.id)
+            fits_on_all = _count_feasible_nodes(framework, record, cluster, rows) == len(set(rows))
+            return fits_on_all and self._can_be_scored(framework, record)
+
+    def _next_pod(self, deployment: Deployment) -> AdmittedPod | None:
+        """Return a pod of the next revision, if the proofs apply to it."""
         (template_pod,) = expand_deployment(with_changed_template(deployment), desired_count=1).pods
-        pod = session.admit(template_pod)
-        return (
-            isinstance(pod, AdmittedPod)
-            and self._is_independent(template_pod)
-            and not (pod.spec.node_name or self._simulator.informer.pod_creation.hooks.selects(pod))
-            and self._feasible_nodes(pod) >= needed_nodes
-        )
+        pod = self._simulator.session.admit(template_pod)
+        if not (isinstance(pod, AdmittedPod) and self._is_independent(template_pod)):
+            return None
+        return None if template_pod.spec.node_name or self._simulator.informer.pod_creation.hooks.selects(pod) else pod
 
     @cached_property
     def _requests(self) -> DrainRequests:
@@ -160,8 +220,11 @@ class SpareNodes:
 
     def _displaced_pods(self, nodes: Sequence[str]) -> list[tuple[Pod, _Replacement]] | None:
         """Return the pods that need another node, or None unless all are certain to get one."""
-        pods = self._simulator.api_state.pods_on(nodes)
-        return self._replaced_pods([p for p in pods if not (is_daemon_set_pod(p) or is_static_pod(p))], len(nodes))
+        if (key := tuple(nodes)) not in self._displaced:
+            pods = self._simulator.api_state.pods_on(nodes)
+            moving = [pod for pod in pods if not (is_daemon_set_pod(pod) or is_static_pod(pod))]
+            self._displaced[key] = self._replaced_pods(moving, len(nodes))
+        return self._displaced[key]
 
     def _needed_nodes(self, lost_nodes: int) -> int | None:
         """Return how many feasible nodes a pod needs if it can lose that many. None if no number is enough."""
@@ -180,12 +243,18 @@ class SpareNodes:
         pod_ids = (pod_id for node in nodes for pod_id in cluster.usage.pods[cluster.nodes.row_of[node]])
         records = map(cluster.pods.records.__getitem__, pod_ids)
         class_by_pod = {(record.namespace, record.name): record.pod_class.index for record in records}
-        if not all(pod_key(pod) in class_by_pod and self._is_independent(pod) for pod in pods):
+        if not all(
+            pod_key(pod) in class_by_pod and (self._is_independent(pod) or self._is_settled_replica(pod))
+            for pod in pods
+        ):
             return None
         kinds = [(class_by_pod[pod_key(pod)], *pod.metadata.annotations.items()) for pod in pods]
         if any(self._replacements[kind].feasible_nodes < lost_nodes for kind in kinds if kind in self._replacements):
             return None
-        self._learn({kind: pod for kind, pod in zip(kinds, pods, strict=True) if kind not in self._replacements})
+        unknown = {kind: pod for kind, pod in zip(kinds, pods, strict=True) if kind not in self._replacements}
+        while unknown:  # a StatefulSet creates one pod at a time
+            one_per_owner = {pod.metadata.owner_references: kind for kind, pod in unknown.items()}
+            self._learn({kind: unknown.pop(kind) for kind in one_per_owner.values()})
         replacements = [self._replacements[kind] for kind in kinds]
         if any(replacement.feasible_nodes < lost_nodes for replacement in replacements):
             return None
@@ -202,6 +271,30 @@ class SpareNodes:
             and not tolerates_forever(pod.spec, UNREACHABLE_NO_EXECUTE)
             and not is_replaced_after_termination(pod, self._simulator.api_state.find)
             and not self._simulator.session.quotas.quotas_in(pod.namespace)
+        )
+
+    def _is_settled_replica(self, pod: Pod) -> bool:
+        """Return whether a pod is of a StatefulSet whose replicas are all ready and current, and shares no volume."""
+        api_state = self._simulator.api_state
+        session = self._simulator.session
+        stateful_set = api_state.ownership.workload(api_state.ownership.owner_chain(pod)[0])
+        if not isinstance(stateful_set, StatefulSet) or pod.spec.resource_claims or pod.spec.pod_group:
+            return False
+        replicas = api_state.pods_of(stateful_set)
+        users = ClusterStorage.of(session.cluster).volume_users
+        return (
+            {pod_ordinal(replica.name) for replica in replicas}
+            == set(desired_ordinals(stateful_set)[: len(replicas) + 1])
+            and not outdated_pods(stateful_set, (), api_state.pods_of)
+            and all(map(api_state.is_available, replicas))
+            and not session.quotas.quotas_in(pod.namespace)
+            and all(
+                not use.ephemeral
+                and (claim := api_state.find(PersistentVolumeClaim, use.key.name, pod.namespace))
+                and claim.spec.volume_name
+                and len(users.pods_using(use.key)) == 1
+                for use in claim_uses(pod)
+            )
         )
 
     @cached_property
@@ -234,8 +327,6 @@ class SpareNodes:
 
     def _learn(self, pod_by_kind: dict[Hashable, Pod]) -> None:
         """Let the controllers replace one pod of each kind, and evaluate the result in the unchanged cluster."""
-        if not pod_by_kind:
-            return
         self._replacements |= dict.fromkeys(pod_by_kind, _Replacement())
         created_pods: dict[Hashable, AdmittedPod] = {}
         with self._simulator.fork() as fork:
@@ -250,6 +341,8 @@ class SpareNodes:
         api_state, session = self._simulator.api_state, self._simulator.session
         for kind, pod in created_pods.items():
             framework = session.scheduler.framework(pod.spec.scheduler_name)
+            if pod.source is not None and list(claim_uses(pod)) != list(claim_uses(pod_by_kind[kind])):
+                continue
             if framework is None or pod.source is None or not (feasible_nodes := self._feasible_nodes(pod)):
                 continue
             self._replacements[kind] = _Replacement(
@@ -289,7 +382,20 @@ def _affects_one_node(pod: PodRecord, cluster: ClusterState) -> bool:
     )
 
 
-def _count_feasible_nodes(framework: Framework, pod: PodRecord, cluster: ClusterState) -> int:
+def _ignores_revisions(spec: PodSpec) -> bool:
+    """Return whether a pod's slots stay the same as its replicas move and change their revision."""
+    anti_affinity = spec.affinity.pod_anti_affinity if spec.affinity else None
+    has_label_keys = anti_affinity and any(
+        term.match_label_keys or term.mismatch_label_keys for term in anti_affinity.required
+    )
+    return not has_label_keys and all(
+        rule.when_unsatisfiable != DO_NOT_SCHEDULE for rule in spec.topology_spread_constraints
+    )
+
+
+def _count_feasible_nodes(
+    framework: Framework, pod: PodRecord, cluster: ClusterState, among: Sequence[int] | None = None
+) -> int:
     """Count the nodes that pass all filters but spreading, in the domain that has the fewest."""
     if pod.pod_class.terms.required or not _affects_one_node(pod, cluster) or framework.pre_enqueue(pod, cluster):
         return 0
@@ -300,7 +406,7 @@ def _count_feasible_nodes(framework: Framework, pod: PodRecord, cluster: Cluster
     if spreads:
         phase.skipped.add(spread_counts.PLUGIN_NAME)
     if not all(
-        plugin.name in phase.skipped or plugin.name == affinity_counts.PLUGIN_NAME or plugin.spec.reads in _PER_NODE
+        plugin.name in phase.skipped or plugin.name in _ALSO_PER_NODE or plugin.spec.reads in _PER_NODE
         for plugin in framework.plugins_at(ExtensionPoint.FILTER)
     ):
         return 0
@@ -308,6 +414,8 @@ def _count_feasible_nodes(framework: Framework, pod: PodRecord, cluster: Cluster
     is_feasible = cluster.present.mask & (filters.codes == 0)
     if filters.has_errors:
         return 0
+    if among is not None:
+        return 0 if spreads else int(np.count_nonzero(is_feasible[sorted(set(among))]))
     if not spreads:
         return int(np.count_nonzero(is_feasible))
     (spread,) = spreads

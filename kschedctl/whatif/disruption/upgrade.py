@@ -12,17 +12,20 @@ from msgspec.structs import replace
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
 from kschedctl.observer import SILENT, Observer
+from kschedctl.products.pod_controllers import belongs_to_node
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.controllers.node_drainer import DrainOptions, PodOnDrainedNode
+from kschedctl.simulation.controllers.node_drainer import DrainAction, DrainOptions, PodOnDrainedNode
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.nodes import add_nodes, remove_nodes
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import PodOrigin, TrackedPod
+from kschedctl.whatif.disruption.control_plane import excludes_its_like
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradePool
 from kschedctl.whatif.simulate import SimulationSpec
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.workloads.workload import WorkloadKey
 
 
 class UpgradeStep(Struct, frozen=True):
@@ -59,6 +62,7 @@ class UpgradeSimulation(DrainSimulation):
             replaced.
         exhausted_pdbs: The PDBs that block an eviction from the pools before the upgrade starts.
         karpenter_obstacles: What holds up Karpenter, and whether it blocks the upgrade.
+        waited_for_node: The workloads that by design ran with a replica fewer during a step.
     """
 
     def __init__(
@@ -72,7 +76,9 @@ class UpgradeSimulation(DrainSimulation):
         first_zone: int = 0,
         observer: Observer = SILENT,
     ) -> None:
-        self._begin(simulator, options)
+        is_forced = options.force or all(pool.strategy.forces_drain for pool in pools)
+        self._begin(simulator, replace(options, force=is_forced))
+        self.waited_for_node: set[WorkloadKey] = set()
         self.nodes, self.pools, self._observer = (), pools, observer
         self.karpenter_obstacles: dict[str, bool] = {}
         self.steps: list[UpgradeStep] = []
@@ -140,7 +146,10 @@ class UpgradeSimulation(DrainSimulation):
                 self._cordon(map(_node_name, pool.nodes))
             self._drain(pool, added_nodes, node_batch, removes_surge=False)
             if strategy.in_place:
-                take_nodes_down, finish_replacement = partial(_shut_down, node_batch), partial(_reimage, node_batch)
+                take_nodes_down, finish_replacement = (
+                    partial(_shut_down, node_batch),
+                    partial(_reimage, self.steps[-1]),
+                )
             else:
                 take_nodes_down = partial(_replace_nodes, node_batch, ())
                 finish_replacement = partial(_replace_nodes, node_batch, node_batch[early_replacements:])
@@ -202,10 +211,14 @@ class UpgradeSimulation(DrainSimulation):
             or (returning_pods and (strategy.needs_empty_node or strategy.in_place))
         ):
             return False
+        if not strategy.can_surge:
+            self.waiting_for_node += filter(self._can_wait, self.unscheduled)
         # A drained node counts for topology spread, and attracts pods that tolerate the cordon, until it is deleted.
         if (returning_pods or self.unscheduled) and not self._schedules_all(take_nodes_down):
             self.recovers_after_step = self._schedules_all(finish_replacement)
             return False
+        self.waited_for_node.update(pod.workload for pod in self.waiting_for_node)
+        self.waiting_for_node = []  # now they must get their node
         finish_replacement(self.api_state)
         self.simulator.settle()
         self.nodes, self.tasks = (), self.simulator.tasks
@@ -213,6 +226,12 @@ class UpgradeSimulation(DrainSimulation):
             if drained_pod.deletion is not None:
                 drained_pod.deletion = replace(drained_pod.deletion, replacement=copy(drained_pod.task))
         return not self.unscheduled
+
+    def _can_wait(self, task: TrackedPod) -> bool:
+        """Return whether a replica is tied to its place by a volume or a rule, while another one runs."""
+        is_tied = excludes_its_like(task) or any(volume.persistent_volume_claim for volume in task.pod.spec.volumes)
+        replicas = self.api_state.descendant_pods(task.workload)
+        return task.pending and is_tied and any(map(self.api_state.is_available, replicas))
 
     def _schedules_all(self, apply_node_change: Callable[[ApiState], None]) -> bool:
         """Return whether a change would leave no pod without a node."""
@@ -254,7 +273,10 @@ def _shut_down(nodes: Sequence[Node], api_state: ApiState) -> None:
             api_state.evict_pod(pod)
 
 
-def _reimage(nodes: Sequence[Node], api_state: ApiState) -> None:
-    _shut_down(nodes, api_state)
-    for node in nodes:
+def _reimage(step: UpgradeStep, api_state: ApiState) -> None:
+    _shut_down(step.nodes, api_state)
+    for node in step.nodes:
         api_state.put(node)
+    for drained in step.pods:  # their PDBs wait for them before the next node
+        if drained.action is DrainAction.DELETE and belongs_to_node(drained.pod.metadata):
+            api_state.put(drained.pod)

@@ -1,6 +1,7 @@
 """Find nodes to remove, and an order in which all their pods can be rescheduled.
 
-The search starts from a lower bound, empties nodes in forks, and verifies the result with a full drain.
+The search starts from a lower bound, empties nodes in forks, and checks the result with a full drain and a restart of
+every workload.
 """
 
 from __future__ import annotations
@@ -19,22 +20,22 @@ from kschedctl.objects.quantity import Quantity, parse_quantity
 from kschedctl.observer import SILENT, Observer
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.attachments import blocked_by_volumes
 from kschedctl.simulation.controllers.node_drainer import PodOnDrainedNode
 from kschedctl.simulation.scheduler.loop import DecisionInspector
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.capacity.headroom import Headroom
-from kschedctl.whatif.changes.changes import RemoveNode
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import PODS, ZONE_KEYS, Utilization
-from kschedctl.whatif.disruption.drain import DrainSimulation, drain
+from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
-from kschedctl.whatif.node_planning.removal_search import RemovalSearch
+from kschedctl.whatif.node_planning.removal_check import RemovalCheck
+from kschedctl.whatif.node_planning.removal_search import RemovalSearch, is_close_to_bound
 from kschedctl.whatif.node_planning.requirements import ReserveHeadroom
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode, find_unremovable_nodes
+from kschedctl.whatif.risks.new_risks import RestartCheck
 from kschedctl.whatif.simulate import (
     SimulationResult,
     SimulationSpec,
@@ -46,6 +47,7 @@ from kschedctl.whatif.simulate import (
 
 DEFAULT_MAX_REMOVAL_ORDERS: Final = 40
 """The default number of removal orders to try."""
+_CLOSE_TO_BOUND: Final = KeepReason(KeepReasonCode.NO_CAPACITY, "The remaining pods need nearly all of these nodes")
 
 
 class NodeTypeMatcher:
@@ -209,34 +211,48 @@ def consolidate(
     fatal_failure = next(requirements.survival.fatal_failures(initial_simulation.simulator), None)
     keep_reasons, drains, removals = (dict[str, KeepReason](), list[DrainSimulation](), list[NodeRemoval]())
     lower_bound, orders_tried, search_finished = None, 0, True
+    check = RemovalCheck(options, requirements.survival, RestartCheck(initial_simulation.simulator))
+    rejected: dict[str, KeepReason] = {}
+    needed: dict[str, KeepReason] = {}
     while not (unscheduled_pods or fatal_failure):
         simulator = start_simulator(session, options, SimulationSpec(), pending=False)
         nodes_to_keep = {node.name for selector in requirements.keep for node in find_nodes(api_state, selector)}
-        keep_reasons = find_unremovable_nodes(
+        keep_reasons = needed | find_unremovable_nodes(
             simulator.api_state, nodes_to_keep, unpriced_nodes, waived=requirements.waived
         )
         remaining_nodes = price_by_node.keys() & session.cluster.nodes.names
         candidate_prices = {name: price_by_node[name] for name in sorted(remaining_nodes - keep_reasons.keys())}
+        # Each further round would restart every workload again, for a node or two.
+        remaining_cost = sum(price_by_node[name] for name in sorted(remaining_nodes))
+        if requirements.max_removal_orders <= DEFAULT_MAX_REMOVAL_ORDERS and is_close_to_bound(
+            len(removals), remaining_cost, lower_bound
+        ):
+            keep_reasons |= dict.fromkeys(candidate_prices, _CLOSE_TO_BOUND) | rejected
+            search_finished = False
+            break
         search = RemovalSearch(
-            simulator, candidate_prices, requirements.survival, orders_tried, requirements.max_removal_orders, observer
+            simulator,
+            candidate_prices,
+            requirements.survival,
+            orders_tried,
+            requirements.max_removal_orders,
+            observer,
+            check.restarts,
         )
-        if not drains and search.lower_bound is not None:
+        if not (drains or needed) and search.lower_bound is not None:
             minimums_cost = ScaleDownRules(simulator.api_state).cost_of_minimums(candidate_prices)
             kept_cost = sum(price_by_node.get(name, 0) for name in keep_reasons)
             lower_bound = max(search.lower_bound.cost, minimums_cost) + kept_cost
-        pods_by_node = {name: list[PodOnDrainedNode]() for name in search.nodes(keep_inspector)}
-        undrainable_nodes = set[str]()
-        while pods_by_node:
-            drain_result = drain(session, options, list(pods_by_node), one_by_one=True)
-            if (name := _first_undrainable_node(drain_result, requirements.survival)) is None:
-                break
-            undrainable_nodes.add(name)
-            del pods_by_node[name]
+        drain_result, rejected = check.run(session, search.nodes(keep_inspector))
         orders_tried = search.orders_tried
         search_finished = search_finished and search.has_trials_left
-        if not pods_by_node:
-            keep_reasons |= search.keep_reasons(undrainable_nodes, keep_inspector)
+        if drain_result is None and rejected and orders_tried < requirements.max_removal_orders:
+            needed |= rejected  # other nodes may go instead
+            continue
+        if drain_result is None:
+            keep_reasons |= search.keep_reasons(rejected, keep_inspector)
             break
+        pods_by_node = {name: list[PodOnDrainedNode]() for name in drain_result.nodes}
         drains.append(drain_result)
         for pod in drain_result.pods:
             pods_by_node[pod.node].append(pod)
@@ -258,21 +274,6 @@ def consolidate(
         orders_tried=orders_tried,
         search_finished=search_finished,
     )
-
-
-def _first_undrainable_node(drain_result: DrainSimulation, failure_tolerance: FailureTolerance) -> str | None:
-    """Return the first node whose drain fails. If none does, delete the nodes and check that failures are survived."""
-    undrainable_nodes = {pod.node for pod in (*drain_result.unmanaged_pods, *drain_result.pdb_blocked_pods)}
-    undrainable_nodes |= {pod.running_on for pod in drain_result.returning_pods}
-    undrainable_nodes |= {pod.running_on for pod in blocked_by_volumes(drain_result.session, drain_result.tasks)}
-    undrainable_nodes |= {refusal.node for refusal in drain_result.refusals}
-    for node_name, unscheduled_pods in zip(drain_result.nodes, drain_result.unscheduled_per_batch, strict=True):
-        if unscheduled_pods or node_name in undrainable_nodes:
-            return node_name
-    for node_name in drain_result.nodes:
-        RemoveNode(node_name).apply(drain_result.api_state)
-    has_failed = not drain_result.succeeds or next(failure_tolerance.fatal_failures(drain_result.simulator), None)
-    return drain_result.nodes[-1] if has_failed else None
 
 
 def _utilization_without_headroom(session: Session, api_state: ApiState) -> Utilization:

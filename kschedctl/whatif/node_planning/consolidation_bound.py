@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.objects.pod_requests import pod_requests
+from kschedctl.products.pod_controllers import belongs_to_node
 from kschedctl.scheduler.cache.arrays import Floats
 from kschedctl.scheduler.cache.pod_table import PodRecord
 from kschedctl.scheduler.cache.state import ClusterState
@@ -114,7 +115,7 @@ def _movable_pods(cluster: ClusterState) -> tuple[list[list[PodRecord]], Floats]
         for pod_record in (cluster.pods.records[pod] for pod in pods):
             if pod_record.pod.is_terminating:
                 continue
-            if is_recreated(pod_record.pod):
+            if is_recreated(pod_record.pod) and not belongs_to_node(pod_record.pod.metadata):
                 pods_by_class.setdefault(pod_record.pod_class.template, []).append(pod_record)
             else:
                 capacity[row, :-1] -= cluster.pods.classes.requests[pod_record.pod_class.index]

@@ -11,17 +11,20 @@ import numpy as np
 from kschedctl.autoscaling.instance_types.labels import zone_from_labels
 from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.observer import Observer
+from kschedctl.products.pod_controllers import belongs_to_node
 from kschedctl.scheduler.cache.resource_index import CPU
 from kschedctl.simulation.scheduler.loop import DecisionInspector, ReportingOptions
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.changes.changes import Cordon, RemoveNode
+from kschedctl.whatif.changes.changes import Cordon
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure, unscheduled_after_node_loss
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
 from kschedctl.whatif.node_planning.consolidation_bound import kept_nodes_lower_bound, replacements_need_less
 from kschedctl.whatif.node_planning.lower_bound import meets_requirements
 from kschedctl.whatif.node_planning.node_fit import cannot_fit, free_capacity_per_node, request_matrix
+from kschedctl.whatif.node_planning.removal_check import restart_reason, without_nodes
 from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
+from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
 from kschedctl.workloads.controllers import is_recreated
 
 _PRICE_EPSILON: Final = 1e-9
@@ -46,6 +49,7 @@ class RemovalSearch:
         walks: The number of walks in earlier rounds.
         most_walks: The maximum number of walks over all rounds.
         observer: Receives progress updates.
+        restarts: Knows the restarts that earlier removals broke. No removal may break one of those.
     """
 
     def __init__(
@@ -56,7 +60,9 @@ class RemovalSearch:
         walks: int,
         most_walks: int,
         observer: Observer,
+        restarts: RestartCheck | None = None,
     ) -> None:
+        self._restarts = restarts
         self._simulator = simulator
         self._session = session = simulator.session
         self._price_by_node = price
@@ -94,7 +100,7 @@ class RemovalSearch:
             )
         if not best_removal_set and self._has_skipped_nodes:
             # The report needs a trial of each node anyway.
-            reasons = self.keep_reasons((), decision_inspector)
+            reasons = self.keep_reasons({}, decision_inspector)
             emptied_nodes = [name for name, reason in reasons.items() if reason.code is KeepReasonCode.SEARCH_LIMIT]
             if emptied_nodes:
                 removal_order = sorted(emptied_nodes, key=self._removal_order)
@@ -102,9 +108,9 @@ class RemovalSearch:
         return self._swap_for_costlier_nodes(best_removal_set)
 
     def keep_reasons(
-        self, undrainable_nodes: Collection[str], decision_inspector: DecisionInspector | None
+        self, rejected_nodes: Mapping[str, KeepReason], decision_inspector: DecisionInspector | None
     ) -> dict[str, KeepReason]:
-        """Explain why each remaining candidate stays. `undrainable_nodes` lists the nodes whose drain got stuck."""
+        """Explain why each remaining candidate stays. `rejected_nodes` have failed the check of a round."""
         if self._keep_reasons is None:
             self._keep_reasons = {}
             for node_name in self._price_by_node:
@@ -112,8 +118,8 @@ class RemovalSearch:
                     forked_simulator.reporting = ReportingOptions(decision_inspector)
                     self._keep_reasons[node_name] = self._keep_reason(forked_simulator, node_name)
         return self._keep_reasons | {
-            node_name: KeepReason(KeepReasonCode.DRAIN, "Its drain would not complete")
-            for node_name in undrainable_nodes
+            node_name: reason
+            for node_name, reason in rejected_nodes.items()
             if self._keep_reasons[node_name].code is KeepReasonCode.SEARCH_LIMIT
         }
 
@@ -140,6 +146,8 @@ class RemovalSearch:
         if fatal_failure := self._find_fatal_failure(fork, [node_name]):
             message = f"Needed to survive the loss of {' and '.join(fatal_failure.failed)}"
             return KeepReason(KeepReasonCode.FAILURE, fatal_failure.skip_reason or message)
+        if restart := self._broken_restart(fork, [node_name]):
+            return restart_reason(restart)
         return KeepReason(KeepReasonCode.SEARCH_LIMIT, "Search limit reached (raise --trials)")
 
     def _initial_orders(self) -> list[tuple[Collection[str], list[str]]]:
@@ -224,6 +232,8 @@ class RemovalSearch:
                 not tracked_pod.placed or tracked_pod.node in leaving_nodes for tracked_pod in tracked_pods
             ) or self._find_fatal_failure(forked_simulator, removed_nodes):
                 return False
+            if self._broken_restart(forked_simulator, removed_nodes):
+                return False
             forked_simulator.keep()
             return True
 
@@ -249,6 +259,8 @@ class RemovalSearch:
         """Repeat a walk with its removable nodes cordoned from the start, until the set is stable."""
         removed_nodes = sorted(nodes, key=self._removal_order)
         for _ in range(_MAX_STABILIZE_ROUNDS):
+            if self._is_close(removed_nodes):
+                return removed_nodes  # the drain that checks them costs no more than another walk
             remaining_nodes = [name for name in self._price_by_node if name not in removed_nodes]
             order = [*removed_nodes, *sorted(remaining_nodes, key=self._removal_order)]
             emptied_nodes = sorted(self._remove_in_order(order, removed_nodes), key=self._removal_order)
@@ -305,19 +317,13 @@ class RemovalSearch:
     def _is_close(self, nodes: Sequence[str]) -> bool:
         """Return whether so little is left that the next round finds it faster than other orders for this one."""
         remaining_cost = self._total_price(self._price_by_node) - self._total_price(nodes)
-        return (
-            len(nodes) >= _MANY_REMOVALS
-            and self.lower_bound is not None
-            and remaining_cost <= self.lower_bound.cost * (1 + _CLOSE_TO_BOUND)
-        )
+        return is_close_to_bound(len(nodes), remaining_cost, self.lower_bound.cost if self.lower_bound else None)
 
     def _find_fatal_failure(self, simulator: Simulator, removed_nodes: Sequence[str]) -> FatalFailure | None:
         """Return a failure that the cluster does not survive once some empty nodes are deleted."""
         if not self._failure_tolerance.is_required:
             return None
-        with simulator.fork() as forked_simulator:
-            for node_name in removed_nodes:
-                RemoveNode(node_name).apply(forked_simulator.api_state)
+        with without_nodes(simulator, removed_nodes) as forked_simulator:
             # The failure that was fatal last time usually is again.
             previous_failure = self._last_fatal_failure
             if (
@@ -331,6 +337,12 @@ class RemovalSearch:
             fatal_failure = next(self._failure_tolerance.fatal_failures(forked_simulator), None)
         self._last_fatal_failure = fatal_failure or previous_failure
         return fatal_failure
+
+    def _broken_restart(self, simulator: Simulator, removed_nodes: Sequence[str]) -> BrokenRestart | None:
+        if self._restarts is None or not self._restarts.broken:
+            return None
+        with without_nodes(simulator, removed_nodes) as smaller:
+            return self._restarts.broken_again(smaller)
 
     def _removal_order(self, node_name: str) -> tuple[bool, float, str]:
         """Return a sort key: empty nodes first, then the largest saving per evicted pod."""
@@ -358,12 +370,25 @@ class RemovalSearch:
         return self.orders_tried < self._max_orders
 
 
+def is_close_to_bound(removed_count: int, remaining_cost: float, lower_bound: float | None) -> bool:
+    """Return whether a large plan can hardly save more."""
+    return (
+        removed_count >= _MANY_REMOVALS
+        and lower_bound is not None
+        and remaining_cost <= lower_bound * (1 + _CLOSE_TO_BOUND)
+    )
+
+
 def _lacks_capacity(simulator: Simulator, node: str, leaving_nodes: Collection[str]) -> bool:
     """Return whether the free capacity of the other nodes rules out moving a node's pods, which saves a simulation."""
     cluster = simulator.session.cluster
     row_of = cluster.nodes.row_of
     on_node = (cluster.pods.records[pod] for pod in cluster.usage.pods[row_of[node]])
-    pod_records = [record for record in on_node if is_recreated(record.pod) and not record.pod.is_terminating]
+    pod_records = [
+        record
+        for record in on_node
+        if is_recreated(record.pod) and not (record.pod.is_terminating or belongs_to_node(record.pod.metadata))
+    ]
     if any(cluster.pods.classes.has_priority_below(record.priority) for record in pod_records):
         return False  # preemption may free more
     free_capacity = free_capacity_per_node(cluster)

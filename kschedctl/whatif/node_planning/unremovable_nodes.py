@@ -4,17 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from enum import StrEnum
+from itertools import chain
 from typing import Any, Final
 
 from msgspec import Struct
 
+from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT
 from kschedctl.objects.node import Node
 from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.attachments import host_data_volume
 from kschedctl.simulation.drain_requests import DrainRequests
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
+from kschedctl.workloads.controllers import is_recreated
 
 _SYSTEM_TAINT: Final = "CriticalAddonsOnly"
 
@@ -48,6 +52,10 @@ class KeepReasonCode(StrEnum):
     """The search reached its limit before trying it."""
     AUTOSCALER = "autoscaler"
     """Another scale-down rule of the autoscaler protects it, such as a minimum size."""
+    DATA = "data"
+    """One of its pods may keep data in a hostPath volume."""
+    RESTART = "restart"
+    """Without it, a workload could no longer restart, roll out or start its next run."""
 
 
 SCALE_DOWN_REASONS: Final = (KeepReasonCode.ANNOTATION, KeepReasonCode.AUTOSCALER)
@@ -99,7 +107,9 @@ def find_unremovable_nodes(
     requests = DrainRequests(api_state)
     keep_reason_by_node = {}
     for node in api_state.nodes:
-        reasons = _keep_reasons(node, scale_down_rules, nodes_to_keep, unpriced_nodes)
+        reasons = chain(
+            _keep_reasons(node, scale_down_rules, nodes_to_keep, unpriced_nodes), _data_reasons(node, api_state)
+        )
         if reason := next((each for each in reasons if each.code not in waived), None):
             keep_reason_by_node[node.name] = reason
         elif refusal := requests.first_refusal(node.name):
@@ -125,3 +135,12 @@ def _keep_reasons(
     for blocker in scale_down_rules.permanent_blockers(node):
         code = _REASON_BY_BLOCKER.get(blocker.code, KeepReasonCode.AUTOSCALER)
         yield KeepReason(code, blocker.message, blocker.pods)
+
+
+def _data_reasons(node: Node, api_state: ApiState) -> Iterator[KeepReason]:
+    for pod in filter(is_recreated, api_state.pods_on([node.name])):
+        annotations = pod.metadata.annotations
+        disposable = annotations.get(SAFE_LOCAL_VOLUMES, "").split(",")
+        if annotations.get(SAFE_TO_EVICT) != "true" and (volume := host_data_volume(pod, api_state, disposable)):
+            text = f"{api_state.workload_of(pod)} may have data in hostPath volume {volume}"
+            yield KeepReason(KeepReasonCode.DATA, f"{text} (--allow-caveat host-path-data)", (pod.full_name,))

@@ -28,6 +28,7 @@ from kschedctl.simulation.nodes import shutdown_mode
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockReason
+from kschedctl.whatif.changes.changes import Scale
 from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.failure_tolerance import FailureUnit, failure_domains, lose_nodes
 from kschedctl.whatif.risks.effects import RiskEvent
@@ -35,6 +36,7 @@ from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_si
 from kschedctl.workloads import Workload, WorkloadKey, daemon_set_update, stateful_set_update
 from kschedctl.workloads.paused_deployments import is_paused
 from kschedctl.workloads.replica_sets import expand_deployment, with_changed_template
+from kschedctl.workloads.workload import is_scaled_to_zero
 
 _RESTARTED: Final = {"kubectl.kubernetes.io/restartedAt": "1970-01-01T00:00:00Z"}
 
@@ -45,7 +47,7 @@ class Disruption(Struct, frozen=True):
     Attributes:
         event: Its kind.
         target: The node, zone or pod. Without a pod, all pods of the workload are deleted at once.
-        workload: The workload that is restarted, or whose pods are deleted.
+        workload: The workload that is restarted, or whose pods are deleted. After a loss, its next run starts.
         fail_mode: How nodes fail.
         is_hurried: Whether a DaemonSet is updated on all nodes at once, instead of one after another.
     """
@@ -62,19 +64,20 @@ class Disruption(Struct, frozen=True):
         match self.event:
             case RiskEvent.DRAIN:
                 return DrainSimulation(simulator, spec, simulator.session, [self.target])
-            case RiskEvent.NODE_LOSS:
-                lose_nodes(simulator, [self.target], self.fail_mode, ())
-            case RiskEvent.ZONE_LOSS:
-                nodes = failure_domains(simulator, FailureUnit.ZONES).get(self.target, ())
-                lose_nodes(simulator, nodes, self.fail_mode, [self.target])
+            case RiskEvent.NODE_LOSS | RiskEvent.ZONE_LOSS:
+                zones = [self.target] if self.event is RiskEvent.ZONE_LOSS else []
+                lose_nodes(simulator, self.nodes(simulator), self.fail_mode, zones)
             case RiskEvent.POD_DELETION:
                 self._delete_pods(api_state)
-            case RiskEvent.ROLLOUT if self.workload and (workload := api_state.ownership.workload(self.workload)):
-                if request := restart_request(workload):
-                    api_state.submit(request)
-                apply_object(api_state, self._restarted(workload, len(api_state.pods_of(workload))))
+        if self.workload and self.event is not RiskEvent.POD_DELETION:
+            self._restart(api_state, self.workload)
         simulator.settle()
         return SimulationResult(simulator, spec, simulator.session)
+
+    def nodes(self, simulator: Simulator) -> Sequence[str]:
+        """Return the nodes that are lost or drained."""
+        is_zone = self.event is RiskEvent.ZONE_LOSS
+        return failure_domains(simulator, FailureUnit.ZONES).get(self.target, ()) if is_zone else [self.target]
 
     def after_changes(self, session: Session, options: SchedulingOptions, spec: SimulationSpec) -> SimulationResult:
         """Settle a copy of a cluster with some changes, and then let it happen. This is a `Question.run`."""
@@ -88,6 +91,16 @@ class Disruption(Struct, frozen=True):
             fork.explain(result.unscheduled)
         result.spec = replace(spec, ignore_pending=result.spec.ignore_pending)
         return result
+
+    def _restart(self, api_state: ApiState, key: WorkloadKey) -> None:
+        if (workload := api_state.ownership.workload(key)) is None:
+            return
+        if is_scaled_to_zero(workload):
+            Scale(f"{key.namespace}/{key.kind}/{key.name}", 1).apply(api_state)
+            return
+        if request := restart_request(workload):
+            api_state.submit(request)
+        apply_object(api_state, self._restarted(workload, len(api_state.pods_of(workload))))
 
     def _delete_pods(self, api_state: ApiState) -> None:
         assert self.workload is not None

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import cached_property
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from contextlib import closing, suppress
+from functools import cached_property, partial
 from math import inf
 from typing import Final, Generic, TypeVar
 
@@ -12,20 +14,21 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kschedctl.apiserver.request import AdmissionResponse, Refused
-from kschedctl.objects.apps import Deployment
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment, StatefulSet
 from kschedctl.objects.pod import Pod
+from kschedctl.objects.workload_autoscalers import ScaledObject
 from kschedctl.observer import SILENT, Observer
-from kschedctl.products.pod_controllers import is_node_agent
+from kschedctl.parallel.forks import forked_map
+from kschedctl.products.pod_controllers import belongs_to_node
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.attachments import blocked_by_volumes
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.stages import BlockReason
-from kschedctl.simulation.store import Store
-from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.failure_tolerance import FailureUnit, failure_domains
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
-from kschedctl.whatif.orders import is_worth_repeating
+from kschedctl.whatif.orders import ENOUGH_SLACK, is_worth_repeating
 from kschedctl.whatif.risks.disruption import (
     Disruption,
     Refusals,
@@ -34,16 +37,26 @@ from kschedctl.whatif.risks.disruption import (
     rollout_requests,
 )
 from kschedctl.whatif.risks.effects import Likelihood, RiskEffect, RiskEvent
+from kschedctl.whatif.risks.rivalry import have_no_rivals
+from kschedctl.whatif.shortfalls import desired_count
 from kschedctl.whatif.simulate import SimulationResult
-from kschedctl.workloads import WorkloadKey
+from kschedctl.workloads import Workload, WorkloadKey
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_static_pod
+from kschedctl.workloads.replica_bounds import bounds_by_target
+from kschedctl.workloads.workload import is_scaled_to_zero, user_facing_key, workload_key
 
 T = TypeVar("T")
+_Item = TypeVar("_Item")
 
 _ORDERS: Final = 7
 _MAX_REPEATED_PODS: Final = 200
+_MAX_NODES_FOR_ALL_LOSSES: Final = 50
 _CYCLES_FOR_REPEATS: Final = 3000
 """For each kind of event. Work is counted and not timed, so that the result is the same on every machine."""
+
+
+class _NeedsMainProcessError(Exception):
+    """A trial would change what later ones see: the known diagnoses, the objections, or the budget for repeats."""
 
 
 class RiskImpact(Struct, Generic[T], frozen=True):
@@ -67,24 +80,30 @@ class RiskImpact(Struct, Generic[T], frozen=True):
 
 
 def affected_workloads(result: SimulationResult) -> list[WorkloadKey]:
-    """Return the workloads that lack pods, or whose rollout or eviction does not finish."""
-    keys = [pod.workload for pod in result.unscheduled] + [rollout.workload for rollout in result.stuck_rollouts]
-    keys += (pod.workload for pod in blocked_by_volumes(result.session, result.tasks))
-    keys += refused_restarts(result)
-    if isinstance(result, DrainSimulation):
-        keys += result.refused_workloads
-        keys += (pod.workload for pod in (*result.pdb_blocked_pods, *result.unmanaged_pods))
-        keys += (pod.workload for pod in result.returning_pods)
-    return list(dict.fromkeys(keys))
+    """Return the workloads that a trial affects, with those whose restart admission refuses."""
+    return list(dict.fromkeys([*result.affected_workloads, *refused_restarts(result)]))
 
 
-def pods_by_workload(store: Store) -> dict[WorkloadKey, list[Pod]]:
-    """Group the pods that a controller or a person could replace. A kubelet restarts static pods by itself."""
+def pods_by_workload(api_state: ApiState) -> dict[WorkloadKey, list[Pod]]:
+    """Return the workloads that have or will want pods. A kubelet restarts static pods by itself."""
     pods: defaultdict[WorkloadKey, list[Pod]] = defaultdict(list)
-    for pod in store.pods:
-        if not (is_static_pod(pod) or ((owner := pod.metadata.controller) and is_node_agent(owner))):
-            pods[store.workload_of(pod)].append(pod)
-    return dict(pods)
+    for pod in api_state.pods:
+        if not (is_static_pod(pod) or belongs_to_node(pod.metadata)):
+            pods[api_state.workload_of(pod)].append(pod)
+    # A HorizontalPodAutoscaler leaves a workload at zero replicas alone.
+    scaled_from_zero = bounds_by_target(api_state.all(ScaledObject))
+    workloads: list[Workload] = [
+        *api_state.all(Deployment),
+        *api_state.all(StatefulSet),
+        *api_state.all(DaemonSet),
+        *api_state.all(CronJob),
+    ]
+    for workload in filter(has_rollouts, workloads):
+        key = workload_key(workload)
+        is_wanted = desired_count(workload) or isinstance(workload, CronJob) or key in scaled_from_zero
+        if is_wanted and key not in pods and user_facing_key(workload) not in pods:
+            pods[key] = []
+    return dict(sorted(pods.items()))
 
 
 class RiskSearch(Generic[T]):
@@ -97,6 +116,7 @@ class RiskSearch(Generic[T]):
         refusals: The workloads whose new pods are refused for a reason that the simulation does not know.
         fail_mode: How nodes fail.
         orders: How many orders of events a tight trial gets. None chooses by the size of the cluster.
+        suspects: If set, a node or zone without a pod of the workloads is tried only if it is among these.
     """
 
     def __init__(
@@ -107,7 +127,11 @@ class RiskSearch(Generic[T]):
         refusals: Mapping[WorkloadKey, BlockReason],
         fail_mode: FailMode,
         orders: int | None,
+        suspects: Container[str] | None = None,
     ) -> None:
+        self._suspects = suspects
+        self._is_helper = False
+        self._proven_rollouts: set[WorkloadKey] = set()
         self._simulator, self._diagnose, self._refusals = simulator, diagnose, refusals
         self._fail_mode, self._orders, self._spare_cycles = fail_mode, orders, 0
         is_available = simulator.api_state.is_available
@@ -125,14 +149,60 @@ class RiskSearch(Generic[T]):
         if event is RiskEvent.NOW:
             yield from self._trial(Disruption(event))
         elif event in (RiskEvent.POD_DELETION, RiskEvent.ROLLOUT):
-            for done_count, key in enumerate(self.running):
-                observer.progress(f"{event} trials", done_count, len(self.running))
-                yield from self._rollout(key) if event is RiskEvent.ROLLOUT else self._pod_deletions(key)
+            keys = list(self.running)
+            yield from self._shared(f"{event} trials", partial(self.restart, event), keys, observer)
         else:
             domains = self._domains(event)
-            for done_count, (name, nodes) in enumerate(domains.items()):
-                observer.progress(f"{event} trials", done_count, len(domains))
-                yield from self._node_event(Disruption(event, name, fail_mode=self._fail_mode), nodes)
+            disruptions = [Disruption(event, name, fail_mode=self._fail_mode) for name in domains]
+            yield from self._shared(
+                f"{event} trials",
+                lambda loss: list(self._node_event(loss, domains[loss.target])),
+                disruptions,
+                observer,
+            )
+
+    def _shared(
+        self, title: str, run: Callable[[_Item], list[RiskImpact[T]]], items: Sequence[_Item], observer: Observer
+    ) -> Iterator[RiskImpact[T]]:
+        """Run some trials. Other processes settle those that need no diagnosis, so their number changes no result."""
+        session = self._simulator.session
+        own_process = os.getpid()
+
+        def run_elsewhere(item: _Item) -> list[RiskImpact[T]] | None:
+            if os.getpid() == own_process:
+                return None
+            self._is_helper = True
+            with suppress(_NeedsMainProcessError):
+                return run(item)
+            return None
+
+        # Autoscalers note their assumptions during the trials.
+        jobs = session.scheduler.options.jobs if session.is_self_contained and not session.has_autoscaler else 1
+        with closing(forked_map(run_elsewhere, items, jobs)) as results:
+            for done_count, (item, impacts) in enumerate(zip(items, results, strict=True)):
+                observer.progress(title, done_count, len(items))
+                yield from run(item) if impacts is None else impacts
+
+    def _require_main_process(self) -> None:
+        if self._is_helper:
+            raise _NeedsMainProcessError
+
+    def _diagnosed(
+        self, disruption: Disruption, result: SimulationResult, keys: Sequence[WorkloadKey]
+    ) -> Mapping[WorkloadKey, T]:
+        self._require_main_process()
+        return self._diagnose(disruption, result, keys)
+
+    def restart(self, event: RiskEvent, key: WorkloadKey) -> list[RiskImpact[T]]:
+        """Return the impacts of one workload's rollout or pod deletions."""
+        return self._rollout(key) if event is RiskEvent.ROLLOUT else self._pod_deletions(key)
+
+    def is_idle(self, key: WorkloadKey) -> bool:
+        """Return whether a workload has no pods until its next run."""
+        workload = self._simulator.api_state.ownership.workload(key)
+        return (
+            not self.running[key] and has_rollouts(workload) and (key.kind == "CronJob" or is_scaled_to_zero(workload))
+        )
 
     def has_trials(self, event: RiskEvent) -> bool:
         """Return False if the cluster has only one node or zone, whose loss needs no simulation."""
@@ -158,10 +228,16 @@ class RiskSearch(Generic[T]):
     def _node_event(self, disruption: Disruption, nodes: Sequence[str]) -> Iterator[RiskImpact[T]]:
         hosted = {key for node in nodes for key in self._workloads_by_node[node]}
         is_drain = disruption.event is RiskEvent.DRAIN
-        is_safe = self._spare_nodes.covers_drain if is_drain else self._spare_nodes.covers_failure
-        needs_trial = (hosted or self._may_preempt) and not (hosted.isdisjoint(self._refusals) and is_safe(nodes))
+        is_safe = (
+            self._spare_nodes.covers_drain
+            if is_drain
+            else partial(self._spare_nodes.covers_failure, mode=self._fail_mode)
+        )
+        is_suspect = self._may_preempt if self._suspects is None else disruption.target in self._suspects
+        needs_trial = (hosted or is_suspect) and not (hosted.isdisjoint(self._refusals) and is_safe(nodes))
         impacts = self._repeated_trial(disruption) if needs_trial else []
         yield from impacts
+        yield from () if is_drain else self._next_runs(disruption, nodes)
         lost_nodes = set(nodes)
         for key in (
             () if is_drain else sorted(hosted - {each.workload for each in impacts if each.likelihood != "possible"})
@@ -170,10 +246,42 @@ class RiskSearch(Generic[T]):
                 is_replaced = self.running[key][0].metadata.controller is not None
                 yield RiskImpact(key, disruption, RiskEffect.INTERRUPTED if is_replaced else RiskEffect.DOWN, 0)
 
+    @cached_property
+    def _nodes_of_next_runs(self) -> dict[WorkloadKey, set[str] | None]:
+        """Where each idle workload would run today. None if it has so little to spare that any loss can matter."""
+        nodes: dict[WorkloadKey, set[str] | None] = {}
+        is_small = len(self._simulator.api_state.nodes) <= _MAX_NODES_FOR_ALL_LOSSES
+        for key in filter(self.is_idle, self.running):
+            with self._simulator.fork() as fork:
+                meter = fork.measure_slack()
+                result = self._simulate(Disruption(RiskEvent.ROLLOUT, workload=key), fork)
+                if key not in affected_workloads(result):
+                    is_tight = is_small and meter.slack < ENOUGH_SLACK
+                    nodes[key] = None if is_tight else {pod.node for pod in result.tasks if pod.node}
+        return nodes
+
+    def _next_runs(self, loss: Disruption, nodes: Sequence[str]) -> list[RiskImpact[T]]:
+        """Start each idle workload that may need some nodes, after their loss."""
+        keys = [key for key, own in self._nodes_of_next_runs.items() if own is None or not own.isdisjoint(nodes)]
+        if not keys:
+            return []
+        impacts = []
+        with self._simulator.fork() as after_loss:
+            self._simulate(loss, after_loss)
+            for key in keys:
+                disruption = replace(loss, workload=key)
+                with after_loss.fork() as fork:
+                    result = self._simulate(Disruption(RiskEvent.ROLLOUT, workload=key), fork)
+                    obstacles = self._diagnosed(disruption, result, [key]) if key in affected_workloads(result) else {}
+                impacts += [RiskImpact(key, disruption, RiskEffect.DEGRADED, 0, cause) for cause in obstacles.values()]
+        return impacts
+
     def _pod_deletions(self, key: WorkloadKey) -> list[RiskImpact[T]]:
         """Delete all pods at once. If they all come back, so does each. If none does, the workload goes down."""
         pods, all_pods = self.running[key], Disruption(RiskEvent.POD_DELETION, workload=key)
-        is_safe = key not in self._refusals and self._spare_nodes.covers_deletion(pods)
+        is_safe = key in self._proven_rollouts or (
+            key not in self._refusals and self._spare_nodes.covers_deletion(pods)
+        )
         if is_safe or not pods or pods[0].metadata.controller is None or not (together := self._trial(all_pods)):
             return []
         deletions = [replace(all_pods, target=pod.name) for pod in pods]
@@ -188,11 +296,14 @@ class RiskSearch(Generic[T]):
 
     def _rollout(self, key: WorkloadKey) -> list[RiskImpact[T]]:
         workload = self._simulator.api_state.ownership.workload(key)
-        if not has_rollouts(workload) or not (self.running[key] or key.kind == "CronJob"):
+        if not has_rollouts(workload) or not (self.running[key] or self.is_idle(key)):
             return []
         rollout = Disruption(RiskEvent.ROLLOUT, workload=key)
+        if self.is_idle(key):
+            return self._repeated_trial(rollout)
         for response in map(self._admission.admit, rollout_requests(workload, self.running[key])):
             if response.request.violations:
+                self._require_main_process()
                 self.objections.append(response)
             if isinstance(response, Refused):
                 return self._trial(rollout)
@@ -200,6 +311,13 @@ class RiskSearch(Generic[T]):
             isinstance(workload, Deployment)
             and key not in self._refusals
             and self._spare_nodes.covers_rollout(workload)
+        ):
+            self._proven_rollouts.add(key)
+            return []
+        if (
+            key.kind == "StatefulSet"
+            and key not in self._refusals
+            and self._spare_nodes.covers_replacement(self.running[key])
         ):
             return []
         if key.kind != "DaemonSet":
@@ -215,12 +333,13 @@ class RiskSearch(Generic[T]):
         """Run a trial, and if it is tight, repeat it in other orders of events."""
         with self._simulator.fork() as fork:
             if can_repeat := self._orders != 1 and bool(self._orders or self._spare_cycles > 0):
-                fork.measure_slack()
+                fork.measure_slack().skips_hopeless_pods = True
             result = self._simulate(disruption, fork)
             runs = [self._impacts_of(disruption, result)]
             is_small = self._orders or len(result.tasks) <= _MAX_REPEATED_PODS
-            if not (can_repeat and is_small and is_worth_repeating(result, passes=True)):
+            if not (can_repeat and is_small and is_worth_repeating(result, passes=True)) or have_no_rivals(result):
                 return runs[0]
+        self._require_main_process()
         for seed in range(1, self._orders or _ORDERS):
             self._spare_cycles -= len(result.tasks)
             runs.append(self._trial(disruption, seed))
@@ -249,7 +368,7 @@ class RiskSearch(Generic[T]):
         # A pod that was pending may take the place of the lost one.
         is_counted = event in (RiskEvent.NOW, RiskEvent.DRAIN, RiskEvent.ROLLOUT)
         keys = [key for key, count in running.items() if is_counted or count < len(self.running[key])]
-        obstacles = self._diagnose(disruption, result, keys) if keys else {}
+        obstacles = self._diagnosed(disruption, result, keys) if keys else {}
         return [
             RiskImpact(key, disruption, _effect(event, running[key]), running[key], obstacle)
             for key, obstacle in obstacles.items()

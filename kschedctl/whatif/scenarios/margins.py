@@ -13,8 +13,8 @@ from kschedctl.scheduler.plugins.node_resources_fit import TOO_MANY_PODS
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.tracked_pod import TrackedPod
-from kschedctl.whatif.changes.utilization import ZONE_KEYS
-from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FailureUnit
+from kschedctl.whatif.disruption.failure_tolerance import FailureUnit, failure_domains
+from kschedctl.whatif.risks.new_risks import lost_pods
 from kschedctl.whatif.scenarios.baseline import cause_of
 from kschedctl.whatif.scenarios.impact import Impact
 from kschedctl.whatif.scenarios.values import Expectations
@@ -67,23 +67,28 @@ def _blocked_evictions(api_state: ApiState) -> dict[WorkloadKey, str]:
 
 
 def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
-    if not (after := _unschedulable_workloads(impact.after, unit)):
+    if any(len(failure_domains(side.simulator, unit)) < 2 for side in (impact.before, impact.after)):
         return
-    before = _unschedulable_workloads(impact.before, unit)
-    if before is None:
+    if not (after := lost_pods(impact.after.simulator, unit)):
         return
+    before = lost_pods(impact.before.simulator, unit)
     # A new workload that is tied to its node or zone, as by a volume, never had that margin.
     added = {
         change.workload
         for change in impact.workloads
-        if change.before is None and change.workload in after and not _lacks_only_capacity(after[change.workload][1])
+        if change.before is None
+        and change.workload in after
+        and not _lacks_only_capacity(after[change.workload][0].pods[0])
     }
     pending = {pod.workload for pod in impact.before.tasks if pod.pending}  # nor did one that lacked pods anyway
     pending |= {pod.workload for pod in impact.after.not_created}
-    if not (workloads := sorted(after.keys() - before.keys() - added - pending)):
+    # The manifest of an operator's resource gives its name to the pods of that operator's workloads.
+    ownership = impact.before.api_state.ownership
+    exposed = {ownership.top_owner(losses[0].pods[0].pod) for losses in before.values()}.union(before)
+    if not (workloads := sorted(after.keys() - exposed - added - pending)):
         return
-    domain, example = after[workloads[0]]
-    cause = cause_of(example)
+    domain = after[workloads[0]][0].domain
+    cause = cause_of(after[workloads[0]][0].pods[0])
     kind: Literal["node", "zone"] = "zone" if unit is FailureUnit.ZONES else "node"
     names = format_names([str(workload) for workload in workloads], 3)
     lead = (
@@ -97,19 +102,3 @@ def _lacks_only_capacity(pod: TrackedPod) -> bool:
     reasons = pod.event_reasons  # kube-scheduler's own, since these trials inspect no decision
     is_short = any(reason == TOO_MANY_PODS or reason.startswith("Insufficient ") for reason in reasons)
     return is_short and not any("affinity" in reason for reason in reasons)
-
-
-def _unschedulable_workloads(
-    result: SimulationResult, unit: FailureUnit
-) -> dict[WorkloadKey, tuple[str, TrackedPod]] | None:
-    """Map the workloads that lose pods to a failure and one such pod. Return None without a second node or zone."""
-    nodes = result.api_state.nodes
-    domains = {node.metadata.first_label(ZONE_KEYS) if unit is FailureUnit.ZONES else node.name for node in nodes}
-    if len(domains - {None}) < 2:
-        return None
-    tolerance = FailureTolerance(zones=1) if unit is FailureUnit.ZONES else FailureTolerance(nodes=1)
-    examples: dict[WorkloadKey, tuple[str, TrackedPod]] = {}
-    for failure in tolerance.fatal_failures(result.simulator):
-        for pod in failure.pending:
-            examples.setdefault(pod.workload, (failure.failed[0], pod))
-    return examples

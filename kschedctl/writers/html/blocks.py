@@ -66,6 +66,8 @@ def render_block(content: RenderableBlock) -> Markup:
             return _heat_map(content)
         case Section():
             child_elements = [render_block(child) for child in blocks_for_medium(content.blocks, OutputMedium.HTML)]
+            if content.is_folded:
+                return element("details", element("summary", content.title), *child_elements)
             return element("section", element("h2", content.title), *child_elements)
 
 

@@ -107,7 +107,7 @@ class _Screen:
 
     def fit(self) -> list[RenderableBlock]:
         for part in self._parts:
-            if part.facts and part.label in _NOUNS:
+            if part.facts and (part.label in _NOUNS or part.facts[0].is_required):
                 is_heading = part.size > 1 and part.facts[0].texts[0].endswith(":")
                 self._show(part, 1 + is_heading, is_required=True)
             elif isinstance(table := self._blocks[part.block_index], Table) and table.min_rows:
@@ -218,5 +218,5 @@ def _parts(index: int, block: RenderableBlock) -> list[_Part]:
 
 def _entries(facts: Iterable[Fact]) -> Iterator[Fact]:
     for fact in facts:
-        is_one_entry = fact.has_details or fact.label == SETTING_LABEL
+        is_one_entry = fact.has_details or fact.is_required or fact.label == SETTING_LABEL
         yield from [fact] if is_one_entry else (Fact(fact.label, [text]) for text in fact.texts)

@@ -35,7 +35,7 @@ from tests.support.check_cases.common import (
     repelling,
     simulate,
 )
-from tests.support.check_clusters import app, running
+from tests.support.check_clusters import app, etcd, running
 from tests.support.extender_server import Server
 from tests.support.extenders import extender, with_extenders
 from tests.support.findings import service
@@ -256,4 +256,11 @@ CASES["kind-absent"] |= {
     "PriorityClass of a victim": (UNKNOWN, preempting(3501, priorityClassName="low")),
     "victim states its priority": (NOTHING, preempting(3501, priorityClassName="low", priority=1)),
     "no victim": (NOTHING, preempting(3500, priorityClassName="low")),
+}
+
+
+CASES["control-plane-lost"] = {
+    "pods run beside it": (BLOCKER, expect(NODE_LOSS, [*LIVE, etcd("a1")])),
+    "no pod has to move": (NOTE, expect(NODE_LOSS, [*LIVE, etcd("b1")])),
+    "managed": (NOTHING, expect(NODE_LOSS, LIVE)),
 }

@@ -48,7 +48,8 @@ def proven(node_count, objects, config=None):
 
 # A pod needs five spare nodes, one for each pod that moves or is pending, and one for each node that is lost.
 CASES = {
-    "too few nodes": (5, WEB, ""),
+    "too few nodes": (5, WEB, "rollout"),
+    "no slot for a surge pod": (1, app("web", "n0", cpu=3000), ""),
     "no node may be lost": (6, WEB, "deletion rollout"),
     "enough nodes": (7, WEB, ALL),
     "second replica": (7, app("web", "n0", "n0"), "deletion rollout"),

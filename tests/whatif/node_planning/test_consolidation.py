@@ -6,6 +6,7 @@ from itertools import combinations, product
 
 import numpy as np
 import pytest
+from msgspec.structs import replace
 
 from kschedctl.objects.node import Node
 from kschedctl.scheduler.cycle.options import SchedulingOptions
@@ -352,7 +353,8 @@ def test_daemon_set_and_static_pods_do_not_block_node_removal():
 def test_node_removable_only_after_others_goes_in_a_later_round():
     """A node that can be removed only after others is cordoned in a later round."""
     cluster = random_cluster(random.Random(10), 10, full=0.5)
-    result = shrunk(cluster, shapes=shapes())
+    requirements = ConsolidationRequirements(SimulationSpec(), shapes=shapes())
+    result = consolidate(session(cluster), replace(OPTIONS, orders=1), requirements)
 
     assert [len(plan.nodes) for plan in result.drains] == [2, 1]
     assert [removal.round for removal in result.removals] == [1, 1, 2]
@@ -385,3 +387,9 @@ def test_the_packing_bound_never_rules_out_pods_that_fit():
             beyond_totals += (requests.sum(axis=0) <= free.clip(0).sum(axis=0)).all()
     assert ruled_out > 50
     assert beyond_totals > 10
+
+
+def test_node_stays_if_its_pods_fit_elsewhere_only_in_some_orders():
+    result = shrunk(random_cluster(random.Random(10), 10, full=0.5), shapes=shapes())
+
+    assert "drain" in [reason.code for reason in result.keep_reasons.values()]

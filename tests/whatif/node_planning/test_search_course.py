@@ -9,6 +9,7 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+from msgspec.structs import replace
 
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
@@ -184,7 +185,7 @@ def test_nodes_that_are_removed(seed, golden):
         survival=FailureTolerance(nodes=int(seed % 4 == 3)),
         max_removal_orders=3 if seed == 4 else 40,
     )
-    result = consolidate(session(cluster), OPTIONS, requirements)
+    result = consolidate(session(cluster), replace(OPTIONS, orders=1), requirements)
     lines = [
         *(
             f"{each.node.name} goes in round {each.round} with {len(each.evicted_pods)} pods"

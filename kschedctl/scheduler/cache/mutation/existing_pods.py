@@ -99,7 +99,10 @@ def owner_chain(pod: Pod, store: ObjectStore) -> tuple[WorkloadKey, ...]:
 
 def root_owner(pod: AdmittedPod | Pod, store: ObjectStore) -> WorkloadKey:
     """Return the workload that reports name for a pod."""
-    return owner_chain(Pod(metadata=pod.metadata), store)[-1]
+    stub = Pod(metadata=pod.metadata)
+    chain = owner_chain(stub, store)
+    # Only an operator's workload is worth an index of all workloads.
+    return chain[-1] if not chain[1:] or chain[-1].kind in _WORKLOAD_TYPES else store.ownership.root_owner(stub)
 
 
 def find_workload(key: WorkloadKey, store: ObjectStore) -> Workload | None:

@@ -79,6 +79,7 @@ class ScaleDownBlocker(Struct, frozen=True):
         limit: The bound that applies.
         condition: When it applies. Empty if it lasts until someone changes the cluster.
         pods: The pods involved, as `namespace/name`.
+        is_preference: Whether the constraint is a preference that the autoscaler takes as a rule.
     """
 
     code: BlockerCode
@@ -88,6 +89,7 @@ class ScaleDownBlocker(Struct, frozen=True):
     limit: str = ""
     condition: str = ""
     pods: tuple[str, ...] = ()
+    is_preference: bool = False
 
     @property
     def message(self) -> str:

@@ -19,7 +19,7 @@ from kschedctl.autoscaling.karpenter.consolidation import (
     node_price,
 )
 from kschedctl.autoscaling.karpenter.hosts import PlannedClaim
-from kschedctl.autoscaling.karpenter.pins import Pin
+from kschedctl.autoscaling.karpenter.pins import Pin, PinKind
 from kschedctl.autoscaling.karpenter.pod_batch import is_provisionable, uses_dra
 from kschedctl.autoscaling.karpenter.provisioner import Provisioner
 from kschedctl.objects.karpenter import NodePool
@@ -178,6 +178,10 @@ def _by_pin(
             pod_blocker = replace(blocker, condition=condition)
         else:
             pin = pins.get(pod.full_name)
-            pod_blocker = blocker if pin is None else replace(blocker, subject=pin.text, field=pin.field)
+            pod_blocker = (
+                blocker
+                if pin is None
+                else replace(blocker, subject=pin.text, field=pin.field, is_preference=pin.kind is PinKind.PREFERENCE)
+            )
         pod_names_by_blocker.setdefault(pod_blocker, []).append(pod.full_name)
     return [replace(blocker, pods=tuple(sorted(names))) for blocker, names in pod_names_by_blocker.items()]

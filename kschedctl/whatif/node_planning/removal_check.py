@@ -1,0 +1,112 @@
+"""Check one round of removals: carry out its drains, and then try every workload on the nodes that are left."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from itertools import chain
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.objects.node import Node
+from kschedctl.scheduler.cycle.options import SchedulingOptions, TieBreak
+from kschedctl.simulation.nodes import remove_nodes
+from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.whatif.changes.changes import Cordon
+from kschedctl.whatif.disruption.drain import DrainSimulation, drain
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+from kschedctl.whatif.node_planning.unremovable_nodes import KeepReason, KeepReasonCode
+from kschedctl.whatif.orders import can_repeat
+from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck
+from kschedctl.whatif.simulate import SimulationSpec
+
+_STUCK_DRAIN: Final = KeepReason(KeepReasonCode.DRAIN, "Its drain would not complete")
+_RACING_DRAIN: Final = KeepReason(KeepReasonCode.DRAIN, "Its pods are rescheduled only in some orders of events")
+_ORDERS: Final = 12
+_RESTARTS_FOR_ORDERS: Final = 200
+"""Work is counted and not timed. Among many workloads, free capacity depends less on where single pods land."""
+
+
+class RemovalCheck(Struct, frozen=True):
+    """What must hold after each round of removals."""
+
+    options: SchedulingOptions
+    survival: FailureTolerance
+    restarts: RestartCheck
+
+    def run(self, session: Session, nodes: Sequence[str]) -> tuple[DrainSimulation | None, dict[str, KeepReason]]:
+        """Return the drain of those `nodes` that can go, which are then deleted, and why the others stay."""
+        kept: dict[str, KeepReason] = {}
+        while leaving := [name for name in nodes if name not in kept]:
+            drained = drain(session, self.options, leaving, one_by_one=True)
+            results = map(self._needed_nodes, chain([drained], self._other_orders(session, drained)))
+            if not (needed := next(filter(None, results), None)):
+                _remove(drained.simulator, leaving)
+                return drained, kept
+            kept |= needed
+        return None, kept
+
+    def _other_orders(self, session: Session, first: DrainSimulation) -> Iterator[DrainSimulation]:
+        """A real drain, and each rollout after it, moves the gaps that a surge pod needs."""
+        if not can_repeat(session, self.options, first.spec):
+            return
+        size = max(len(self.restarts.workloads), len(session.loaded_pods) // 10, 1)
+        for seed in range(1, self.options.orders or min(_ORDERS, _RESTARTS_FOR_ORDERS // size)):
+            options = replace(self.options, tie_break=TieBreak.RANDOM, seed=seed)
+            yield drain(session, options, first.nodes, one_by_one=True, spec=SimulationSpec(order=EventOrder(seed)))
+
+    def _needed_nodes(self, drained: DrainSimulation) -> dict[str, KeepReason]:
+        is_repeat = bool(drained.spec.order.seed)
+        if not drained.succeeds or drained.first_failing_node:
+            return {drained.first_failing_node or drained.nodes[-1]: _RACING_DRAIN if is_repeat else _STUCK_DRAIN}
+        if is_repeat:
+            self.restarts.roll_out_all(drained.simulator, drained.spec.order)
+        needed: dict[str, KeepReason] = {}
+        while len(needed) < len(drained.nodes):
+            with _keeping(drained, needed) as smaller:
+                if not (needed or is_repeat) and next(self.survival.fatal_failures(smaller), None):
+                    return {drained.nodes[-1]: _STUCK_DRAIN}
+                restart = self.restarts.broken_again(smaller) if needed else self.restarts.first_broken(smaller)
+            if restart is None:
+                break
+            needed[self._node_for(restart, drained, needed)] = restart_reason(restart)
+        return needed
+
+    def _node_for(self, restart: BrokenRestart, drained: DrainSimulation, kept: Collection[str]) -> str:
+        """Return the node that saves least among those that let a restart succeed, or else among all."""
+        candidates = [name for name in reversed(drained.nodes) if name not in kept]
+        for name in candidates:
+            with _keeping(drained, [*kept, name]) as smaller:
+                if not self.restarts.is_broken(restart, smaller):
+                    return name
+        return candidates[0]
+
+
+def restart_reason(restart: BrokenRestart) -> KeepReason:
+    """Say that a node stays for a restart."""
+    return KeepReason(KeepReasonCode.RESTART, f"Without it, {restart.text}")
+
+
+@contextmanager
+def without_nodes(simulator: Simulator, nodes: Iterable[str]) -> Iterator[Simulator]:
+    """Yield a fork in which some empty nodes are deleted."""
+    with simulator.fork() as fork:
+        _remove(fork, nodes)
+        yield fork
+
+
+@contextmanager
+def _keeping(drained: DrainSimulation, kept: Collection[str]) -> Iterator[Simulator]:
+    with without_nodes(drained.simulator, (name for name in drained.nodes if name not in kept)) as fork:
+        for name in kept:
+            Cordon(name, cordoned=False).apply(fork.api_state)
+        yield fork
+
+
+def _remove(simulator: Simulator, nodes: Iterable[str]) -> None:
+    api_state = simulator.api_state
+    remove_nodes(api_state, list(filter(None, (api_state.find(Node, name) for name in nodes))))

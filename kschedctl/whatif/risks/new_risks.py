@@ -1,0 +1,158 @@
+"""Compare the risks of a cluster before and after a change, by workload, so that old ones hide no new one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import cached_property
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FailureUnit
+from kschedctl.whatif.risks.disruption import Disruption, has_rollouts
+from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.risks.search import RiskImpact, RiskSearch, pods_by_workload
+from kschedctl.whatif.simulate import SimulationResult
+from kschedctl.workloads import daemon_set_update
+from kschedctl.workloads.workload import WorkloadKey
+
+_RESTARTS: Final = (RiskEvent.ROLLOUT, RiskEvent.POD_DELETION)
+
+
+class LostPods(Struct, frozen=True):
+    """The pods of one workload that have no node after the loss of a node or zone."""
+
+    domain: str
+    pods: Sequence[TrackedPod]
+
+
+def lost_pods(
+    simulator: Simulator, unit: FailureUnit, mode: FailMode = FailMode.GONE
+) -> dict[WorkloadKey, list[LostPods]]:
+    """Return what each single loss does to each workload."""
+    tolerance = FailureTolerance(zones=1, mode=mode) if unit is FailureUnit.ZONES else FailureTolerance(1, mode=mode)
+    return group_pairs(
+        (key, LostPods(failure.failed[0], pods))
+        for failure in tolerance.fatal_failures(simulator)
+        for key, pods in group_pairs((pod.workload, pod) for pod in failure.pending).items()
+    )
+
+
+class BrokenRestart(Struct, frozen=True):
+    """A restart of one workload that fails only after a change. `text` says what follows."""
+
+    event: RiskEvent
+    workload: WorkloadKey
+    text: str
+
+
+class RestartCheck:
+    """Tells whether the workloads of a cluster still restart and roll out after a change, as `check` tries them.
+
+    Attributes:
+        broken: The restarts that have failed after any change so far, the latest first.
+    """
+
+    def __init__(self, before: Simulator) -> None:
+        self._before = before
+        self._old_impacts: dict[tuple[RiskEvent, WorkloadKey], list[RiskImpact[str]]] = {}
+        self._involved: set[WorkloadKey] = set()
+        self.broken: list[BrokenRestart] = []
+
+    @cached_property
+    def workloads(self) -> list[WorkloadKey]:
+        """The workloads whose restarts can depend on other nodes."""
+        api_state = self._before.api_state
+        return [key for key in pods_by_workload(api_state) if not _stays_in_place(api_state.ownership.workload(key))]
+
+    def first_broken(self, after: Simulator) -> BrokenRestart | None:
+        """Try all restarts. Those that have failed before come first."""
+        restarts = [(event, key) for event in _RESTARTS for key in self.workloads]
+        return self._first_of(after, [*self._known_restarts, *restarts], self.workloads)
+
+    def roll_out_all(self, simulator: Simulator, order: EventOrder) -> None:
+        """Let the Deployments move as they will over time. A rollout that does not finish is undone."""
+        for key in order.shuffled((key for key in self.workloads if key.kind == "Deployment"), str):
+            if simulator.api_state.descendant_pods(key):
+                with simulator.fork() as fork:
+                    if not Disruption(RiskEvent.ROLLOUT, workload=key).simulate(fork).affected_workloads:
+                        fork.keep()
+
+    def broken_again(self, after: Simulator) -> BrokenRestart | None:
+        """Try only the restarts that have failed before."""
+        return self._first_of(after, self._known_restarts, self._involved) if self.broken else None
+
+    def is_broken(self, restart: BrokenRestart, after: Simulator) -> bool:
+        """Try one restart."""
+        return self._first_of(after, [(restart.event, restart.workload)], self._involved) is not None
+
+    @property
+    def _known_restarts(self) -> list[tuple[RiskEvent, WorkloadKey]]:
+        return [(restart.event, restart.workload) for restart in self.broken]
+
+    def _first_of(
+        self, after: Simulator, restarts: Sequence[tuple[RiskEvent, WorkloadKey]], workloads: Iterable[WorkloadKey]
+    ) -> BrokenRestart | None:
+        with self._search(after, workloads) as search:
+            rolled_out = set()
+            for event, key in dict.fromkeys(restarts):
+                if key in rolled_out:
+                    continue  # each of its pods was replaced, with less capacity than a deletion leaves
+                impacts = search.restart(event, key)
+                if (
+                    not impacts
+                    and event is RiskEvent.ROLLOUT
+                    and has_rollouts(after.api_state.ownership.workload(key))
+                ):
+                    rolled_out.add(key)
+                if impact := next((new for new in impacts if self._is_new(new, event, key)), None):
+                    found = BrokenRestart(event, key, _describe(impact, key, is_idle=search.is_idle(key)))
+                    self.broken = [found, *(old for old in self.broken if (old.event, old.workload) != (event, key))]
+                    self._involved |= {key, impact.workload}
+                    return found
+        return None
+
+    def _is_new(self, impact: RiskImpact[str], event: RiskEvent, key: WorkloadKey) -> bool:
+        if (event, key) not in self._old_impacts:
+            with self._search(self._before, self.workloads) as search:
+                self._old_impacts[event, key] = search.restart(event, key)
+        return not any(
+            old.workload == impact.workload and old.effect.rank <= impact.effect.rank
+            for old in self._old_impacts[event, key]
+        )
+
+    @contextmanager
+    def _search(self, simulator: Simulator, workloads: Iterable[WorkloadKey]) -> Iterator[RiskSearch[str]]:
+        """A node that an autoscaler would add for a restart counts, as in `check`."""
+        with simulator.fork() as fork:
+            api_state = fork.api_state
+            api_state.autoscaling = replace(api_state.autoscaling, enabled=fork.session.has_autoscaler)
+            pods = {key: api_state.descendant_pods(key) for key in workloads}
+            yield RiskSearch(fork, pods, _no_diagnosis, {}, FailMode.GONE, orders=1)
+
+
+def _stays_in_place(workload: object) -> bool:
+    """A DaemonSet's new pod takes the place of its old one, unless it surges."""
+    return isinstance(workload, DaemonSet) and not daemon_set_update.update_limits(workload, 1).surge
+
+
+def _no_diagnosis(_: Disruption, __: SimulationResult, keys: Sequence[WorkloadKey]) -> Mapping[WorkloadKey, str]:
+    return dict.fromkeys(keys, "")
+
+
+def _describe(impact: RiskImpact[str], restarted: WorkloadKey, *, is_idle: bool) -> str:
+    if impact.workload != restarted:
+        return f"new pods of {restarted} would displace {impact.workload}"
+    if is_idle:
+        return f"the next run of {restarted} would have no node"
+    if impact.disruption.event is RiskEvent.ROLLOUT:
+        return f"the next rollout of {restarted} would not finish"
+    return f"a deleted pod of {restarted} would not come back"

@@ -1,0 +1,81 @@
+"""Tell whether the pods of a trial compete. If they do not, every order of events gives each workload as many pods."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+import numpy as np
+
+from kschedctl.objects.selectors import lenient_selector
+from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduler.cache.pod_table import PodRecord
+from kschedctl.scheduler.plugins.spread_constraints import DO_NOT_SCHEDULE
+from kschedctl.scheduler.volumes.claims import claim_uses
+from kschedctl.simulation.controllers.kueue import admission_of
+from kschedctl.whatif.simulate import SimulationResult
+
+
+def have_no_rivals(result: SimulationResult) -> bool:
+    """Return whether each node that got a new pod has capacity for all of them, and no rule links two workloads.
+
+    A replica that waits for its own anti-affinity or volume leaves no slack, but that alone makes no race.
+    """
+    api_state = result.api_state
+    records = [task.record for task in result.tasks if task.record is not None]
+    if (
+        len(records) < len(result.tasks)
+        or result.evictions
+        or api_state.scale_up.nodes
+        or api_state.immediate_volumes.open_classes
+        or result.simulator.informer.pod_creation.had_contention
+        or admission_of(result.simulator.controllers)
+        or not _has_capacity_for_all(result, records)
+    ):
+        return False
+    kinds = {record.pod_class.index: record for record in records}.values()
+    ports = [
+        port
+        for record in kinds
+        for port in {port.host_port for c in record.pod.spec.all_containers for port in c.ports}
+        if port
+    ]
+    with_volumes = [record for record in records if any(claim_uses(record.pod))]
+    return (
+        len(set(ports)) == len(ports)
+        and not with_volumes[1:]
+        and all(_is_on_its_own(record, kinds) for record in kinds)
+    )
+
+
+def _has_capacity_for_all(result: SimulationResult, records: Sequence[PodRecord]) -> bool:
+    cluster = result.session.cluster
+    requests = cluster.pods.classes.requests[[record.pod_class.index for record in records]]
+    hosts = np.array([task.node or "" for task in result.tasks])
+    for name in set(hosts.tolist()) - {""}:
+        row = cluster.nodes.row_of[name]
+        # In a rollout, the old pods took as much again.
+        others = requests if result.rollouts else requests[hosts != name]
+        free = cluster.nodes.allocatable[row] - cluster.usage.requested[row]
+        if (others.sum(axis=0, dtype=float) > free).any() or len(others) > cluster.nodes.allowed_pods[
+            row
+        ] - cluster.usage.pod_count[row]:
+            return False
+    return True
+
+
+def _is_on_its_own(record: PodRecord, kinds: Collection[PodRecord]) -> bool:
+    spec = record.pod.spec
+    if spec.resource_claims or spec.pod_group or record.pod_class.terms.required:
+        return False
+    if any(rule.when_unsatisfiable == DO_NOT_SCHEDULE for rule in spec.topology_spread_constraints):
+        return False
+    anti_affinity = spec.affinity.pod_anti_affinity if spec.affinity else None
+    for term in anti_affinity.required if anti_affinity else ():
+        selector = lenient_selector(term.label_selector)
+        is_global = term.namespace_selector is not None
+        others = (other for other in kinds if is_global or other.namespace in (term.namespaces or [record.namespace]))
+        if term.topology_key != HOSTNAME or any(
+            other is not record and selector.matches(other.pod.labels) for other in others
+        ):
+            return False
+    return True

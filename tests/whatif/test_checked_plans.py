@@ -1,0 +1,78 @@
+"""`plan --shrink` keeps the nodes that future pods and existing data need, and lists what it gives up."""
+
+import pytest
+
+from tests.support import cli
+from tests.support import manifests as m
+from tests.support.cases import Case, container, cron_job, labeled
+from tests.support.check_clusters import app
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+NODES = [m.node("a"), m.node("b"), labeled(m.node("c"), {"batch": "yes"})]
+ON_C = {"nodeSelector": {"batch": "yes"}}
+RECREATE = {"strategy": {"type": "Recreate"}}
+
+
+def holds(report):
+    return {node: group["hold"] for group in report["stays"] for node in group["nodes"]}
+
+
+def plan(*objects, flags="--keep a --keep b"):
+    return Case(f"plan --shrink {flags}", [*NODES, *objects]).report()
+
+
+@pytest.mark.parametrize(
+    ("objects", "is_needed"),
+    [
+        ([cron_job(pod=ON_C)], True),
+        ([cron_job(pod=ON_C, suspend=True)], False),
+        ([cron_job()], False),
+        ([cron_job(pod={"nodeSelector": {"batch": "never"}})], False),
+        (app("web", "a", "b", pod=m.one_per_node("web")), True),
+        (app("web", "a", "b", pod=m.one_per_node("web"), **RECREATE), False),
+        (app("web", "a", "b", cpu=3000), True),
+        (app("web", "a", "b", cpu=1000), False),
+        ([*app("web", "a", "b", cpu=3000), *app("broken", "a", pod={"nodeSelector": {"tier": "gone"}})], True),
+    ],
+)
+def test_node_stays_only_for_a_restart_that_works_today(objects, is_needed):
+    assert holds(plan(*app("dns", "a", cpu=10), *objects)).get("c") == ("restart" if is_needed else None)
+
+
+def test_another_node_goes_instead():
+    report = plan(*app("web", "a", "b"), cron_job(pod=ON_C), flags="")
+
+    assert [node["name"] for node in report["nodes"]] == ["a", "b"]
+
+
+@pytest.mark.parametrize(
+    ("source", "mount", "has_data"),
+    [
+        ({"path": "/srv/db"}, {}, True),
+        ({"path": "/srv/db"}, {"readOnly": True}, False),
+        ({"path": "/etc/localtime"}, {}, False),
+        ({"path": "/opt/agent.sock", "type": "Socket"}, {}, False),
+    ],
+)
+def test_node_stays_for_data_in_a_host_path(source, mount, has_data):
+    mounts = container(volumeMounts=[{"name": "data", "mountPath": "/data", **mount}])
+    objects = app("db", "c", pod={"volumes": [{"name": "data", "hostPath": source}], **mounts})
+    drained = Case("drain c", [*NODES, *objects]).report()
+    cli.run("snapshot", "convert", "cluster.json", "--to", "snapshot", "-o", "stored.json")
+    stored = cli.run("plan", "--shrink", "--keep", "a", "-c", "stored.json", "-o", "json").report
+
+    assert ("host-path-data" in [finding["code"] for finding in drained["findings"]]) == has_data
+    assert [holds(report).get("c") for report in (plan(*objects), stored)] == ["data" if has_data else None] * 2
+    assert "c" not in holds(plan(*objects, flags="--keep a --allow-caveat host-path-data"))
+
+
+def test_old_risk_of_a_node_loss_hides_no_new_one():
+    pinned = [
+        obj for name in "ab" for obj in app(f"on-{name}", name, cpu=10, pod={"nodeSelector": {m.HOSTNAME: name}})
+    ]
+    report = plan(*pinned, *app("web", "a", "b", cpu=3000, **RECREATE))
+
+    assert [(loss["kind"], loss["workloads"]) for loss in report["noLongerSurvives"]] == [
+        ("node", ["shop/Deployment/web"])
+    ]

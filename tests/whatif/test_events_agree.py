@@ -1,0 +1,91 @@
+"""Every command sees the same effect of a lost or drained node, and the shortcuts of `check` change no risk."""
+
+import random
+from collections import Counter
+
+import pytest
+
+from kschedctl.whatif.disruption import spare_nodes
+from kschedctl.whatif.risks import search
+from tests.support import manifests as m
+from tests.support.cases import Case, gate, labeled
+from tests.support.check_clusters import running
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+
+FLAGS = "--orders 1"
+
+
+def generated(seed, node_counts=(3, 4)):
+    rng = random.Random(seed)
+    zones = {f"n{index}": "ab"[index % 2] for index in range(rng.choice(node_counts))}
+    free = dict.fromkeys(zones, 4000)
+    objects = [m.storage_class(), m.priority_class("high", 10)]
+    objects += [
+        labeled(m.node(name, zone), {"disk": rng.choice(["ssd", "ssd", "hdd"])}) for name, zone in zones.items()
+    ]
+    for name in (f"app{index}" for index in range(rng.randint(2, 5))):
+        cpu = rng.choice([200, 900, 1700, 2500])
+        fitting = [node for node in zones if free[node] >= cpu]
+        hosts = rng.sample(fitting, min(rng.randint(1, 4), len(fitting)))
+        free |= {host: free[host] - cpu for host in hosts}
+        rules = [{}, {}, m.one_per_node(name), m.zone_spread(name), {"nodeSelector": {"disk": "ssd"}}]
+        spec = m.pod_spec(cpu, **rng.choice([*rules, {"priorityClassName": "high", "priority": 10}]))
+        is_stateful = rng.random() < 0.3
+        workload = (
+            m.stateful_set(name, len(hosts), spec, zonal=True) if is_stateful else m.deployment(name, len(hosts), spec)
+        )
+        objects += running(workload, *hosts, zones=zones)
+        objects += [m.pdb(name, maxUnavailable=rng.choice([0, 1, 1, 1]))] * (rng.random() < 0.4)
+    return list(zones), objects
+
+
+def hit(report, event, node=None):
+    """Return the workloads that lack pods or keep a node, by design or not."""
+    risks = (risk for risk in report["risks"] if risk["event"] == event and risk["effect"] != "interrupted")
+    return {risk["workload"]["name"] for risk in risks if node is None or node in risk["targets"]}
+
+
+def blocked(case):
+    return {entry["workload"]["name"] for entry in case.report()["blocked"]}
+
+
+def test_commands_agree_on_lost_and_drained_nodes(sample_size):
+    outcomes = Counter()
+    for seed in range(sample_size(60, at_least=5)):
+        names, cluster = generated(seed)
+        scan = Case(f"check {FLAGS}", cluster).report()
+        node = names[seed % len(names)]
+        undrainable = hit(scan, "drain", node)
+        outcomes[bool(undrainable)] += 1
+        others = " ".join(f"--keep {name}" for name in names if name != node)
+
+        assert blocked(Case(f"drain {node} {FLAGS}", cluster)) == undrainable, seed
+        assert blocked(gate({"drainable": node}, cluster, options=FLAGS)) == undrainable, seed
+        assert blocked(Case(f"drain {node} --replace --max-surge 0 --platform aks {FLAGS}", cluster)) == undrainable, (
+            seed
+        )
+        assert blocked(Case(f"simulate --remove-node {node} {FLAGS}", cluster)) == hit(scan, "node-loss", node), seed
+        assert blocked(gate({"survives": {"nodes": 1}}, cluster, options=FLAGS)) == hit(scan, "node-loss"), seed
+        assert blocked(gate({"survives": {"zones": 1}}, cluster, options=FLAGS)) == hit(scan, "zone-loss"), seed
+        if Case(f"plan --shrink {others} {FLAGS}", cluster).report()["nodes"]:
+            assert not undrainable, seed
+    assert len(outcomes) == 2
+
+
+def test_shortcuts_change_no_risk(sample_size, monkeypatch):
+    def risks(cluster):
+        fields = ("workload", "event", "effect", "targets", "running", "likelihood")
+        return sorted(
+            str([risk[field] for field in fields]) for risk in Case("check --orders 3", cluster).report()["risks"]
+        )
+
+    monkeypatch.setattr(spare_nodes, "ENOUGH_SLACK", 1)  # the one unchanged node that the proofs need
+    for seed in range(sample_size(100, at_least=4)):
+        cluster = generated(seed, (3, 5, 8, 12))[1]
+        with_shortcuts = risks(cluster)
+        with monkeypatch.context() as patch:
+            patch.setattr(spare_nodes.SpareNodes, "_pending_priorities", None)
+            patch.setattr(search, "have_no_rivals", lambda _: False)
+
+            assert risks(cluster) == with_shortcuts, seed
