@@ -213,7 +213,10 @@ class _HandwrittenCluster:
             elif tracked_pod.blocked is not None:
                 self.refusals.setdefault(tracked_pod.workload, tracked_pod.blocked.text)
         if self.pod_counts:
+            # A reported status already counts the pods that the input omits.
+            pdbs = [obj for obj in self.objects if type(obj) is PodDisruptionBudget and obj.status.is_reported]
             self.objects = _with_admitted_specs(simulator.objects(), simulator.tasks)
+            self._update(pdbs)
 
     def compute_pdb_statuses(self) -> None:
         """Do what the disruption controller does. Preemption reads only the status."""
