@@ -11,7 +11,7 @@ The result is a `kschedctl.reports.check.model.Check`, the model that `-o json` 
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence, Set
 from itertools import chain
 from typing import TYPE_CHECKING, Final
 
@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from kschedctl.causes.base import BlockedWorkload, named
 from kschedctl.causes.stages.base import StageCause
 from kschedctl.errors import UsageError
+from kschedctl.findings.checks.handwritten import WORKLOAD_PODS_MISSING
 from kschedctl.findings.checks.orders import ORDER_DEPENDENT
 from kschedctl.objects.choices import WithChoices
 from kschedctl.objects.meta import TopLevel
@@ -132,6 +133,7 @@ def check(cluster: Cluster, question: CheckQuestion = _DEFAULT_QUESTION, *, obse
     groups = sorted(grouped(rows, lambda row: row[1].group), key=lambda group: _urgency(group[0], question))
     header = prepared.checked(prepared.settled(settled))
     caveats = [*risks.caveats, *(each for report in shortfalls for each in report.cluster.caveats if each.is_open)]
+    caveats += _untried_caveats(risks, {*(risk.workload for risk in found), *map(_workload, shortfalls)})
     summary = with_caveats(header.cluster, *caveats, *_order_caveats((row[0] for row in rows), question, cluster))
     group_indexes = {group[0][1].group: index for index, group in enumerate(groups)}
     report = Check(
@@ -280,6 +282,15 @@ def _order_caveats(risks: Iterable[WorkloadRisk], question: CheckQuestion, clust
     if names := list(dict.fromkeys(risk.title for risk in severe if risk.likelihood == "possible")):
         finding = ORDER_DEPENDENT.finding(f"in some orders of events, {format_names(names)} may not come back")
         yield caveat_of(finding, cluster.allowed_caveats)
+
+
+def _untried_caveats(risks: ClusterRisks, explained: Set[WorkloadKey]) -> Iterator[Caveat]:
+    reported = risks.cluster.input.omissions.incomplete_workloads.keys() | explained
+    without_pods = (key for key, pods in risks.pods.items() if not pods and risks.desired(key) and key not in reported)
+    # The checks of the input cover the workloads that have no owner.
+    if keys := [key for key in without_pods if any(obj.metadata.controller for obj in risks.objects_of(key))]:
+        message = f"the cluster input has no pods of {format_names(list(map(str, keys)))} to try"
+        yield caveat_of(WORKLOAD_PODS_MISSING.finding(message, keys), risks.cluster.allowed_caveats)
 
 
 def _concerns(caveat: Caveat, namespace: str | None) -> bool:

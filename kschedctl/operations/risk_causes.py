@@ -234,8 +234,8 @@ def is_expected(impact: RiskImpact[BlockedWorkload], pods: Sequence[Pod], store:
     confined_by = confining_code(impact.obstacle)
     if not confined_by or event not in (RiskEvent.NODE_LOSS, RiskEvent.DRAIN, RiskEvent.ZONE_LOSS):
         return False
-    nodes = (store.find(Node, name) for name in [pod.spec.node_name for pod in pods] or [impact.disruption.target])
-    if all(node and not CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels) for node in nodes) and not pods[1:]:
+    own_node = store.find(Node, pods[0].spec.node_name if pods else impact.disruption.target)
+    if own_node and not pods[1:] and _is_only_control_plane_node(own_node, store):
         return True
     if event is RiskEvent.ZONE_LOSS:
         # Its other pods run in the remaining zones, so a cordon or taint there came later.
@@ -244,6 +244,12 @@ def is_expected(impact: RiskImpact[BlockedWorkload], pods: Sequence[Pod], store:
     own_pods = [pod for pod in pods if pod.spec.node_name == impact.disruption.target]
     is_one_per_node = confined_by in _ONE_PER_DOMAIN or any(_has_local_volume(p, store) for p in own_pods)
     return bool(impact.running) and is_one_per_node
+
+
+def _is_only_control_plane_node(node: Node, store: Store) -> bool:
+    if CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels):
+        return False
+    return all(other is node or CONTROL_PLANE_ROLES.isdisjoint(other.metadata.labels) for other in store.nodes)
 
 
 def _has_local_volume(pod: Pod, store: Store) -> bool:

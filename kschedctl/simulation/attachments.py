@@ -8,6 +8,8 @@ from kschedctl.objects.host_paths import has_only_system_paths
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
+from kschedctl.objects.well_known import HOSTNAME
+from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.scheduler.volumes.multi_attach import AttachConflict, attach_conflicts
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.store import Store
@@ -41,6 +43,30 @@ def host_data_volume(pod: Pod, store: Store, disposable: Container[str] = ()) ->
         if bound and bound.spec.host_path is not None and bound.spec.node_affinity is None:
             return volume.name
     return ""
+
+
+def local_volumes_by_node(store: Store) -> dict[str, list[str]]:
+    """Map nodes to the bound PersistentVolumes whose node affinity names only them, and that no pod there uses."""
+    node_by_name = {
+        name: node.name for node in store.nodes for name in (node.name, node.metadata.labels.get(HOSTNAME))
+    }
+    volumes: dict[str, list[str]] = {}
+    for volume in store.all(PersistentVolume):
+        affinity = volume.spec.node_affinity
+        if volume.status.phase != "Bound" or affinity is None or affinity.required is None:
+            continue
+        rules = (rule for term in affinity.required.node_selector_terms for rule in term.match_expressions)
+        names = (
+            name for rule in rules if rule.operator == "In" and not rule.key.endswith("zone") for name in rule.values
+        )
+        nodes = {node_by_name[name] for name in names if name in node_by_name}
+        if len(nodes) != 1:
+            continue
+        uses = (use.key for pod in store.pods_on(nodes) for use in claim_uses(pod))
+        claims = (store.find(PersistentVolumeClaim, key.name, key.namespace) for key in uses)
+        if not any(claim and claim.spec.volume_name == volume.name for claim in claims):
+            volumes.setdefault(nodes.pop(), []).append(volume.name)
+    return volumes
 
 
 def _has_no_host_data(pod: Pod, store: Store) -> bool:

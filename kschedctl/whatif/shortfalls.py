@@ -223,7 +223,9 @@ def down_node_step(node: str) -> str:
 
 
 def _bound_pod_shortfall(records: Records, pod: Pod) -> Shortfall | None:
-    workload, node_key = records.store.workload_of(pod), WorkloadKey("Node", "", pod.spec.node_name)
+    # A mirror pod is owned by its Node, which is no workload.
+    workload = key_of(pod) if is_static_pod(pod) else records.store.workload_of(pod)
+    node_key = WorkloadKey("Node", "", pod.spec.node_name)
     node = records.store.find(Node, node_key.name)
     is_node_down = node is not None and node.is_down
     if pod.is_terminating:

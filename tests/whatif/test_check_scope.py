@@ -241,3 +241,45 @@ def test_stuck_workload_of_an_operator_is_listed_once_and_gets_no_command(build)
     assert own_changes
     assert not any(change["commands"] for change in own_changes)
     assert "Storefront" in str(report["fixes"][0])
+
+
+@pytest.mark.parametrize(("replicas", "weights"), [(2, ["unknown"]), (0, [])])
+def test_workload_of_an_operator_without_pods_leaves_the_result_unknown(replicas, weights):
+    objects = [*nodes(), *app("web", "a1", "b1"), *owned([m.stateful_set("db", replicas, m.pod_spec(100))])]
+
+    assert weight(Case("check", objects).report(), "workload-pods-missing") == weights
+
+
+@pytest.mark.parametrize(("members", "is_open"), [(["a1"], False), (["a1", "a2", "b1"], True)])
+def test_pin_to_one_of_several_control_plane_nodes_is_a_risk(members, is_open):
+    pinned = app("web", "a1", pod={"nodeSelector": {m.HOSTNAME: "a1"}})
+    report = Case("check", [*control_plane(*members), *pinned]).report()
+
+    assert (("web", "node-loss", "down") in open_risks(report)) == is_open
+
+
+@pytest.mark.parametrize(("ready", "weights"), [("True", []), ("False", ["blocker"])])
+def test_unready_member_does_not_count_for_the_quorum(ready, weights):
+    *others, member = control_plane("a1", "a2", "b1")
+    member = patched(member, status={"conditions": [{"type": "Ready", "status": ready}]})
+    report = gate({"survives": {"nodes": 1}}, [*others, member, *app("web", "a1", "b1")]).report()
+
+    assert weight(report, "control-plane-lost") == weights
+
+
+@pytest.mark.parametrize("replicas", [1, 2])
+def test_assumed_pods_do_not_count_twice_in_a_reported_pdb(replicas):
+    status = {"expectedPods": replicas, "currentHealthy": replicas, "desiredHealthy": 1}
+    pdb = patched(m.pdb("web", minAvailable=1), status=status | {"disruptionsAllowed": replicas - 1})
+    report = Case("check", [*nodes(), m.deployment("web", replicas, m.pod_spec(100)), pdb]).report()
+
+    assert (("web", "drain", "blocks-maintenance") in open_risks(report)) == (replicas == 1)
+
+
+def test_failing_static_pod_is_named_as_a_pod():
+    waiting = {"name": "app", "restartCount": 9, "state": {"waiting": {"reason": "CrashLoopBackOff"}}}
+    status = {"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}], "containerStatuses": [waiting]}
+    objects = [*nodes(), patched(etcd("a1"), status=status)]
+
+    assert open_risks(Case("check", objects).report()) == {("etcd-a1", "now", "stuck")}
+    assert Case("explain kube-system/Pod/etcd-a1", objects).report()["pod"]["name"] == "etcd-a1"

@@ -4,8 +4,8 @@ import pytest
 
 from tests.support import cli
 from tests.support import manifests as m
-from tests.support.cases import Case, container, cron_job, labeled
-from tests.support.check_clusters import app
+from tests.support.cases import Case, container, cron_job, labeled, patched
+from tests.support.check_clusters import app, etcd, running
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -76,3 +76,63 @@ def test_old_risk_of_a_node_loss_hides_no_new_one():
     assert [(loss["kind"], loss["workloads"]) for loss in report["noLongerSurvives"]] == [
         ("node", ["shop/Deployment/web"])
     ]
+
+
+HOST_DATA = {"volumes": [{"name": "data", "hostPath": {"path": "/srv/db"}}]}
+
+
+def unmounted_volume(phase="Bound", hosts=("c",)):
+    term = {"matchExpressions": [{"key": m.HOSTNAME, "operator": "In", "values": list(hosts)}]}
+    spec = {"local": {"path": "/srv/db"}, "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}
+    return m.manifest("v1", "PersistentVolume", "disk", spec=spec, status={"phase": phase})
+
+
+def static_pod(node):
+    return patched(etcd(node), metadata={"name": f"db-{node}", "labels": {"component": "db"}}, spec=HOST_DATA)
+
+
+def finished_run(pod):
+    schedule = cron_job(pod=pod)
+    owner = {"apiVersion": "batch/v1", "kind": "CronJob", "name": schedule["metadata"]["name"], "controller": True}
+    job = patched(
+        m.workload("Job", "run", m.pod_spec(10, **pod)), apiVersion="batch/v1", metadata={"ownerReferences": [owner]}
+    )
+    *owners, last_pod = running(job, "c")
+    return [schedule, *owners, patched(last_pod, status={"phase": "Succeeded"})]
+
+
+@pytest.mark.parametrize(
+    ("objects", "hold"),
+    [
+        ([unmounted_volume()], "data"),
+        ([unmounted_volume("Available")], None),
+        ([unmounted_volume(hosts="ac")], None),
+        ([static_pod("c")], "data"),
+        ([static_pod("a"), static_pod("c")], None),
+        ([etcd("a"), etcd("c")], "control-plane"),
+        (finished_run(HOST_DATA), "data"),
+        (finished_run({}), None),
+    ],
+)
+def test_node_stays_for_data_of_pods_that_do_not_move(objects, hold):
+    assert holds(plan(*app("dns", "a", cpu=10), *objects)).get("c") == hold
+
+
+@pytest.mark.parametrize(
+    ("objects", "arguments", "codes"),
+    [
+        ([unmounted_volume()], "c", ["host-path-data"]),
+        ([unmounted_volume()], "b", []),
+        ([cron_job(pod={"nodeSelector": {m.HOSTNAME: "c"}})], "c", ["upgrade-loses-labels"]),
+        ([cron_job(pod={"nodeSelector": {m.HOSTNAME: "gone"}})], "c", []),
+        ([cron_job(pod=ON_C)], "c", []),
+        ([etcd("c")], "c --max-surge 0", ["control-plane-lost"]),
+        ([etcd("c")], "c --max-surge 1", []),
+        (list(map(etcd, "abc")), "b c --max-surge 0 --max-unavailable 2", ["control-plane-lost"]),
+        (list(map(etcd, "abc")), "b c --max-surge 0 --max-unavailable 1", []),
+    ],
+)
+def test_replacement_of_nodes_reports_what_no_evicted_pod_shows(objects, arguments, codes):
+    report = Case(f"drain {arguments} --replace", [*NODES, *app("dns", "a", cpu=10), *objects]).report()
+
+    assert [finding["code"] for finding in report["findings"] if finding["weight"] != "note"] == codes

@@ -68,8 +68,9 @@ HOST_PATH_DATA = register(
     "host-path-data",
     Stage.START,
     Weight.NOTE,
-    "A pod that moves leaves hostPath data behind. Unless this is accepted, `plan --shrink` keeps its node.",
-    "{} leaves its hostPath data behind",
+    "A pod that moves leaves hostPath data behind. Unless this is accepted, `plan --shrink` keeps its node. "
+    "Uncertain if an upgrade deletes the node of a bound local volume.",
+    "data of {} stays on its node",
 )
 QUOTA_DELAY_IGNORED = register(
     "quota-delay-ignored",

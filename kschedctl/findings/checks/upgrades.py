@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from kschedctl.findings.checks.drains import waiting_replicas
-from kschedctl.findings.finding import Finding, Weight
+from kschedctl.findings.checks.drains import HOST_PATH_DATA, waiting_replicas
+from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST
+from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import UpgradedPools
 from kschedctl.objects.grouping import group_pairs
@@ -20,18 +22,21 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.products.node_upgrades import is_platform_label
 from kschedctl.scheduler.volumes.claims import claim_uses
+from kschedctl.simulation.attachments import local_volumes_by_node
 from kschedctl.simulation.stages import Stage
 from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.utilization import ZONE_KEYS
+from kschedctl.whatif.disruption.control_plane import ControlPlaneNodes
 from kschedctl.whatif.orders import can_repeat
+from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_recreated
 from kschedctl.workloads.daemon_set import matches_node
+from kschedctl.workloads.workload import pod_template
 
 if TYPE_CHECKING:
     from kschedctl.objects.node import Node
     from kschedctl.objects.pod import PodSpec
     from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
-    from kschedctl.workloads import WorkloadKey
 
 UPGRADE_ASSUMED = register(
     "upgrade-assumed",
@@ -53,7 +58,7 @@ UPGRADE_LOSES_LABELS = register(
     "upgrade-loses-labels",
     Stage.SCHEDULE,
     Weight.UNKNOWN,
-    "Pods require a node label that differs within an upgraded pool, so new nodes may lack it.",
+    "Pods require a node label that differs within an upgraded pool, such as the hostname, so new nodes may lack it.",
     "new nodes may lack a label that pods require",
     "Before the upgrade, set the label in the node pool's settings, with one pool for each value",
 )
@@ -164,6 +169,44 @@ def labels_set_by_hand(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
                 "cannot run on them",
                 sorted(workloads),
             )
+
+
+@runs_on(UpgradedPools)
+def tied_to_deleted_nodes(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
+    """Report the volumes and the future pods that need a node which is replaced. No eviction shows these."""
+    from kschedctl.whatif.risks.search import pods_by_workload
+
+    if not upgraded_pools.result.succeeds:
+        return
+    api_state = upgraded_pools.result.api_state
+    deleted = [node for pool in upgraded_pools.result.pools if not pool.strategy.in_place for node in pool.nodes]
+    volumes_by_node = local_volumes_by_node(api_state.loaded)
+    if volumes := sorted(volume for node in deleted for volume in volumes_by_node.get(node.name, ())):
+        yield HOST_PATH_DATA.finding(
+            f"the data of the bound PersistentVolume {format_names(volumes)} is deleted with its node",
+            (WorkloadKey("PersistentVolume", "", volume) for volume in volumes),
+            weight=Weight.UNKNOWN,
+        )
+    for key, pods in pods_by_workload(api_state).items():
+        if pods or (workload := api_state.ownership.workload(key)) is None:
+            continue
+        matches = partial(matches_node, pod_template(workload).spec)
+        if any(map(matches, deleted)) and not any(map(matches, api_state.nodes)):
+            yield UPGRADE_LOSES_LABELS.finding(f"the next run of {key} requires a node that is replaced", [key])
+
+
+@runs_on(UpgradedPools)
+def control_plane_during_upgrade(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
+    """Report the first step that takes down too many control plane nodes before their replacements exist."""
+    control_plane = ControlPlaneNodes(upgraded_pools.result.api_state.loaded)
+    for number, step in enumerate(upgraded_pools.result.steps, 1):
+        nodes = {node.name for node in step.nodes[step.pool.max_surge :]}
+        if reason := control_plane.outage(nodes):
+            # Members can leave etcd one by one, as long as one is left. A node that only restarts keeps its data.
+            is_lost = control_plane.is_proven and control_plane.names <= nodes
+            weight = Weight.NOTE if step.pool.strategy.in_place else blocker_if(is_lost)
+            yield CONTROL_PLANE_LOST.finding(f"step {number} stops the control plane: {reason}", weight=weight)
+            return
 
 
 def _uneven_labels(nodes: Sequence[Node]) -> set[str]:

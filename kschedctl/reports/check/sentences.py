@@ -137,7 +137,7 @@ def outcome(risk: WorkloadRisk) -> str:
     if risk.effect is RiskEffect.INTERRUPTED:
         return f"down until {'the control plane is back' if risk.cause.code == _CONTROL_PLANE else 'rescheduled'}"
     if not risk.desired:
-        return "its next pods do not start"
+        return "it does not start" if risk.workload.kind == "Pod" else "its next pods do not start"
     if risk.running >= risk.desired:
         return "it does not finish" if risk.event in (RiskEvent.ROLLOUT, RiskEvent.DRAIN) else "new pods are missing"
     return f"{risk.running}/{risk.desired} running"

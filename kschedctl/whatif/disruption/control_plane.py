@@ -14,6 +14,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
 from kschedctl.workloads.controllers import is_static_pod
 from kschedctl.workloads.daemon_set import matches_node
+from kschedctl.workloads.readiness import is_ready
 
 _ETCD: Final = "etcd"
 _COMPONENTS: Final = (_ETCD, "kube-apiserver", "kube-controller-manager", "kube-scheduler")
@@ -29,12 +30,15 @@ class ControlPlaneNodes:
 
     def __init__(self, store: Store) -> None:
         self._nodes = defaultdict[str, set[str]](set)
+        self._unready = defaultdict[str, set[str]](set)
         self._down = {node.name for node in store.nodes if is_unreachable(node)}
         for pod in filter(is_static_pod, store.pods):
             for name in (container.name for container in pod.spec.containers):
                 component = pod.metadata.labels.get("component", name)
                 if component in _COMPONENTS:
                     self._nodes[component].add(pod.spec.node_name)
+                    if not is_ready(pod):
+                        self._unready[component].add(pod.spec.node_name)
         self.is_proven = bool(self._nodes)
         for node in () if self.is_proven else store.nodes:
             for role in CONTROL_PLANE_ROLES.intersection(node.metadata.labels):
@@ -50,7 +54,7 @@ class ControlPlaneNodes:
         lost = set(lost_nodes)
         for component in _COMPONENTS:
             nodes: Set[str] = self._nodes.get(component, set())
-            left = len(nodes - lost - self._down)
+            left = len(nodes - lost - self._down - self._unready[component])
             if not nodes.isdisjoint(lost) and left <= (len(nodes) // 2 if component == _ETCD else 0):
                 return f"etcd loses its quorum ({left} of {len(nodes)} left)" if left else f"no {component} is left"
         return ""

@@ -10,15 +10,18 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kschedctl.objects.cluster_autoscaler import SAFE_LOCAL_VOLUMES, SAFE_TO_EVICT
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.node import Node
+from kschedctl.objects.pod import Pod
 from kschedctl.scheduler.cache.mutation.fargate import is_fargate_node
 from kschedctl.simulation.api_state import ApiState
-from kschedctl.simulation.attachments import host_data_volume
+from kschedctl.simulation.attachments import host_data_volume, local_volumes_by_node
 from kschedctl.simulation.drain_requests import DrainRequests
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
+from kschedctl.whatif.disruption.control_plane import ControlPlaneNodes
 from kschedctl.whatif.disruption.scale_down.blockers import BlockerCode
 from kschedctl.whatif.disruption.scale_down.rules import ScaleDownRules
-from kschedctl.workloads.controllers import is_recreated
+from kschedctl.workloads.controllers import is_recreated, is_static_pod
 
 _SYSTEM_TAINT: Final = "CriticalAddonsOnly"
 
@@ -53,7 +56,7 @@ class KeepReasonCode(StrEnum):
     AUTOSCALER = "autoscaler"
     """Another scale-down rule of the autoscaler protects it, such as a minimum size."""
     DATA = "data"
-    """One of its pods may keep data in a hostPath volume."""
+    """It may hold data in a hostPath volume, or in a local volume that no pod uses now."""
     RESTART = "restart"
     """Without it, a workload could no longer restart, roll out or start its next run."""
 
@@ -105,10 +108,13 @@ def find_unremovable_nodes(
     """
     scale_down_rules = ScaleDownRules(api_state)
     requests = DrainRequests(api_state)
+    control_plane = ControlPlaneNodes(api_state).names
+    data_reasons = group_pairs(_data_reasons(api_state))
     keep_reason_by_node = {}
     for node in api_state.nodes:
         reasons = chain(
-            _keep_reasons(node, scale_down_rules, nodes_to_keep, unpriced_nodes), _data_reasons(node, api_state)
+            _keep_reasons(node, scale_down_rules, nodes_to_keep, unpriced_nodes, control_plane),
+            data_reasons.get(node.name, ()),
         )
         if reason := next((each for each in reasons if each.code not in waived), None):
             keep_reason_by_node[node.name] = reason
@@ -120,11 +126,15 @@ def find_unremovable_nodes(
 
 
 def _keep_reasons(
-    node: Node, scale_down_rules: ScaleDownRules, nodes_to_keep: Collection[str], unpriced_nodes: Collection[str]
+    node: Node,
+    scale_down_rules: ScaleDownRules,
+    nodes_to_keep: Collection[str],
+    unpriced_nodes: Collection[str],
+    control_plane: Collection[str],
 ) -> Iterator[KeepReason]:
     if node.name in nodes_to_keep:
         yield KeepReason(KeepReasonCode.KEPT_BY_USER, "Excluded by --keep")
-    if any(role_label in node.metadata.labels for role_label in CONTROL_PLANE_ROLES):
+    if node.name in control_plane or any(role_label in node.metadata.labels for role_label in CONTROL_PLANE_ROLES):
         yield KeepReason(KeepReasonCode.CONTROL_PLANE, "Control plane node")
     if any(taint.key == _SYSTEM_TAINT for taint in node.spec.taints) and not scale_down_rules.is_autoscaled(node):
         yield KeepReason(KeepReasonCode.CONTROL_PLANE, f"Reserved for system add-ons by taint {_SYSTEM_TAINT}")
@@ -137,10 +147,26 @@ def _keep_reasons(
         yield KeepReason(code, blocker.message, blocker.pods)
 
 
-def _data_reasons(node: Node, api_state: ApiState) -> Iterator[KeepReason]:
-    for pod in filter(is_recreated, api_state.pods_on([node.name])):
+def _data_reasons(api_state: ApiState) -> Iterator[tuple[str, KeepReason]]:
+    waiver = "(--allow-caveat host-path-data)"
+    for pod in _pods_with_own_data(api_state):
         annotations = pod.metadata.annotations
         disposable = annotations.get(SAFE_LOCAL_VOLUMES, "").split(",")
         if annotations.get(SAFE_TO_EVICT) != "true" and (volume := host_data_volume(pod, api_state, disposable)):
-            text = f"{api_state.workload_of(pod)} may have data in hostPath volume {volume}"
-            yield KeepReason(KeepReasonCode.DATA, f"{text} (--allow-caveat host-path-data)", (pod.full_name,))
+            owner = f"Pod/{pod.name}" if is_static_pod(pod) else api_state.workload_of(pod)
+            text = f"{owner} may have data in hostPath volume {volume} {waiver}"
+            yield pod.spec.node_name, KeepReason(KeepReasonCode.DATA, text, (pod.full_name,))
+    for node, volumes in local_volumes_by_node(api_state).items():
+        yield node, KeepReason(KeepReasonCode.DATA, f"It holds the bound PersistentVolume {min(volumes)} {waiver}")
+
+
+def _pods_with_own_data(api_state: ApiState) -> Iterator[Pod]:
+    """Skip the pods that only serve their node: those of DaemonSets, and static pods that other nodes have too."""
+    pods = api_state.pods_on((node.name for node in api_state.nodes), finished=True)
+    for pod in pods:
+        if api_state.workload_of(pod).kind == "CronJob" if pod.is_terminal else is_recreated(pod):
+            yield pod
+    static_pods = group_pairs(
+        (pod.full_name.removesuffix(pod.spec.node_name), pod) for pod in filter(is_static_pod, pods)
+    )
+    yield from (copies[0] for copies in static_pods.values() if len(copies) == 1)
