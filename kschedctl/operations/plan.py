@@ -100,7 +100,9 @@ def _plan(
     # A node type may copy a node that a change adds.
     nodes = build_api_state(cluster.objects, spec).nodes
     if type_file is not None:
-        catalog = catalog_for_cluster(type_file, nodes)
+        names = {node.name for node in nodes}
+        removed = [node for node in cluster.session.cluster.nodes.objects if node.name not in names]
+        catalog = catalog_for_cluster(type_file, nodes, removed)
     else:
         first = simulate(cluster.session, prepared.scheduling, spec, inspector=lambda _: inspect, observer=observer)
         first_results += [] if question.headroom else [first]

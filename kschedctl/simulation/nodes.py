@@ -53,11 +53,13 @@ def add_nodes(
     """
     node_names = _new_node_names(api_state, node_template.name, node_count, keep_name=source_node is None)
     nodes = [_copy_node(node_template, name, is_clone=source_node is not None) for name in node_names]
+    is_removed = source_node is not None and api_state.find(Node, source_node.name) is None
+    source_store = api_state.loaded if is_removed else api_state
     for node in nodes:
         api_state.put(node)
         if source_node is not None:
-            _copy_local_objects(api_state, api_state, source_node, node)
-    _start_all_daemon_pods(api_state, nodes, source_node)
+            _copy_local_objects(api_state, source_store, source_node, node)
+    _start_all_daemon_pods(api_state, nodes, source_node, source_store)
     return nodes
 
 

@@ -1,5 +1,8 @@
 """`plan --shrink` keeps the nodes that future pods and existing data need, and lists what it gives up."""
 
+import json
+from pathlib import Path
+
 import pytest
 
 from tests.support import cli
@@ -136,3 +139,13 @@ def test_replacement_of_nodes_reports_what_no_evicted_pod_shows(objects, argumen
     report = Case(f"drain {arguments} --replace", [*NODES, *app("dns", "a", cpu=10), *objects]).report()
 
     assert [finding["code"] for finding in report["findings"] if finding["weight"] != "note"] == codes
+
+
+@pytest.mark.parametrize("like", ["a", "b"])
+def test_catalogue_can_copy_a_removed_node(like):
+    shapes = [{"name": "same", "like": like, "pricePerHour": 1}]
+    catalogue = {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Catalogue", "shapes": shapes}
+    Path("types.json").write_text(json.dumps(catalogue))
+    case = Case("plan --catalogue types.json --remove-node a", [*NODES[:2], *app("web", "a", "b", cpu=3000)])
+
+    assert case.report()["verdict"] == "yes"

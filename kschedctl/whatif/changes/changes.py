@@ -162,7 +162,7 @@ class AddNode(Change):
 
     Attributes:
         count: The number of nodes.
-        like: The existing node to copy, by name or label selector.
+        like: The node to copy, by name or label selector. A full name also finds a node that a change has removed.
         template: The node to copy if `like` is empty.
         name: The prefix for the new names. Defaults to the copied node's name.
         labels: Labels to add or override. A zone label brings the other labels of that zone with it.
@@ -182,7 +182,9 @@ class AddNode(Change):
         """See `Change.apply`."""
         if self.count < 0:
             raise UsageError(f"cannot add {self.count} nodes: the count must be 0 or more")
-        source_node = find_nodes(world, self.like)[0] if self.like else None
+        source_node = world.find(Node, self.like) or world.loaded.find(Node, self.like)
+        if self.like and source_node is None:
+            source_node = find_nodes(world, self.like)[0]
         nodes = add_nodes(world, self.node(source_node, ClusterLabels(world.all(Node))), self.count, source_node)
         if self.csi_node is not None:
             for node in nodes:

@@ -75,14 +75,18 @@ def load_catalog(path: str, stdin: BinaryIO | None = None) -> NodeTypeCatalog:
     return NodeTypeCatalog(tuple(node_types), tuple(entry.location for entry in entries), entries[0].price is not None)
 
 
-def catalog_for_cluster(file: InstanceTypeFile, nodes: Sequence[Node]) -> NodeTypeCatalog:
-    """Return the node types that a file offers to a cluster.
+def catalog_for_cluster(
+    file: InstanceTypeFile, nodes: Sequence[Node], removed: Sequence[Node] = ()
+) -> NodeTypeCatalog:
+    """Return the node types that a file offers to a cluster. `like` can also name a node that was `removed` from it.
 
     Raises:
         InputError: A `like` node was not found.
         InputErrors: Several were not found.
     """
-    resolved_types, cluster_labels = file.resolve(nodes), ClusterLabels(nodes)
+    named = {entry.like_node for entry in file.entries}
+    resolved_types = file.resolve([*nodes, *(node for node in removed if node.name in named)])
+    cluster_labels = ClusterLabels(nodes)
     stated_zones = {entry.name: entry.zones for entry in file.entries}
     node_types = tuple(
         NodeType(
