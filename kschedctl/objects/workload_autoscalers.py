@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from kschedctl.objects.meta import Int32, KubeObject, OpaqueField, ResourceList, TopLevel
+from kschedctl.objects.meta import Int32, KubeObject, OpaqueField, RawQuantity, ResourceList, TopLevel
 
 KEDA_PAUSED: Final = "autoscaling.keda.sh/paused"
 KEDA_PAUSED_REPLICAS: Final = "autoscaling.keda.sh/paused-replicas"
@@ -20,20 +20,64 @@ class AutoscalerTarget(KubeObject, frozen=True):
     unread_fields = "apiVersion envSourceContainerName"
 
 
+class MetricValue(OpaqueField, frozen=True):
+    """The target or the current value of a metric. Only a utilization depends on the requests."""
+
+    average_utilization: Int32 | None = None
+
+
+class ResourceMetric(OpaqueField, frozen=True):
+    """A metric of cpu or memory, for whole pods unless it names a container."""
+
+    name: str = ""
+    container: str = ""
+    target: MetricValue = MetricValue()
+    current: MetricValue = MetricValue()
+
+
+class AutoscalerMetric(OpaqueField, frozen=True):
+    """One entry of `spec.metrics` or `status.currentMetrics`."""
+
+    resource: ResourceMetric | None = None
+    container_resource: ResourceMetric | None = None
+
+
+class ScalingRules(OpaqueField, frozen=True):
+    """`spec.behavior.scaleUp`. Its policies and its window only delay the result."""
+
+    select_policy: str = ""
+    tolerance: RawQuantity = "0.1"
+
+
+class ScalingBehavior(OpaqueField, frozen=True):
+    """`spec.behavior`."""
+
+    scale_up: ScalingRules = ScalingRules()
+
+
+class HorizontalPodAutoscalerStatus(KubeObject, frozen=True):
+    """`status` of a HorizontalPodAutoscaler."""
+
+    current_metrics: tuple[AutoscalerMetric, ...] | None = None
+
+
 class HorizontalPodAutoscalerSpec(KubeObject, frozen=True):
-    """`spec` of a HorizontalPodAutoscaler. Metrics are not read."""
+    """`spec` of a HorizontalPodAutoscaler."""
 
     scale_target_ref: AutoscalerTarget = AutoscalerTarget()
     min_replicas: Int32 = 1
     max_replicas: Int32 = 0
+    metrics: tuple[AutoscalerMetric, ...] = ()
+    behavior: ScalingBehavior = ScalingBehavior()
 
-    unread_fields = "behavior metrics targetCPUUtilizationPercentage"
+    unread_fields = "targetCPUUtilizationPercentage"
 
 
 class HorizontalPodAutoscaler(TopLevel, frozen=True):
     """autoscaling/v1 or v2 HorizontalPodAutoscaler."""
 
     spec: HorizontalPodAutoscalerSpec = HorizontalPodAutoscalerSpec()
+    status: HorizontalPodAutoscalerStatus = HorizontalPodAutoscalerStatus()
 
 
 class KedaFallback(KubeObject, frozen=True):

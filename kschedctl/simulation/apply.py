@@ -15,6 +15,7 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import pod_requests
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
 from kschedctl.objects.template_digest import ROLLOUT_KINDS
+from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler
 from kschedctl.simulation.api_state import ApiState, AppliedWorkload, ShutdownMode
 from kschedctl.simulation.modes import RolloutMode
 from kschedctl.simulation.nodes import put_node, shutdown_mode
@@ -49,7 +50,7 @@ def apply_object(world: ApiState, obj: TopLevel, rollout: RolloutMode = RolloutM
         case PersistentVolumeClaim():
             if not is_claim_unchanged(world, obj):
                 world.sync_claim(obj)
-        case PodDisruptionBudget() | ResourceQuota():
+        case PodDisruptionBudget() | ResourceQuota() | HorizontalPodAutoscaler():
             # The API server ignores a manifest's status.
             live_object = world.find(type(obj), obj.name, obj.namespace)
             world.put(replace(obj, status=(live_object or type(obj)()).status))

@@ -10,7 +10,7 @@ from kschedctl.findings.finding import Finding, Weight, unknown_if
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods
 from kschedctl.objects.phrases import format_names
-from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
+from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler, VpaSpec
 from kschedctl.products.podless_kinds import podless_kind
 from kschedctl.scheduler.cache.mutation.vertical_autoscaler import pending_increases
 from kschedctl.simulation.session import Session
@@ -83,11 +83,15 @@ def applied_mutators(manifests: AppliedObjects) -> Iterator[Finding]:
 @runs_on(CreatedPods)
 def vpa_updates(created: CreatedPods) -> list[Finding]:
     """Report that the VPA updater may evict or resize running pods to raise their requests."""
-    if not created.pods:
+    if not created.pods and _vpa_specs(created.session) == _vpa_specs(created.cluster.session):
         return []
     if created.session is created.cluster.session:
         return created.cluster.cached(_loaded_vpa_updates)
     return _vpa_updates(created.session)
+
+
+def _vpa_specs(session: Session) -> dict[str, VpaSpec]:
+    return {vpa.full_name: vpa.spec for vpa in session.cluster.objects.all(VerticalPodAutoscaler).values()}
 
 
 def _loaded_vpa_updates(cluster: ClusterInput) -> list[Finding]:

@@ -1,4 +1,4 @@
-"""HorizontalPodAutoscalers and KEDA ScaledObjects keep replica counts within bounds. Metrics are not simulated."""
+"""HorizontalPodAutoscalers and KEDA ScaledObjects keep replica counts within bounds. The load is constant."""
 
 from __future__ import annotations
 
@@ -11,9 +11,12 @@ from kschedctl.simulation.api_state import ApiState, AppliedWorkload
 from kschedctl.simulation.controllers.controller import Controller
 from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.simulation.replicas import create_missing_pods, scale
+from kschedctl.simulation.store import pod_key
 from kschedctl.workloads import Workload, WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.replica_bounds import ReplicaBounds, bounds_by_target
-from kschedctl.workloads.workload import user_facing_key
+from kschedctl.workloads.readiness import is_ready
+from kschedctl.workloads.replica_bounds import ReplicaBounds, bounds_by_target, scale_target_key
+from kschedctl.workloads.utilization import replicas_for_requests
+from kschedctl.workloads.workload import pod_template, user_facing_key
 
 
 class HorizontalAutoscaler(Controller):
@@ -21,6 +24,7 @@ class HorizontalAutoscaler(Controller):
 
     def __init__(self) -> None:
         self._deferred_workloads: dict[WorkloadKey, AppliedWorkload] = {}
+        self._replicas_after_rollout: dict[WorkloadKey, int] = {}
 
     def reconcile(self, api_state: ApiState) -> None:
         """Check every workload at the start, and later only those that changed or whose autoscaler changed."""
@@ -69,10 +73,24 @@ class HorizontalAutoscaler(Controller):
                 )
 
     def on_idle(self, api_state: ApiState) -> bool:
-        """Start the rollouts that waited for their old revision to reach its peak."""
+        """Start the rollouts that waited for their old revision to reach its peak, and react to those that ended."""
         deferred_workloads, self._deferred_workloads = self._deferred_workloads, {}
         api_state.deployed.update(deferred_workloads)
-        return bool(deferred_workloads)
+        scaled_count = sum(self._scale_after_rollout(api_state, key) for key in list(self._replicas_after_rollout))
+        return bool(deferred_workloads or scaled_count)
+
+    def _scale_after_rollout(self, api_state: ApiState, key: WorkloadKey) -> bool:
+        """Wait for the new pods, since only they have the higher utilization."""
+        workload = api_state.ownership.workload(key)
+        pods = api_state.descendant_pods(key)
+        is_updated = all(pod_key(pod) in api_state.tracked_by_key and api_state.is_available(pod) for pod in pods)
+        if workload is None or not is_updated or len(pods) != replica_count(workload):
+            return False
+        if (replicas := self._replicas_after_rollout.pop(key)) <= len(pods):
+            return False
+        scale(api_state, workload, replicas, sender="HorizontalPodAutoscaler")
+        api_state.notes.append(f"{key}: with the lower requests, its HPA needs {replicas} replicas for today's load")
+        return True
 
     def _scale_within_bounds(
         self, api_state: ApiState, workload: Workload, replica_bounds: ReplicaBounds, replica_mode: ReplicaMode
@@ -92,6 +110,10 @@ class HorizontalAutoscaler(Controller):
             desired_replicas = replica_bounds.clamp(
                 max(replicas, _replicas_before(api_state, workload, applied_workload))
             )
+        if replica_mode is ReplicaMode.CURRENT and applied_workload and replica_bounds.is_active(replicas):
+            needed = _replicas_for_load(api_state, workload)
+            if needed > desired_replicas and replica_bounds.scales_out:
+                self._replicas_after_rollout[key] = replica_bounds.clamp(needed)
         if desired_replicas != replicas:
             scale(api_state, workload, desired_replicas, sender="HorizontalPodAutoscaler")
             api_state.notes.append(
@@ -109,6 +131,18 @@ class HorizontalAutoscaler(Controller):
             )
             self._deferred_workloads[key] = api_state.deployed.pop(key)
             api_state.scaled_workloads.pop(key, None)
+
+
+def _replicas_for_load(api_state: ApiState, workload: Workload) -> int:
+    """Compare with the input, whose status has the load, so that several changes in a row do not multiply."""
+    key = workload_key(workload)
+    original = api_state.loaded.ownership.workload(key)
+    pods = list(filter(is_ready, api_state.loaded.descendant_pods(key)))
+    if original is None or not pods:
+        return 0
+    specs = (pods[0].spec, pod_template(original).spec, pod_template(workload).spec)
+    autoscalers = (hpa for hpa in api_state.all(HorizontalPodAutoscaler) if scale_target_key(hpa) == key)
+    return max((replicas_for_requests(hpa, len(pods), *specs) for hpa in autoscalers), default=0)
 
 
 def _replicas_before(api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload) -> int:

@@ -177,6 +177,8 @@ KEPT: Final = MappingProxyType(
         dra.DeviceTaintSelector: ("driver", "device"),
         cluster_autoscaler.AutoscalerStatus: ("time",),
         workload_autoscalers.AutoscalerTarget: ("kind",),
+        workload_autoscalers.ResourceMetric: ("name",),
+        workload_autoscalers.ScalingRules: ("select_policy",),
         workload_autoscalers.KedaFallback: ("behavior",),
         workload_autoscalers.KedaTriggerMetadata: ("desired_replicas",),  # reduced to a number
         core.ServicePort: ("protocol",),
