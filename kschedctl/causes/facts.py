@@ -257,7 +257,8 @@ def bound_pods_of(workload: WorkloadKey, cluster: ClusterState) -> list[PodRecor
     pods = cluster.pods
     # Kubernetes names a ReplicaSet after its Deployment, which spares looking up the owners of all other pods.
     prefix = workload.name if workload.kind in ("Deployment", "StatefulSet") else ""
-    names = (pod_class.controller.name if pod_class.controller else "" for pod_class in pods.classes.since(0))
+    owners = [pod_class.controller for pod_class in pods.classes.since(0)]
+    names = ["" if owner is None else owner.name for owner in owners]
     is_candidate = np.array([name.startswith(prefix) for name in names], bool)[pods.pod_class] & (pods.node >= 0)
     return pods_by_owner(map(pods.records.__getitem__, np.flatnonzero(is_candidate).tolist()), cluster).get(
         workload, []

@@ -48,7 +48,7 @@ class PodClass(Struct, frozen=True, dict=True):
         """The admitted spec, without a node name."""
         return self.pod.spec
 
-    @property
+    @cached_property
     def controller(self) -> OwnerReference | None:
         """The controlling owner."""
         return self.pod.metadata.controller

@@ -182,6 +182,16 @@ class VolumeBinding(VolumePlugin[_BindingState, _BindingState]):
         """Return whether any PVC must be bound or provisioned."""
         return state is not None and bool(state.volumes.delayed)
 
+    def details_of(self, state: _BindingState, rows: Rows, index: Ints) -> list[tuple[Detail, ...]]:
+        """Return details for many rows, sharing them between nodes that cannot reach the same PVs."""
+        conflicts = state.binding_result.conflicts
+        if {conflict.reason for conflict in conflicts} != {ConflictReason.VOLUME_UNREACHABLE}:
+            return super().details_of(state, rows, index)
+        keys = list(zip(*(conflict.mask[rows.index[index]].tolist() for conflict in conflicts), strict=True))
+        row_by_key = dict(zip(keys, index.tolist(), strict=True))
+        details = {key: self.details(state, rows, row) for key, row in row_by_key.items()}
+        return [details[key] for key in keys]
+
     def details(self, state: _BindingState, rows: Rows, row: int) -> tuple[Detail, ...]:
         """Name the PVC, PV, StorageClass or capacity that blocks the node."""
         from kschedctl.scheduler.volumes.messages import capacity_shortfall, conflict_group_key, describe_conflict
