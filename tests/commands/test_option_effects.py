@@ -514,7 +514,7 @@ def calls(servers, monkeypatch):
         (report,) = mcp_tools.ask("simulate", call, load(SILENT), SILENT)
         print(msgspec.json.encode(report).decode())
 
-    def map_in_process(function, items, jobs, _seconds_each):
+    def map_in_process(function, items, jobs, _seconds_each=0):
         arguments["jobs"] = jobs
         yield from map(function, items)
 
@@ -527,6 +527,7 @@ def calls(servers, monkeypatch):
     monkeypatch.setattr("commands.exporter.serve", serve_metrics)
     monkeypatch.setattr("commands.mcp_server.serve", serve_one_tool_call)
     monkeypatch.setattr("kschedctl.whatif.orders.forked_map", map_in_process)
+    monkeypatch.setattr("kschedctl.whatif.risks.search.forked_map", map_in_process)
     monkeypatch.setattr("webbrowser.open", lambda url: arguments.setdefault("browser", url))
     return arguments
 

@@ -23,13 +23,15 @@ RELEASE = [
     m.manifest("networking.istio.io/v1", "VirtualService", "orders", m.NAMESPACE),
 ]
 EXPECTATIONS = {"schedulable": "all", "drainable": "*"}
+# The only pod of Argo CD's StatefulSet returns only once its failed Node is deleted.
+CHECK = "check --fail-mode gone"
 
 
 @pytest.mark.slow(keep=3)
 @pytest.mark.parametrize(
     ("question", "convert"),
     [
-        *product(["explain", "explain -n shop deploy/web", "drain a1", "check", "gate gate.json"], [None, ""]),
+        *product(["explain", "explain -n shop deploy/web", "drain a1", CHECK, "gate gate.json"], [None, ""]),
         ("drain -l kubernetes.io/arch=amd64 --replace --allow-caveat upgrade-assumed", "--redact names"),
     ],
 )

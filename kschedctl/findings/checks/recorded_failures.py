@@ -30,7 +30,6 @@ from kschedctl.objects.template_digest import ROLLOUT_KINDS
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.evidence import bounded
-from kschedctl.whatif.shortfalls import highest_owners
 from kschedctl.workloads import WorkloadKey, workload_key
 from kschedctl.workloads.daemon_set import should_run_on
 from kschedctl.workloads.replica_sets import template_changed
@@ -254,6 +253,7 @@ def _pod_findings(
     skipped_objects: Sequence[SkippedObject] = (),
 ) -> Iterator[Finding]:
     from kschedctl.whatif.contradictions import binding_webhook
+    from kschedctl.whatif.shortfalls import highest_owners
 
     if not (contradictions := _contradictions(cluster.session)):
         return

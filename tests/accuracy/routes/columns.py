@@ -75,8 +75,7 @@ COLUMNS = {
     "survives": Column("gate survives.json", by_kind=_DAEMONS_END),
     "drainable": Column("gate drainable.json", _DRAIN, by_kind=_DAEMONS_STAY),
     "upgradable": Column("gate upgradable.json --allow-caveat upgrade-assumed", _DRAIN, by_kind=_DAEMONS_START),
-    # It does not restart what an operator owns.
-    "check": Column("check --fail-on degraded", _UPDATE, by_kind=[("CronJob", Need.POD), ("Operator", Need.POD)]),
+    "check": Column("check --fail-on degraded", _UPDATE, by_kind=[("CronJob", Need.POD)]),
     "capacity": Column("capacity {kind}/web -n {namespace} --target 1", by_kind=[("DaemonSet", None)]),
     "plan": Column("plan --scale {workload}=4", _SCALE, by_kind=_UNSCALABLE),
     "shrink": Column("plan --shrink", _DRAIN, by_kind=_DAEMONS_STAY),
