@@ -25,6 +25,8 @@ class MetricValue(OpaqueField, frozen=True):
 
     average_utilization: Int32 | None = None
 
+    unread_fields = "averageValue type value"
+
 
 class ResourceMetric(OpaqueField, frozen=True):
     """A metric of cpu or memory, for whole pods unless it names a container."""
@@ -41,6 +43,8 @@ class AutoscalerMetric(OpaqueField, frozen=True):
     resource: ResourceMetric | None = None
     container_resource: ResourceMetric | None = None
 
+    unread_fields = "external object pods type"
+
 
 class ScalingRules(OpaqueField, frozen=True):
     """`spec.behavior.scaleUp`. Its policies and its window only delay the result."""
@@ -48,11 +52,15 @@ class ScalingRules(OpaqueField, frozen=True):
     select_policy: str = ""
     tolerance: RawQuantity = "0.1"
 
+    unread_fields = "policies stabilizationWindowSeconds"
+
 
 class ScalingBehavior(OpaqueField, frozen=True):
     """`spec.behavior`."""
 
     scale_up: ScalingRules = ScalingRules()
+
+    unread_fields = "scaleDown"
 
 
 class HorizontalPodAutoscalerStatus(KubeObject, frozen=True):
