@@ -33,6 +33,7 @@ from kschedctl.whatif.changes.object_changes import AddObject
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.daemon_set import matches_node
+from kschedctl.workloads.uneven_labels import required_labels, uneven_labels
 from kschedctl.workloads.workload import replica_count
 
 _MAX_WORKLOADS: Final = 20
@@ -105,12 +106,16 @@ def _doubts_about_nodes(additions: Iterable[AddNode], pods: Iterable[Pod], clust
             yield f"NodePool {name} is not in the input"
         if (pool := node_pool(source)) is None:
             continue
-        siblings = (node for node in cluster.nodes if node_pool(node) == pool)
+        siblings = [node for node in cluster.nodes if node_pool(node) == pool]
         newest = max([source, *siblings], key=lambda node: node.metadata.creation_timestamp or "")
         for pod in (pod for pod in pods if matches_node(pod.spec, source)):
             for mismatch in compare_labels(pod.spec, newest):
                 if mismatch.key not in newest.metadata.labels and not is_managed_label(mismatch.key):
                     yield f"the pool's newest node lacks label {mismatch.key}"
+            if not name and (pod.spec.node_selector or pod.spec.affinity):
+                for key in sorted(required_labels(pod.spec, source, uneven_labels(siblings))):
+                    label = f"{key}={source.metadata.labels.get(key, '')}"
+                    yield f"new nodes need label {label}, which only some nodes of the pool have"
 
 
 def _stranded_victims(step: ChangeStep, helped: Container[WorkloadKey], trial: SimulationResult) -> _Harms:

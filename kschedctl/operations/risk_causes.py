@@ -33,7 +33,7 @@ from kschedctl.reports.summaries import caveat_of
 from kschedctl.scheduler.cycle.decision import Outcome
 from kschedctl.scheduler.framework.rejection_cause import CauseCode
 from kschedctl.scheduler.volumes.multi_attach import are_revisions
-from kschedctl.simulation.attachments import waiting_for_volumes
+from kschedctl.simulation.attachments import named_hosts, waiting_for_volumes
 from kschedctl.simulation.drain_requests import refused_write
 from kschedctl.simulation.nodes import is_unreachable
 from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
@@ -147,7 +147,7 @@ class Diagnoser:
                 reason,
                 blocker=WorkloadKey("Node", "", node),
                 text=f"node {node} is unreachable, so its pods never finish terminating, and new ones wait for them",
-                next_step="Repair the node. If its machine is shut down for good, delete the Node object",
+                next_step="Repair the node. If its machine is permanently shut down, delete the Node object",
             )
         elif reason.is_waiting:
             reason = replace(reason, text=f"new pods wait for {reason.text}")
@@ -256,6 +256,4 @@ def _has_local_volume(pod: Pod, store: Store) -> bool:
     sources = filter(None, (volume.persistent_volume_claim for volume in pod.spec.volumes))
     claims = filter(None, (store.find(PersistentVolumeClaim, each.claim_name, pod.namespace) for each in sources))
     volumes = filter(None, (store.find(PersistentVolume, claim.spec.volume_name) for claim in claims))
-    selectors = (each.spec.node_affinity.required for each in volumes if each.spec.node_affinity)
-    terms = (term for selector in selectors if selector for term in selector.node_selector_terms)
-    return any(pod.spec.node_name in each.values for term in terms for each in term.match_expressions)
+    return any(pod.spec.node_name in named_hosts(volume) for volume in volumes)

@@ -45,6 +45,14 @@ def host_data_volume(pod: Pod, store: Store, disposable: Container[str] = ()) ->
     return ""
 
 
+def named_hosts(volume: PersistentVolume) -> set[str]:
+    """Return the values in a PV's node affinity that can be node names. Each local driver has its own label key."""
+    affinity = volume.spec.node_affinity
+    terms = affinity.required.node_selector_terms if affinity and affinity.required else ()
+    rules = (rule for term in terms for rule in term.match_expressions)
+    return {name for rule in rules if rule.operator == "In" and not rule.key.endswith("zone") for name in rule.values}
+
+
 def local_volumes_by_node(store: Store) -> dict[str, list[str]]:
     """Map nodes to the bound PersistentVolumes whose node affinity names only them, and that no pod there uses."""
     node_by_name = {
@@ -52,15 +60,8 @@ def local_volumes_by_node(store: Store) -> dict[str, list[str]]:
     }
     volumes: dict[str, list[str]] = {}
     for volume in store.all(PersistentVolume):
-        affinity = volume.spec.node_affinity
-        if volume.status.phase != "Bound" or affinity is None or affinity.required is None:
-            continue
-        rules = (rule for term in affinity.required.node_selector_terms for rule in term.match_expressions)
-        names = (
-            name for rule in rules if rule.operator == "In" and not rule.key.endswith("zone") for name in rule.values
-        )
-        nodes = {node_by_name[name] for name in names if name in node_by_name}
-        if len(nodes) != 1:
+        nodes = {node_by_name[name] for name in named_hosts(volume) if name in node_by_name}
+        if volume.status.phase != "Bound" or len(nodes) != 1:
             continue
         uses = (use.key for pod in store.pods_on(nodes) for use in claim_uses(pod))
         claims = (store.find(PersistentVolumeClaim, key.name, key.namespace) for key in uses)

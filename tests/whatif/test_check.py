@@ -9,6 +9,7 @@ from kschedctl.reports.check.document import _risk_table
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
 from kschedctl.whatif.risks.effects import RiskEffect
 from tests.support import manifests as m
+from tests.support.cases import Case, labeled
 from tests.support.check_clusters import annotated, app, checked, nodes, risks, running
 
 TAINT = {"taints": [{"key": "maintenance", "effect": "NoSchedule"}]}
@@ -263,3 +264,18 @@ def test_each_row_has_the_requests_of_its_own_workload(tmp_path):
 
     causes = {(row.cells[0].rpartition("/")[2], "requests 3000m" in row.cells[3]) for row in _risk_table(report).rows}
     assert causes == {("web", True), ("api", False)}
+
+
+@pytest.mark.parametrize(("other_pool", "is_verified"), [("main", False), ("other", True)])
+def test_new_node_is_not_verified_with_a_label_that_its_pool_does_not_set(other_pool, is_verified):
+    pool_key = "cloud.google.com/gke-nodepool"
+    cluster = [
+        labeled(m.node("a"), {pool_key: "main", "license": "yes"}),
+        labeled(m.node("b"), {pool_key: other_pool}),
+        *app("ledger", "a", pod={"nodeSelector": {"license": "yes"}}),
+    ]
+
+    fixes = Case("check", cluster).run().report["fixes"]
+
+    proofs = [fix["proof"] for fix in fixes if any("add-node" in change["entry"] for change in fix["changes"])]
+    assert ("verified" in proofs) == is_verified

@@ -68,8 +68,7 @@ HOST_PATH_DATA = register(
     "host-path-data",
     Stage.START,
     Weight.NOTE,
-    "A pod that moves leaves hostPath data behind. Unless this is accepted, `plan --shrink` keeps its node. "
-    "Uncertain if an upgrade deletes the node of a bound local volume.",
+    "A pod that moves leaves hostPath data behind. Unless this is accepted, `plan --shrink` keeps its node.",
     "data of {} stays on its node",
 )
 QUOTA_DELAY_IGNORED = register(

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
-from msgspec.structs import replace
-
-from kschedctl.findings.checks.drains import HOST_PATH_DATA, waiting_replicas
+from kschedctl.findings.checks.drains import waiting_replicas
 from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
@@ -20,7 +18,6 @@ from kschedctl.objects.node_pools import node_pool
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.storage import PersistentVolume, PersistentVolumeClaim
-from kschedctl.products.node_upgrades import is_platform_label
 from kschedctl.scheduler.volumes.claims import claim_uses
 from kschedctl.simulation.attachments import local_volumes_by_node
 from kschedctl.simulation.stages import Stage
@@ -31,11 +28,11 @@ from kschedctl.whatif.orders import can_repeat
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.controllers import is_recreated
 from kschedctl.workloads.daemon_set import matches_node
+from kschedctl.workloads.uneven_labels import required_labels, uneven_labels
 from kschedctl.workloads.workload import pod_template
 
 if TYPE_CHECKING:
     from kschedctl.objects.node import Node
-    from kschedctl.objects.pod import PodSpec
     from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
 
 UPGRADE_ASSUMED = register(
@@ -61,6 +58,14 @@ UPGRADE_LOSES_LABELS = register(
     "Pods require a node label that differs within an upgraded pool, such as the hostname, so new nodes may lack it.",
     "new nodes may lack a label that pods require",
     "Before the upgrade, set the label in the node pool's settings, with one pool for each value",
+)
+TIED_TO_DELETED_NODE = register(
+    "tied-to-deleted-node",
+    Stage.SCHEDULE,
+    Weight.BLOCKER,
+    "A node that is replaced holds a bound local volume, or a workload's next run can use no other node.",
+    "{} needs a node that is deleted",
+    "Before you replace the node, move the volume's data or change the workload's node selector",
 )
 UPGRADE_RESTRICTED = register(
     "upgrade-restricted",
@@ -152,14 +157,14 @@ def labels_set_by_hand(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
         if not pool.name or NODE_POOL in pool.nodes[0].metadata.labels:
             continue
         peers = [node for node in upgrade.api_state.nodes if node_pool(node) == pool.name]
-        if not (uneven_keys := _uneven_labels([*pool.nodes, *peers])):
+        if not (uneven_keys := uneven_labels([*pool.nodes, *peers])):
             continue
         required_keys: set[str] = set()
         workloads: set[WorkloadKey] = set()
         for step in (step for step in upgrade.steps if step.pool is pool):
             nodes = {node.name: node for node in step.nodes}
             for drained in (drained for drained in step.pods if is_recreated(drained.pod)):
-                if keys := _required_labels(drained.pod.spec, nodes[drained.node], uneven_keys):
+                if keys := required_labels(drained.pod.spec, nodes[drained.node], uneven_keys):
                     required_keys |= keys
                     workloads.add(upgrade.api_state.workload_of(drained.pod))
         if workloads:
@@ -182,17 +187,16 @@ def tied_to_deleted_nodes(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
     deleted = [node for pool in upgraded_pools.result.pools if not pool.strategy.in_place for node in pool.nodes]
     volumes_by_node = local_volumes_by_node(api_state.loaded)
     if volumes := sorted(volume for node in deleted for volume in volumes_by_node.get(node.name, ())):
-        yield HOST_PATH_DATA.finding(
+        yield TIED_TO_DELETED_NODE.finding(
             f"the data of the bound PersistentVolume {format_names(volumes)} is deleted with its node",
             (WorkloadKey("PersistentVolume", "", volume) for volume in volumes),
-            weight=Weight.UNKNOWN,
         )
     for key, pods in pods_by_workload(api_state).items():
         if pods or (workload := api_state.ownership.workload(key)) is None:
             continue
         matches = partial(matches_node, pod_template(workload).spec)
         if any(map(matches, deleted)) and not any(map(matches, api_state.nodes)):
-            yield UPGRADE_LOSES_LABELS.finding(f"the next run of {key} requires a node that is replaced", [key])
+            yield TIED_TO_DELETED_NODE.finding(f"the next run of {key} requires a node that is replaced", [key])
 
 
 @runs_on(UpgradedPools)
@@ -207,31 +211,6 @@ def control_plane_during_upgrade(upgraded_pools: UpgradedPools) -> Iterator[Find
             weight = Weight.NOTE if step.pool.strategy.in_place else blocker_if(is_lost)
             yield CONTROL_PLANE_LOST.finding(f"step {number} stops the control plane: {reason}", weight=weight)
             return
-
-
-def _uneven_labels(nodes: Sequence[Node]) -> set[str]:
-    """Return the label keys in which the nodes differ, except those that a platform or a CSI driver sets."""
-    keys = {
-        key
-        for node in nodes
-        for key, value in node.metadata.labels.items()
-        if value != node.metadata.first_label(ZONE_KEYS) and not key.startswith("topology.")
-    }
-    uneven_keys = (key for key in keys if len({node.metadata.labels.get(key) for node in nodes}) > 1)
-    return {key for key in uneven_keys if not is_platform_label(key)}
-
-
-def _required_labels(spec: PodSpec, node: Node, keys: set[str]) -> set[str]:
-    """Return those of `keys` without which a pod could not be scheduled on its node."""
-
-    def matches_without(lost_keys: set[str]) -> bool:
-        labels = {key: value for key, value in node.metadata.labels.items() if key not in lost_keys}
-        return matches_node(spec, replace(node, metadata=replace(node.metadata, labels=labels)))
-
-    spread_keys = {c.topology_key for c in spec.topology_spread_constraints if c.when_unsatisfiable == "DoNotSchedule"}
-    if matches_without(keys) or not matches_without(set()):
-        return keys & spread_keys
-    return {key for key in keys if not matches_without({key})} or keys.intersection(node.metadata.labels)
 
 
 def _upgrade_restrictions(upgrade_simulation: UpgradeSimulation) -> Iterator[str]:

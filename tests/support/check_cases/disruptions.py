@@ -2,7 +2,7 @@
 
 from tests.support import manifests as m
 from tests.support import recorded_states as s
-from tests.support.cases import Case, gate, labeled, patched, web, with_last
+from tests.support.cases import Case, cron_job, gate, labeled, patched, web, with_last
 from tests.support.check_cases.common import (
     A1,
     AGENT,
@@ -201,6 +201,11 @@ CASES["upgrade-loses-labels"] = {
         NOTHING,
         pool_upgrade({}, **m.zone_spread("web", topologyKey="disk", whenUnsatisfiable="ScheduleAnyway")),
     ),
+}
+
+CASES["tied-to-deleted-node"] = {
+    "replaced node": (BLOCKER, drain([cron_job(pod={"nodeSelector": {m.HOSTNAME: "a1"}})], "--replace")),
+    "other node": (NOTHING, drain([cron_job(pod={"nodeSelector": {m.HOSTNAME: "b1"}})], "--replace")),
 }
 
 CASES["upgrade-timeout"] = {
