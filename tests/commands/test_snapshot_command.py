@@ -239,7 +239,7 @@ class TestDiff:
             assert {total["resource"] for total in totals} >= {"cpu", "memory", "pods"}
             assert all(total["before"] == total["after"] for total in totals)
         text = run(*arguments).out
-        assert "differ in" in text
+        assert "differ in" in " ".join(text.split())
         assert "Allocatable" not in text
         assert "Requested" not in text
 

@@ -29,7 +29,10 @@ def plan(*objects, flags="--keep a --keep b"):
     ("objects", "is_needed"),
     [
         ([cron_job(pod=ON_C)], True),
-        ([cron_job(pod=ON_C, suspend=True)], False),
+        ([cron_job(pod=ON_C, suspend=True)], True),
+        ([cron_job(suspend=True)], False),
+        (app("web", "a", "b", cpu=3000, paused=True), True),
+        (app("web", "a", "b", cpu=1000, paused=True), False),
         ([cron_job()], False),
         ([cron_job(pod={"nodeSelector": {"batch": "never"}})], False),
         (app("web", "a", "b", pod=m.one_per_node("web")), True),
@@ -124,9 +127,9 @@ def test_node_stays_for_data_of_pods_that_do_not_move(objects, hold):
 @pytest.mark.parametrize(
     ("objects", "arguments", "codes"),
     [
-        ([unmounted_volume()], "c", ["host-path-data"]),
+        ([unmounted_volume()], "c", ["tied-to-deleted-node"]),
         ([unmounted_volume()], "b", []),
-        ([cron_job(pod={"nodeSelector": {m.HOSTNAME: "c"}})], "c", ["upgrade-loses-labels"]),
+        ([cron_job(pod={"nodeSelector": {m.HOSTNAME: "c"}})], "c", ["tied-to-deleted-node"]),
         ([cron_job(pod={"nodeSelector": {m.HOSTNAME: "gone"}})], "c", []),
         ([cron_job(pod=ON_C)], "c", []),
         ([etcd("c")], "c --max-surge 0", ["control-plane-lost"]),

@@ -73,6 +73,28 @@ def test_commands_agree_on_lost_and_drained_nodes(sample_size):
     assert len(outcomes) == 2
 
 
+def test_gate_loses_the_margins_that_check_reports(sample_size):
+    kinds = set()
+    for seed in range(sample_size(40, at_least=4)):
+        names, cluster = generated(seed)
+        pdbs = [obj for obj in cluster if obj["kind"] == "PodDisruptionBudget"]
+        unguarded = [obj for obj in cluster if obj not in pdbs]
+        cordon = f"--cordon {names[0]}"
+        before = Case(f"check {FLAGS}", unguarded).report()
+        after = Case(f"check {FLAGS} {cordon}", cluster).report()
+        scenario = Case(f"gate {FLAGS} {cordon}", unguarded, [m.priority_class("low", 1), *pdbs]).report()[
+            "scenarios"
+        ][0]
+        margins = Counter(margin["kind"] for margin in scenario["impact"]["lostMargins"])
+        closed = {pdb["metadata"]["name"] for pdb in pdbs if pdb["spec"]["maxUnavailable"] == 0}
+        kinds |= margins.keys()
+
+        assert margins["drain"] == len(closed & hit(after, "drain")), seed
+        for kind in ("node", "zone"):
+            assert margins[kind] == bool(hit(after, f"{kind}-loss") - hit(before, f"{kind}-loss")), seed
+    assert kinds
+
+
 def test_shortcuts_change_no_risk(sample_size, monkeypatch):
     def risks(cluster):
         fields = ("workload", "event", "effect", "targets", "running", "likelihood")

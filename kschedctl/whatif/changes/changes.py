@@ -162,7 +162,7 @@ class AddNode(Change):
 
     Attributes:
         count: The number of nodes.
-        like: The node to copy, by name or label selector. A full name also finds a node that a change has removed.
+        like: The node to copy, by name or label selector. A full name can also be that of a removed node.
         template: The node to copy if `like` is empty.
         name: The prefix for the new names. Defaults to the copied node's name.
         labels: Labels to add or override. A zone label brings the other labels of that zone with it.

@@ -10,8 +10,9 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kschedctl.objects.apps import DaemonSet
+from kschedctl.objects.apps import CronJob, DaemonSet, Deployment
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.order import EventOrder
 from kschedctl.simulation.simulator import Simulator
@@ -22,6 +23,7 @@ from kschedctl.whatif.risks.effects import RiskEvent
 from kschedctl.whatif.risks.search import RiskImpact, RiskSearch, pods_by_workload
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import daemon_set_update
+from kschedctl.workloads.paused_deployments import is_paused
 from kschedctl.workloads.workload import WorkloadKey
 
 _RESTARTS: Final = (RiskEvent.ROLLOUT, RiskEvent.POD_DELETION)
@@ -70,8 +72,10 @@ class RestartCheck:
     @cached_property
     def workloads(self) -> list[WorkloadKey]:
         """The workloads whose restarts can depend on other nodes."""
-        api_state = self._before.api_state
-        return [key for key in pods_by_workload(api_state) if not _stays_in_place(api_state.ownership.workload(key))]
+        with self._before.fork() as fork:
+            _resume_workloads(fork.api_state)
+            keys = pods_by_workload(fork.api_state)
+            return [key for key in keys if not _stays_in_place(fork.api_state.ownership.workload(key))]
 
     def first_broken(self, after: Simulator) -> BrokenRestart | None:
         """Try all restarts. Those that have failed before come first."""
@@ -135,8 +139,17 @@ class RestartCheck:
         with simulator.fork() as fork:
             api_state = fork.api_state
             api_state.autoscaling = replace(api_state.autoscaling, enabled=fork.session.has_autoscaler)
+            _resume_workloads(api_state)
             pods = {key: api_state.descendant_pods(key) for key in workloads}
             yield RiskSearch(fork, pods, _no_diagnosis, {}, FailMode.GONE, orders=1)
+
+
+def _resume_workloads(api_state: ApiState) -> None:
+    """A paused Deployment or a suspended CronJob needs its nodes again when it is resumed."""
+    for deployment in list(filter(is_paused, api_state.all(Deployment))):
+        api_state.put(replace(deployment, spec=replace(deployment.spec, paused=False)))
+    for cron_job in [cron_job for cron_job in api_state.all(CronJob) if cron_job.spec.suspend]:
+        api_state.put(replace(cron_job, spec=replace(cron_job.spec, suspend=False)))
 
 
 def _stays_in_place(workload: object) -> bool:

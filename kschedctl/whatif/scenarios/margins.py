@@ -8,11 +8,13 @@ from typing import Final, Literal
 from msgspec import Struct
 
 from kschedctl.objects.core import PodDisruptionBudget
+from kschedctl.objects.node import Node
 from kschedctl.objects.phrases import format_names
 from kschedctl.scheduler.plugins.node_resources_fit import TOO_MANY_PODS
 from kschedctl.simulation.api_state import ApiState
 from kschedctl.simulation.disruption_budgets import DisruptionBudgets
 from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.disruption.drain import DrainSimulation
 from kschedctl.whatif.disruption.failure_tolerance import FailureUnit, failure_domains
 from kschedctl.whatif.risks.new_risks import lost_pods
 from kschedctl.whatif.scenarios.baseline import cause_of
@@ -37,8 +39,8 @@ class LostMargin(Struct, frozen=True):
 def lost_margins(impact: Impact, expectations: Expectations) -> Iterator[LostMargin]:
     """Yield the margins that the change loses, except those that the expectations check."""
     if expectations.drainable is None and impact.after.api_state.all(PodDisruptionBudget):
-        blocked_after = _blocked_evictions(impact.after.api_state)
-        blocked_before = _blocked_evictions(impact.before.api_state) if blocked_after else {}
+        blocked_after = _blocked_evictions(impact.after)
+        blocked_before = _blocked_evictions(impact.before) if blocked_after else {}
         for pdb_key, reason in blocked_after.items():
             if pdb_key not in blocked_before:
                 yield LostMargin("drain", f"{pdb_key} now blocks node drains: {reason}", pdb_key)
@@ -54,16 +56,29 @@ def is_too_large(result: SimulationResult) -> bool:
     return int(result.session.cluster.usage.pod_count.sum()) > MAX_PODS
 
 
-def _blocked_evictions(api_state: ApiState) -> dict[WorkloadKey, str]:
-    budgets, reasons = DisruptionBudgets(api_state), {}
+def _blocked_evictions(result: SimulationResult) -> dict[WorkloadKey, str]:
+    """Return the PDBs that stop the drain of a node, and why."""
+    keys = {pdb.full_name: workload_key(pdb) for pdb in result.api_state.all(PodDisruptionBudget)}
+    reasons: dict[WorkloadKey, str] = {}
+    guarded_nodes = dict(_guarded_nodes(result.api_state))
+    for node in dict.fromkeys(guarded_nodes.values()):
+        with result.simulator.fork() as fork:
+            blocking = DrainSimulation(fork, result.spec, result.session, [node]).blocking_pdbs
+        for pdb in (pdb for pdb in blocking if pdb.pdb_name in guarded_nodes):
+            names = format_names([other.pdb_name for other in blocking if set(other.pods) & set(pdb.pods)])
+            overlap = f"the Eviction API rejects pods that several PDBs select ({names})"
+            reasons.setdefault(keys[pdb.pdb_name], overlap if pdb.overlaps_other_pdbs else pdb.status_text)
+    return reasons
+
+
+def _guarded_nodes(api_state: ApiState) -> Iterator[tuple[str, str]]:
+    """Yield each PDB that refuses an eviction now, with a node. A lack of capacity is the margin of a lost node."""
+    budgets = DisruptionBudgets(api_state)
     for pdb in budgets.all:
         for pod in filter(pdb.selects, api_state.candidate_pods(pdb.source.namespace, pdb.selector).values()):
-            if pod.spec.node_name and not is_daemon_set_pod(pod) and (refusing := budgets.refusing(pod)):
-                names = format_names([other.name for other in refusing])
-                overlap = f"the Eviction API rejects pods that several PDBs select ({names})"
-                reasons[workload_key(pdb.source)] = overlap if len(refusing) > 1 else pdb.blocking_reason()
+            if api_state.find(Node, pod.spec.node_name) and not is_daemon_set_pod(pod) and budgets.refusing(pod):
+                yield pdb.source.full_name, pod.spec.node_name
                 break
-    return reasons
 
 
 def _lost_tolerance(impact: Impact, unit: FailureUnit) -> Iterator[LostMargin]:
