@@ -278,4 +278,4 @@ def test_new_node_is_not_verified_with_a_label_that_its_pool_does_not_set(other_
     fixes = Case("check", cluster).run().report["fixes"]
 
     proofs = [fix["proof"] for fix in fixes if any("add-node" in change["entry"] for change in fix["changes"])]
-    assert ("verified" in proofs) == is_verified
+    assert ("passes" in proofs) == is_verified
