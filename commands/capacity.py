@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import re
 import sys
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 from msgspec import Struct
 
 from kschedctl.errors import UsageError
+from kschedctl.simulation.modes import FailMode
+from kschedctl.sources.namespacing import explicit_namespace
 from kschedctl.whatif.capacity.fill_cluster import DEFAULT_MAX_SETS
 from kschedctl.whatif.changes.changes import AddNode
 from kschedctl.writers.report_kinds import REPORT_KINDS
@@ -19,15 +21,19 @@ from .change_options import ChangeOptions
 from .option_groups import expand_option_groups
 from .option_order import OrderedCommand, option_order
 from .options import (
-    ClusterOptions,
     Headrooms,
     ManifestOptions,
     ReportOptions,
     SchedulerOptions,
+    SinceClusterOptions,
     TimingOptions,
     output_formats,
 )
 from .save_fix import SaveFix, prepare_fix_file, save_first_fix
+
+if TYPE_CHECKING:
+    from kschedctl.reports.capacity.model import Capacity
+    from kschedctl.reports.overview.model import CapacityOverview
 
 WRITERS = REPORT_KINDS["Capacity"].writers
 
@@ -35,6 +41,8 @@ app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_com
 
 
 EXAMPLES = """
+kschedctl capacity -c prod.json.gz
+kschedctl capacity -c prod.json.gz --since last-week.json.gz
 kschedctl capacity pod.yaml -c prod.json.gz
 kschedctl capacity deploy/web -c prod.json.gz --headroom cpu=10%
 kschedctl capacity pod.yaml --target 20 --shape like=n4
@@ -83,7 +91,7 @@ def capacity(
     target_options: TargetOptions,
     candidates: ManifestOptions,
     changes: ChangeOptions,
-    cluster: ClusterOptions,
+    cluster: SinceClusterOptions,
     scheduler: SchedulerOptions,
     report: Annotated[ReportOptions, output_formats(WRITERS)],
     timing: TimingOptions,
@@ -109,12 +117,15 @@ def capacity(
     pending: Annotated[bool, typer.Option("--pending", help="Schedule the cluster's pending pods first.")] = False,
     save_fix: SaveFix = None,
 ) -> int:
-    """Count how many more replicas fit, and show what limits each node.
+    """Show how full each pool is, or count how many more replicas fit.
 
-    Replicas are scheduled one by one, without preemption, until one is unschedulable. If you pass several pods
-    or workloads, complete sets are counted.
+    Without a workload, shows each pool's requests, what runs out first, and how much growth fits. With -n, only
+    that namespace grows.
 
-    Exit codes: 0 at least one replica (or --target) fits, 1 too few fit, 2 error or no verdict.
+    With one, replicas are scheduled one by one, without preemption, until one is unschedulable. Several pods or
+    workloads are counted as complete sets.
+
+    Exit codes: 0 some growth, one replica or --target fits, 1 too few fit, 2 error or no verdict.
     """
     from kschedctl.operations.capacity import CapacityQuestion
     from kschedctl.operations.capacity import capacity as run_request
@@ -130,6 +141,19 @@ def capacity(
     manifest_paths, references = split_arguments(pods or [])
     manifest_paths = candidates.paths(manifest_paths)
     change_args = changes.ordered_values(option_order(context))
+    is_overview = not (manifest_paths or references)
+    counting_flags = {
+        "--target": target_options.target is not None,
+        "--proportions": proportions,
+        "--headroom": headroom,
+        "--limit": limit != DEFAULT_MAX_SETS,
+        "--save-fix": save_fix,
+    }
+    if is_overview and (flags := [flag for flag, value in counting_flags.items() if value]):
+        raise UsageError(f"{flags[0]} requires a pod or workload to count", hint="Pass a file with one, or KIND/NAME.")
+    if cluster.since and not is_overview:
+        raise UsageError("--since compares pools, so it cannot be combined with a pod or workload")
+    capacity_report: Capacity | CapacityOverview
     with collect_timings(timing) as timings, progress_observer(report) as observer:
         loaded = load_cluster(
             cluster,
@@ -140,19 +164,29 @@ def capacity(
             timings=timings,
             allowed=report.allowed,
         )
-        request = CapacityQuestion(
-            **changes.change_set(change_args, manifest_paths, candidates.namespace),
-            references=[str(resolve_reference(loaded.objects, text, candidates.namespace)) for text in references],
-            proportions=[] if proportions == _REPLICAS else _parse_proportions(proportions),
-            by_replicas=proportions == _REPLICAS,
-            limit=limit,
-            target=target_options.target,
-            shapes=target_options.shapes(),
-            headroom=[parse_headroom(text) for text in headroom or []],
-            place_pending=pending,
-        )
-        capacity_report = run_request(loaded, request, stdin=sys.stdin.buffer, observer=observer)
-    print_report(WRITERS, capacity_report, report)
+        if is_overview:
+            from kschedctl.operations.overview import OverviewQuestion, capacity_overview
+
+            question = OverviewQuestion(
+                **changes.simulation(change_args, (), candidates.namespace),
+                growing_namespace=explicit_namespace(candidates.namespace),
+                fail_mode=changes.fail_mode or FailMode.GONE,
+            )
+            capacity_report = capacity_overview(loaded, question, observer=observer)
+        else:
+            request = CapacityQuestion(
+                **changes.change_set(change_args, manifest_paths, candidates.namespace),
+                references=[str(resolve_reference(loaded.objects, text, candidates.namespace)) for text in references],
+                proportions=[] if proportions == _REPLICAS else _parse_proportions(proportions),
+                by_replicas=proportions == _REPLICAS,
+                limit=limit,
+                target=target_options.target,
+                shapes=target_options.shapes(),
+                headroom=[parse_headroom(text) for text in headroom or []],
+                place_pending=pending,
+            )
+            capacity_report = run_request(loaded, request, stdin=sys.stdin.buffer, observer=observer)
+    print_report(REPORT_KINDS[capacity_report.kind].writers, capacity_report, report)
     save_first_fix(fix_file, capacity_report.fixes)
     return exit_code(capacity_report, report)
 

@@ -46,6 +46,9 @@ def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.
     if tool == "drain":
         drain = api.DrainQuestion(**change_set, nodes=call["nodes"], force=call.get("force", False))
         return ReportList([api.drain(cluster, drain, observer=observer)])
+    if not (names or paths or call.get("target")):
+        overview = api.OverviewQuestion(**change_set, growing_namespace=explicit_namespace(namespace))
+        return ReportList([api.capacity_overview(cluster, overview, observer=observer)])
     references = [str(resolve_reference(cluster.objects, name, namespace)) for name in names]
     capacity = api.CapacityQuestion(**change_set, references=references, target=call.get("target"))
     return ReportList([api.capacity(cluster, capacity, observer=observer)])

@@ -198,7 +198,8 @@ class SinceClusterOptions(ClusterOptions, frozen=True):
             allow_dash=True,
             readable=False,
             metavar="SNAPSHOT",
-            help="Earlier snapshot of this cluster. If the answer is no, find the changes since then that cause it.",
+            help="Earlier snapshot of this cluster. If the answer is no, find the changes since then that cause it. "
+            "For capacity, show the change by pool.",
         ),
     ] = None
 

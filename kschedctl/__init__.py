@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from kschedctl.operations.drain import DrainQuestion, drain
     from kschedctl.operations.explain import explain, explain_existing, explain_pending, explain_pod
     from kschedctl.operations.gate import gate
+    from kschedctl.operations.overview import OverviewQuestion, capacity_overview
     from kschedctl.operations.plan import PlanQuestion, plan
     from kschedctl.operations.preempt import preempt, preempt_existing, preempt_pending, preempt_pod
     from kschedctl.operations.scheduler import scheduler_of
@@ -59,6 +60,7 @@ if TYPE_CHECKING:
         Scale,
         TaintNodes,
     )
+    from kschedctl.whatif.changes.growth import Grow
     from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, StrategicPatch
     from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 
@@ -81,11 +83,13 @@ __all__ = [
     "EvictPod",
     "FailDomain",
     "FailMode",
+    "Grow",
     "Headroom",
     "JsonPatch",
     "KschedError",
     "LabelNodes",
     "Observer",
+    "OverviewQuestion",
     "Patch",
     "PlanQuestion",
     "Prioritize",
@@ -107,6 +111,7 @@ __all__ = [
     "UpgradeSettings",
     "Workers",
     "capacity",
+    "capacity_overview",
     "check",
     "clusters_at",
     "compare",
@@ -155,7 +160,9 @@ _EXPORTS: Final = {
     "operations.translate_config": ("translation_of",),
     "scheduler.cycle.options": ("SchedulingOptions", "Sampling", "TieBreak"),
     "whatif.disruption.upgrade_strategy": ("UpgradeSettings",),
+    "operations.overview": ("OverviewQuestion", "capacity_overview"),
     "whatif.capacity.headroom": ("Headroom",),
+    "whatif.changes.growth": ("Grow",),
     "simulation.modes": ("EffectsModel", "FailMode", "RolloutMode"),
     "whatif.changes.changes": (
         "AddNode",

@@ -499,6 +499,8 @@ class CheckedScenario(Subject, frozen=True):
                     )
             if outcome.with_new_nodes is not None:
                 yield PlannedNodes(self.cluster, outcome.with_new_nodes)
+            if outcome.grown is not None:
+                yield SettledCluster(self.cluster, outcome.grown, further=Effects(changes=True))
         drains = [expected.drainable] if expected.drainable else []
         if expected.upgradable:
             drains.append(DrainableExpectation(expected.upgradable.nodes, together=True))

@@ -26,6 +26,13 @@ def format_resource_amount(resource: str, amount: int) -> str:
     return _format_in_unit(resource, amount, 0)
 
 
+def format_total(resource: str, amount: int) -> str:
+    """Format the size of a node or pool as people say it: 212 or 3.5 cpu. Cores are rounded to three digits."""
+    if resource != "cpu" or not 1000 <= abs(amount) < _SCIENTIFIC_THRESHOLD:
+        return format_resource_amount(resource, amount)
+    return f"{amount / 1000:.0f}" if abs(amount) >= 100_000 else f"{amount / 1000:.3g}"
+
+
 def format_quantity(resource: str, quantity: Quantity | str | float) -> str:
     """Format an exact quantity of a resource or quota key. Only cpu changes, to the unit of all other cpu figures."""
     if resource not in ("cpu", "requests.cpu", "limits.cpu"):

@@ -13,6 +13,7 @@ from kschedctl.causes.stages.base import StageCause
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.operations.blocked import blocked_by_loss, blocked_cluster, blocked_in, blocked_pods, named_by_findings
 from kschedctl.operations.gate_baseline import Baseline
+from kschedctl.operations.risk_causes import blocked_by_growth
 from kschedctl.reports.cause.build import blocked_report
 from kschedctl.reports.gate.model import ScenarioResult
 from kschedctl.reports.model import Blocked, Caveat, failure
@@ -35,6 +36,9 @@ def blocked_in_scenario(
     findings = [*report.failures(), *report.blockers]
     for outcome in outcomes:
         in_trials = list(_blocked_by_losses(outcome, baseline, result))
+        if outcome.grown is not None:
+            keys = [violation.workload for violation in outcome.findings if violation.workload]
+            in_trials += blocked_by_growth(baseline.cluster, outcome.grown, keys)
         if any(violation.drained for violation in outcome.findings):
             excused = {violation.workload for violation in outcome.excused}
             excused -= {violation.workload for violation in outcome.findings}

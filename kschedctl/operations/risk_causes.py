@@ -40,6 +40,7 @@ from kschedctl.simulation.stages import BlockCode, BlockReason, Stage
 from kschedctl.simulation.store import Store
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count, workload_reason
 from kschedctl.whatif.changes.utilization import CONTROL_PLANE_ROLES
+from kschedctl.whatif.growth.trial import GrowthTrial
 from kschedctl.whatif.risks.disruption import Disruption, refused_restarts
 from kschedctl.whatif.risks.effects import RiskEffect, RiskEvent
 from kschedctl.whatif.risks.search import RiskImpact
@@ -158,6 +159,17 @@ class Diagnoser:
         else:
             return replace(next(blocked_pods(own[:1])), pod_count=pod_count(pods))
         return cause_of_reason(reason, key).entry(pod_count(pods), own[0].pod)
+
+
+def blocked_by_growth(
+    cluster: Cluster, result: SimulationResult, keys: Sequence[WorkloadKey]
+) -> list[BlockedWorkload]:
+    """Diagnose some workloads at the end of a trial with more replicas. Those that cannot be evaluated are omitted."""
+    unscaled = result.unscaled if isinstance(result, GrowthTrial) else {}
+    entries = Diagnoser(cluster, {})(Disruption(RiskEvent.NOW), result, [key for key in keys if key not in unscaled])
+    for key in (key for key in keys if key in unscaled):
+        entries[key] = cause_of_reason(replace(unscaled[key], text=unscaled[key].message), key).entry()
+    return [replace(entry, during="growth") for entry in entries.values()]
 
 
 def _unreachable_host(reason: BlockReason, store: Store) -> str:

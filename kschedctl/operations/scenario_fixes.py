@@ -22,6 +22,7 @@ from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.disruption.failure_tolerance import FatalFailure, simulate_node_loss
+from kschedctl.whatif.growth.trial import run_growth
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scenarios.check_results import ExpectationResult
 from kschedctl.whatif.scenarios.drainable import run_drain
@@ -83,7 +84,12 @@ def scenario_advice(
         caveats = (each for each in cluster.caveats(settled) if each.code not in known)
         return review_of_checks(caveats, is_blocked=stays_blocked)
 
-    trial_kinds = (expectations.survives_nodes, expectations.survives_zones, expectations.evicts_pods)
+    trial_kinds = (
+        expectations.survives_nodes,
+        expectations.survives_zones,
+        expectations.evicts_pods,
+        expectations.growth,
+    )
     review_cycles = len(cluster.session.loaded_pods) * sum(map(bool, trial_kinds))
     return Advice(
         prepared, baseline.inputs(baseline.release).options, first, main, review, review_cycles, baseline.base
@@ -113,7 +119,12 @@ def with_preemption_note(fix: Fix) -> Fix:
 def _release_parts(
     main: Question, failed: Sequence[ExpectationResult], result: SimulationResult
 ) -> Iterator[FailedPart]:
-    violations = [v for outcome in failed for v in outcome.findings if not (v.drained or v.failed or outcome.upgrade)]
+    violations = [
+        v
+        for outcome in failed
+        for v in outcome.findings
+        if not (v.drained or v.failed or outcome.upgrade or outcome.grown)
+    ]
     counts_old_pods = any(violation.already_pending for violation in violations)
     workloads = {violation.workload for violation in violations}
     part = FailedPart(main, lambda pod: counts_old_pods or not pod.was_pending or pod.workload in workloads)
@@ -135,6 +146,8 @@ def _trial_parts(
             assert expectations.upgradable is not None
             yield FailedPart(Question(partial(run_upgrade, expectations.upgradable)))
         return
+    if outcome.grown is not None and not outcome.grown.succeeds:
+        yield FailedPart(Question(partial(run_growth, expectations.growth)))
     # A node that an autoscaler or an earlier step has added may have another name next time.
     is_new = {node.name for node in result.api_state.nodes if not result.api_state.loaded.find(Node, node.name)}
     violations = [v for v in outcome.findings if (v.drained or v.failed) and is_new.isdisjoint(v.drained or v.failed)]

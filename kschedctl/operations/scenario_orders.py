@@ -33,7 +33,14 @@ def repeat_scenario(
     session, options = inputs.base_session, inputs.options
     # Expectations that run many trials or a search would take too long to repeat as a whole.
     direct_expectations = replace(
-        expectations, survives_nodes=0, survives_zones=0, drainable=None, upgradable=None, nodes_needed=None, cost=None
+        expectations,
+        survives_nodes=0,
+        survives_zones=0,
+        drainable=None,
+        upgradable=None,
+        nodes_needed=None,
+        cost=None,
+        growth=(),
     )
     passes = all(outcome.passed for outcome in outcomes)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from kschedctl.objects.pod import PodSpec
 from kschedctl.products.fact import ProductFact
 
 GKE_BIN_PACKING: Final = "gke.io/optimize-utilization-scheduler"
@@ -140,3 +141,23 @@ EKS_FARGATE: Final = ServerlessPods(
     {EKS_COMPUTE_TYPE: FARGATE, "kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64"},
     source="awsdocs/amazon-eks-user-guide 4d52b4d0: latest/ug/nodes/fargate.adoc and fargate-pod-configuration.adoc",
 )
+
+
+class SystemNamespaces(ProductFact, frozen=True):
+    """The namespaces that a platform reserves for its own components."""
+
+    prefix: str
+
+
+SYSTEM_NAMESPACES: Final = (
+    SystemNamespaces("kube-", source="https://kubernetes.io/docs/concepts/overview/working-with-objects/namespaces/"),
+    SystemNamespaces(
+        "openshift-", source="openshift/openshift-docs 0955f0fe9d: applications/projects/working-with-projects.adoc"
+    ),
+)
+
+
+def is_system_component(namespace: str, spec: PodSpec) -> bool:
+    """Return whether a pod is part of the platform, by its namespace or its PriorityClass."""
+    is_critical = spec.priority_class_name.startswith("system-")
+    return is_critical or any(namespace.startswith(row.prefix) for row in SYSTEM_NAMESPACES)

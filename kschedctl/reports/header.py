@@ -17,12 +17,24 @@ if TYPE_CHECKING:
     from kschedctl.reports.consolidation.model import Consolidation
     from kschedctl.reports.drain.model import Drain
     from kschedctl.reports.explain.model import Explanation
+    from kschedctl.reports.overview.model import CapacityOverview
     from kschedctl.reports.plan.model import NodePlan
     from kschedctl.reports.preempt.model import Preemption
     from kschedctl.reports.simulate.model import Simulation
     from kschedctl.reports.sweep.model import SweepReport
 
-    _Report = Check | Explanation | Preemption | Simulation | Drain | Capacity | NodePlan | Consolidation | SweepReport
+    _Report = (
+        Check
+        | Explanation
+        | Preemption
+        | Simulation
+        | Drain
+        | Capacity
+        | CapacityOverview
+        | NodePlan
+        | Consolidation
+        | SweepReport
+    )
 
 
 def header_line(report: _Report, now: datetime | None = None) -> str:

@@ -61,6 +61,7 @@ class BlockCode(StrEnum):
     SYNC_WAVE = "sync-wave"
     ADMISSION = "admission-rejected"
     QUOTA = "quota-exceeded"
+    MAX_REPLICAS = "max-replicas"
     EARLIER_REPLICA = "earlier-replica"
     OLD_POD_TERMINATING = "old-pod-terminating"
     NEVER_EVICTED = "never-evicted"
@@ -107,7 +108,7 @@ class BlockReason(Struct, frozen=True):
     @property
     def is_waiting(self) -> bool:
         """Whether the pod is valid, but is not created until the blocker changes."""
-        is_final = self.code in (BlockCode.INVALID, BlockCode.ROLLOUT_STUCK)
+        is_final = self.code in (BlockCode.INVALID, BlockCode.ROLLOUT_STUCK, BlockCode.MAX_REPLICAS)
         return self.stage in (Stage.APPLY, Stage.CREATE) and not is_final
 
     @property

@@ -225,16 +225,20 @@ def attempts(
     """Ask a question in each order, without what only a report needs."""
     options = replace(options, every_failure=False, score_single=False, reuse=True, timings=None)
     spec = replace(spec, record_events=False, measures_slack=False)
-    varies_ties = _varies_ties(session, options)
     for order in orders:
-        is_random = order.seed and varies_ties
-        order_options = replace(options, tie_break=TieBreak.RANDOM, seed=order.seed) if is_random else options
+        order_options = options_for_order(session, options, order)
         try:
             result = question.run(session, order_options, replace(spec, order=order))
         except EndlessError as error:
             yield Attempt(order, None, error.message)
         else:
             yield Attempt(order, result, question.problem(result))
+
+
+def options_for_order(session: Session, options: SchedulingOptions, order: EventOrder) -> SchedulingOptions:
+    """Let an order also choose among tied nodes, where that is affordable."""
+    is_random = order.seed and _varies_ties(session, options)
+    return replace(options, tie_break=TieBreak.RANDOM, seed=order.seed) if is_random else options
 
 
 def _varies_ties(session: Session, options: SchedulingOptions) -> bool:

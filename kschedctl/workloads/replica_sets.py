@@ -136,7 +136,11 @@ def template_changed(old_template: PodTemplateSpec, new_template: PodTemplateSpe
     if [each.image for each in old_template.spec.containers] != [each.image for each in new_template.spec.containers]:
         return True  # the usual change, and cheap to see
     is_marked = new_template.kschedctl_digest == CHANGED_DIGEST
-    if is_marked or _comparable_template(old_template) != _comparable_template(new_template):
+    if is_marked or _own_labels(old_template) != _own_labels(new_template):
+        return True
+    if old_template.spec != new_template.spec and _comparable_template(old_template) != _comparable_template(
+        new_template
+    ):
         return True
     old_digest, new_digest = _template_digest(old_template), _template_digest(new_template)
     if old_digest and new_digest and UNKNOWN_DIGEST not in (old_digest, new_digest):
@@ -167,15 +171,18 @@ def is_owned_by_deployment(replica_set: ReplicaSet, deployment: Deployment) -> b
     return owner.name == deployment.name
 
 
+def _own_labels(template: PodTemplateSpec) -> dict[str, str]:
+    return {key: value for key, value in template.metadata.labels.items() if key != HASH_LABEL}
+
+
 def _comparable_template(template: PodTemplateSpec) -> tuple[dict[str, str], object]:
     """Normalize a template for comparison, since live objects have defaults that manifests lack."""
     from kschedctl.sources.reduction import reduce_object
 
-    labels = {key: value for key, value in template.metadata.labels.items() if key != HASH_LABEL}
     spec = default_pod_spec(reduce_object(Pod(spec=without_manifest(template.spec))).spec)
     # The digest covers local storage and the ServiceAccount, which older snapshots lack.
     volumes = tuple(volume for volume in spec.volumes if volume.has_source)
     spec = replace(spec, service_account_name="", volumes=volumes)
     grace_seconds = spec.termination_grace_period_seconds
     spec = replace(spec, termination_grace_period_seconds=_GRACE_SECONDS if grace_seconds is None else grace_seconds)
-    return labels, canonical_spec(spec)
+    return _own_labels(template), canonical_spec(spec)

@@ -60,6 +60,7 @@ REPORT_KINDS: Final[Mapping[str, ReportKind]] = MappingProxyType(
             ),
         ),
         "Capacity": _standard_kind("capacity", "Capacity"),
+        "CapacityOverview": _standard_kind("overview", "CapacityOverview"),
         "NodePlan": _standard_kind("plan", "NodePlan"),
         "Consolidation": _standard_kind("consolidation", "Consolidation"),
         "SweepReport": _standard_kind("sweep", "SweepReport"),

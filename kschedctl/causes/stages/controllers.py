@@ -11,6 +11,10 @@ class RolloutStuck(StageCause, frozen=True, kw_only=True):
     field: str = "spec.strategy"
 
 
+class MaxReplicas(StageCause, frozen=True, kw_only=True):
+    """A HorizontalPodAutoscaler or ScaledObject does not allow the replicas that some growth needs."""
+
+
 class NeverEvicted(StageCause, frozen=True, kw_only=True):
     """A pod stays on an unreachable node, so it gets no replacement."""
 

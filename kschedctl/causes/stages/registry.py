@@ -15,6 +15,7 @@ CAUSE_BY_RULE: Final[dict[str, type[StageCause]]] = {
     BlockCode.ADMISSION: admission.InvalidPod,
     BlockCode.INVALID: admission.InvalidPod,
     "failed-create": admission.RecordedRefusal,
+    BlockCode.MAX_REPLICAS: controllers.MaxReplicas,
     BlockCode.QUOTA: admission.QuotaExceeded,
     "quota-scope": admission.QuotaRequired,
     "priority-needs-quota": admission.QuotaRequired,

@@ -52,14 +52,16 @@ _MAX_FALLBACK_PODS: Final = 5000
 
 @runs_on(SettledCluster)
 def unscaled_workloads(settled_cluster: SettledCluster) -> Iterator[Finding]:
-    """Report the counts that were not applied. Unreadable autoscalers count only if a bound was requested."""
+    """Report the counts that were not applied. Unreadable autoscalers count only for a bound or for growth."""
     api_state = settled_cluster.result.api_state
     changes = settled_cluster.result.spec.changes
     gaps = settled_cluster.cluster.gaps
     messages = list(dict.fromkeys(api_state.ignored_scaling))
     from kschedctl.whatif.changes.changes import Autoscale
+    from kschedctl.whatif.changes.growth import Grow
 
-    if any(isinstance(change, Autoscale) and change.mode != ReplicaMode.CURRENT for change in changes):
+    grows = any(isinstance(change, Grow) for change in changes)
+    if grows or any(isinstance(change, Autoscale) and change.mode != ReplicaMode.CURRENT for change in changes):
         messages += [
             f"{gaps[kind].kind.plural} could not be read, so their workloads were not scaled (see snapshot rbac)"
             for kind in (HorizontalPodAutoscaler, ScaledObject)

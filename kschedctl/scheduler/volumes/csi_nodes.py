@@ -37,6 +37,11 @@ class CsiNodeColumns:
         self._limit_columns: dict[str, Ints] = {}
         self._migrated_columns: dict[str, Mask] = {}
 
+    @property
+    def limited_drivers(self) -> list[str]:
+        """The drivers that have an attach limit on some node, sorted."""
+        return sorted({driver for limits in self._limits_by_row for driver in limits})
+
     def attach_limits(self, driver: str) -> Ints:
         """Return each node's attach limit for a driver, int64 (N,), or `NO_LIMIT`."""
         limit_column = self._limit_columns.get(driver)

@@ -37,6 +37,12 @@ CHANGE_SYNTAXES: Final[Mapping[str, ChangeSyntax]] = MappingProxyType(
         ),
         "scale": ChangeSyntax("KIND/NAME=N", "deployment/web=5", "Set a workload's replica count."),
         "replicas": ChangeSyntax("current|min|max", "max", "Scale autoscaled workloads to a bound."),
+        "grow": ChangeSyntax(
+            "[WORKLOADS=]PERCENT",
+            "30%",
+            "Raise replica counts by a percentage, rounding up. WORKLOADS is KIND/NAME, namespace/NAME or a label "
+            "selector. Single replicas and system components grow only if they are autoscaled or named.",
+        ),
         "priority": ChangeSyntax(
             "KIND/NAME=CLASS|NUMBER",
             "deployment/web=urgent",

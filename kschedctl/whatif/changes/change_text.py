@@ -28,6 +28,7 @@ from kschedctl.whatif.changes.changes import (
     Scale,
     TaintNodes,
 )
+from kschedctl.whatif.changes.growth import parse_grow
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, StrategicPatch
 
 
@@ -119,6 +120,7 @@ _PARSERS: Final[Mapping[str, Callable[[str, ChangeContext], list[Change]]]] = Ma
         "add-node": parsers.parse_add_node,
         "scale": parsers.parse_scale,
         "replicas": parsers.parse_replicas,
+        "grow": parse_grow,
         "priority": parsers.parse_priority,
         "delete": parsers.parse_delete,
         "taint": parsers.parse_taint,

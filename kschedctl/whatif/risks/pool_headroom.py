@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator
 
 import numpy as np
@@ -13,7 +12,13 @@ from kschedctl.objects.node_pools import pool_or_instance_type
 from kschedctl.objects.well_known import HOSTNAME, OS
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.simulation.nodes import lasting_taints
-from kschedctl.whatif.changes.utilization import PODS, ResourceUsage, Utilization, is_tainted_control_plane
+from kschedctl.whatif.changes.utilization import (
+    PODS,
+    ResourceUsage,
+    Utilization,
+    is_tainted_control_plane,
+    unschedulable_reason,
+)
 from kschedctl.workloads.controllers import is_daemon_set_pod, is_recreated, is_static_pod
 
 
@@ -39,13 +44,9 @@ class PoolResource(Struct, frozen=True):
 
 def pool_usages(cluster: ClusterState) -> Iterator[PoolResource]:
     """Yield cpu, memory, pod slots and the extended resources of each pool that takes ordinary pods."""
-    usage, rows_by_pool = Utilization.from_cluster(cluster), defaultdict[str, list[int]](list)
-    for row, node in enumerate(usage.nodes):
-        if usage.is_schedulable[row] and not is_tainted_control_plane(node):
-            rows_by_pool[pool_or_instance_type(node) or ""].append(row)
+    usage = Utilization.from_cluster(cluster)
     own_requests = _requests_of_node_pods(cluster)
-    for pool, rows in sorted(part for whole in rows_by_pool.items() for part in _parts(cluster, *whole)):
-        rows.sort(key=lambda row: usage.nodes[row].name)
+    for pool, rows in pool_rows(cluster):
         for resource, now in usage.total({usage.nodes[row].name for row in rows}).items():
             if now.allocatable and (resource in ("cpu", "memory", PODS) or ("/" in resource and now.requested)):
                 sizes = usage.allocatable[rows, usage.resources.index(resource)]
@@ -53,6 +54,17 @@ def pool_usages(cluster: ClusterState) -> Iterator[PoolResource]:
                 worst = int(np.argmax(sizes - own))
                 after = ResourceUsage(now.requested - int(own[worst]), now.allocatable - int(sizes[worst]))
                 yield PoolResource(pool, len(rows), resource, now, usage.nodes[rows[worst]].name, after)
+
+
+def pool_rows(cluster: ClusterState) -> list[tuple[str, list[int]]]:
+    """Return each set of nodes that the same ordinary pods can use, with its name. Both are sorted by name."""
+    nodes = sorted(enumerate(cluster.nodes.objects), key=lambda item: item[1].name)
+    rows_by_pool = group_pairs(
+        (pool_or_instance_type(node) or "", row)
+        for row, node in nodes
+        if cluster.present.mask[row] and unschedulable_reason(node) is None and not is_tainted_control_plane(node)
+    )
+    return sorted(part for whole in rows_by_pool.items() for part in _parts(cluster, *whole))
 
 
 def _parts(cluster: ClusterState, pool: str, rows: list[int]) -> Iterator[tuple[str, list[int]]]:

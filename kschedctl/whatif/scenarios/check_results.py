@@ -13,6 +13,7 @@ from kschedctl.objects.phrases import plural
 from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.sources.line_map import FieldPath
 from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
+from kschedctl.whatif.growth.trial import GrowthTrial
 from kschedctl.whatif.orders import Question
 from kschedctl.whatif.scenarios.rule_ids import ExpectationRule
 from kschedctl.whatif.simulate import SimulationResult
@@ -107,6 +108,7 @@ class ExpectationResult(Struct, frozen=True):
         tight_trials: The drains or failures that it passed narrowly, to repeat in other orders.
         excused: The violations that the base revision has too, and that are no worse.
         workload: The workload that it is about, if it is about one.
+        grown: The growth that it simulated, which has caveats of its own.
     """
 
     rule: ExpectationRule
@@ -120,6 +122,7 @@ class ExpectationResult(Struct, frozen=True):
     tight_trials: tuple[Question, ...] = ()
     excused: tuple[Violation, ...] = ()
     workload: WorkloadKey | None = None
+    grown: GrowthTrial | None = None
 
     @property
     def passed(self) -> bool:

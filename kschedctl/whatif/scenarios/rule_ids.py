@@ -13,6 +13,7 @@ RuleName = Literal[
     "on-nodes",
     "spread",
     "headroom",
+    "growth",
     "survives",
     "drainable",
     "upgradable",
@@ -33,6 +34,7 @@ class ExpectationRule(StrEnum):
     ON_NODES = "on-nodes"
     SPREAD = "spread"
     HEADROOM = "headroom"
+    GROWTH = "growth"
     SURVIVES = "survives"
     DRAINABLE = "drainable"
     UPGRADABLE = "upgradable"

@@ -10,6 +10,7 @@ from msgspec import Struct, field
 from kschedctl.simulation.modes import FailMode
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.changes import AddNode
+from kschedctl.whatif.changes.growth import Grow
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
 
 ALL = "all"
@@ -102,6 +103,7 @@ class Expectations(Struct, frozen=True):
         by_key: The values of the expectations that have no attribute, because only their check reads them.
         is_fail_mode_assumed: Whether the scenario left `fail_mode` open.
         counts_own_pending: Whether `schedulable` covers its pods that were pending before, despite `ignorePending`.
+        growth: The growth that must fit afterward.
     """
 
     schedulable: str | tuple[str, ...] = ()
@@ -123,6 +125,7 @@ class Expectations(Struct, frozen=True):
     by_key: Mapping[str, Any] = field(default_factory=dict)
     is_fail_mode_assumed: bool = False
     counts_own_pending: bool = False
+    growth: tuple[Grow, ...] = ()
 
     @property
     def evicts_pods(self) -> bool:

@@ -49,6 +49,7 @@ COLUMNS = {
     "gate-base": Column("gate -f release.json --base base.json", _UPDATE, by_kind=[("CronJob", Need.WORKLOAD_UPDATE)]),
     "scale": Column("simulate --scale {workload}=4", _SCALE, "Scale", _UNSCALABLE),
     "replicas": Column("simulate -f hpa.json --replicas max", _SCALE, "Autoscale", _UNSCALABLE),
+    "grow": Column("simulate --grow {workload}=10%", _SCALE, "Grow", (*_UNSCALABLE, ("Job", None))),
     "patch": Column("simulate --patch merge-patch.json", _UPDATE, "Patch"),
     "json-patch": Column("simulate --changes json-patch.json", _UPDATE, "JsonPatch"),
     "strategic-patch": Column("simulate --strategic-patch strategic-patch.json", _UPDATE, "StrategicPatch"),
@@ -77,6 +78,8 @@ COLUMNS = {
     "upgradable": Column("gate upgradable.json --allow-caveat upgrade-assumed", _DRAIN, by_kind=_DAEMONS_START),
     "check": Column("check --fail-on degraded", _UPDATE, by_kind=[("CronJob", Need.POD)]),
     "capacity": Column("capacity {kind}/web -n {namespace} --target 1", by_kind=[("DaemonSet", None)]),
+    "overview": Column("capacity --orders 1", _SCALE, by_kind=(*_UNSCALABLE, ("Job", None))),
+    "growth": Column("gate growth.json", _SCALE, by_kind=(*_UNSCALABLE, ("Job", None))),
     "plan": Column("plan --scale {workload}=4", _SCALE, by_kind=_UNSCALABLE),
     "shrink": Column("plan --shrink", _DRAIN, by_kind=_DAEMONS_STAY),
 }
@@ -122,6 +125,7 @@ def write_inputs(row_name: str, kind: str, directory: Path) -> dict[str, str]:
         "add": [{"add-object": new}],
         "evict": [{"evict": names["pod"]}],
         "survives": _scenario(survives={"nodes": 1}) | {"failMode": "gone"},
+        "growth": _scenario(growth="10%"),
         "drainable": _scenario(drainable="*"),
         "upgradable": _scenario(upgradable="*"),
     }

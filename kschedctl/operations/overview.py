@@ -1,0 +1,140 @@
+"""The Python API of `capacity` without a workload: how full each pool is, and how much growth fits.
+
+    from kschedctl import Cluster, capacity_overview
+
+    answer = capacity_overview(Cluster.load("prod.json.gz").since("last-week.json.gz"))
+    for pool in answer.pools:
+        print(pool.pool, pool.runs_out_first, pool.growth and pool.growth.percent)
+
+The result is a `kschedctl.reports.overview.model.CapacityOverview`, the model that `-o json` prints.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
+from functools import partial
+from typing import BinaryIO, Final
+
+from msgspec.structs import replace
+
+from kschedctl.causes.base import BlockedWorkload
+from kschedctl.errors import InputError, Place
+from kschedctl.findings.checks.orders import ORDER_DEPENDENT
+from kschedctl.findings.required_kinds import Effects
+from kschedctl.findings.subjects import NodeAutoscaling, SettledCluster
+from kschedctl.objects.pod import Pod
+from kschedctl.observer import SILENT, Observer
+from kschedctl.operations.blocked import blocked_by_reason, blocked_cluster, with_blocked
+from kschedctl.operations.cluster import Cluster
+from kschedctl.operations.options import SimulationOptions
+from kschedctl.operations.prepared import PreparedSimulation
+from kschedctl.operations.risk_causes import blocked_by_growth
+from kschedctl.reports.model import Caveat
+from kschedctl.reports.overview.build import growth_report, pool_report, trend_report
+from kschedctl.reports.overview.model import CapacityOverview, CapacityTrend
+from kschedctl.reports.summaries import caveat_of, with_caveats
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.stages import BlockReason, Stage
+from kschedctl.whatif.growth.pools import PoolNodes, pools_of
+from kschedctl.whatif.growth.search import GrowthSearch
+from kschedctl.whatif.growth.trial import GrowthTrial
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+from kschedctl.workloads.workload import WorkloadKey
+
+
+class OverviewQuestion(SimulationOptions, frozen=True, kw_only=True):
+    """Options for `capacity_overview`, in addition to those of `SimulationOptions`.
+
+    Attributes:
+        growing_namespace: The only namespace whose workloads grow, or None for all.
+        fail_mode: What happens to the nodes that fail.
+    """
+
+    growing_namespace: str | None = None
+    fail_mode: FailMode = FailMode.GONE
+
+
+_DEFAULT_QUESTION: Final = OverviewQuestion()
+
+
+def capacity_overview(
+    cluster: Cluster,
+    question: OverviewQuestion = _DEFAULT_QUESTION,
+    *,
+    stdin: BinaryIO | None = None,
+    observer: Observer = SILENT,
+) -> CapacityOverview:
+    """Measure each pool after the manifests and changes, and find by simulation how much its workloads can grow.
+
+    Raises:
+        UsageError: The target of a change was not found, or no workload of the namespace grows.
+        InputError: The input has no Nodes, the earlier state lacks pods, or the manifests are invalid.
+    """
+    cluster.require_nodes()
+    cluster = cluster.with_autoscaler_changes(question.changes)
+    prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    spec = prepared.plan()
+    selection = f"namespace/{question.growing_namespace}" if question.growing_namespace else ""
+    search = GrowthSearch(
+        cluster.session, prepared.scheduling, spec, selection, question.fail_mode, partial(_diagnose, cluster)
+    )
+    simulator = search.simulator
+    settled = SimulationResult(simulator, spec, cluster.session)
+    since = _trend(cluster, settled)
+    header = prepared.checked(prepared.settled(settled, Effects(changes=True)))
+    caveats: list[Caveat] = []
+
+    def check_new_pods(trial: GrowthTrial) -> None:
+        caveats.extend(
+            prepared.checked(SettledCluster(cluster.input, trial, further=Effects(changes=True))).cluster.caveats
+        )
+
+    pools = pools_of(simulator.session.cluster, simulator.api_state)
+    growth, by_pool = search.run(pools, check_new_pods, observer)
+    if cluster.session.has_autoscaler and not cluster.autoscales:
+        reason = "the cluster has a node autoscaler; use --autoscale to count the nodes that it can add"
+        caveats += cluster.caveats(NodeAutoscaling(cluster.session, skipped=reason))
+    if growth and not growth.percent and growth.obstacle and growth.obstacle.depends_on_order:
+        caveats.append(
+            caveat_of(ORDER_DEPENDENT.finding("some growth fits in some orders of events"), cluster.allowed_caveats)
+        )
+    counted_nodes = {name for pool in pools for name in pool.nodes}
+    report = CapacityOverview(
+        scheduler=header.scheduler,
+        cluster=with_caveats(header.cluster, *caveats),
+        changes=list(prepared.change_texts),
+        namespace=question.growing_namespace,
+        growing_workloads=len(search.workloads),
+        growing_share=_cpu_share(pools, {workload.key for workload in search.workloads}),
+        growth=growth_report(growth) if growth else None,
+        pools=[pool_report(simulator.session.cluster, pool, by_pool.get(pool.name)) for pool in pools],
+        other_nodes=[node.name for node in simulator.api_state.nodes if node.name not in counted_nodes],
+        since=since,
+    )
+    if report.verdict != "no":
+        return report
+    causes = [growth.obstacle.cause] if growth and growth.obstacle and not growth.percent else []
+    return with_blocked(report, blocked_cluster(cluster, simulator.session, prepared.release), causes)
+
+
+def _cpu_share(pools: Sequence[PoolNodes], keys: Container[WorkloadKey]) -> float:
+    requests = [(key, amounts["cpu"]) for pool in pools for key, amounts in pool.workloads.items()]
+    return round(sum(cpu for key, cpu in requests if key in keys) / max(sum(cpu for _, cpu in requests), 1), 4)
+
+
+def _diagnose(cluster: Cluster, result: SimulationResult, key: WorkloadKey) -> BlockedWorkload:
+    for entry in blocked_by_growth(cluster, result, [key]):
+        return replace(entry, settings=entry.cause.settings())
+    text = "its new pods depend on a scheduling gate, another scheduler or a kind that the input lacks"
+    return blocked_by_reason(BlockReason(Stage.SCHEDULE, "not-judged", None, text), key)
+
+
+def _trend(cluster: Cluster, settled: SimulationResult) -> CapacityTrend | None:
+    """Settle the earlier state too, so that a pod that was about to be scheduled is no change."""
+    if (earlier := cluster.earlier) is None:
+        return None
+    if earlier.is_partial or Pod in earlier.unknown_kinds:
+        hint = "Pass a snapshot with the pods of all namespaces."
+        raise InputError("the input for --since lacks pods", place=Place(file=earlier.name), hint=hint)
+    session = cluster.with_autoscaling(False).session.with_objects(earlier.objects, cluster.options)
+    return trend_report(earlier.name, simulate(session, cluster.options, SimulationSpec()), settled)

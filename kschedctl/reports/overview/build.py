@@ -1,0 +1,100 @@
+"""Build the parts of a capacity overview."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+
+from kschedctl.causes.base import BlockedWorkload, named
+from kschedctl.reports.cause.build import blocked_report, cause_report
+from kschedctl.reports.overview.model import (
+    CapacityTrend,
+    Growth,
+    GrowthLimit,
+    LargestPod,
+    PoolOverview,
+    PoolTrend,
+    WorkloadTrend,
+)
+from kschedctl.reports.simulate.model import Load
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.whatif.changes.utilization import ResourceUsage
+from kschedctl.whatif.growth.pools import PoolNodes, largest_fitting_pod, pool_usage, pools_of
+from kschedctl.whatif.growth.search import GrowthRange, PoolGrowth
+from kschedctl.whatif.simulate import SimulationResult
+
+
+def growth_report(growth: GrowthRange[BlockedWorkload]) -> Growth:
+    """Word the result of a search."""
+    limit = None
+    if (obstacle := growth.obstacle) is not None:
+        cause = cause_report(obstacle.cause.cause)
+        limit = GrowthLimit(
+            percent=obstacle.percent,
+            first=blocked_report(obstacle.cause),
+            fact=cause.lines()[0],
+            next_step=cause.next_step,
+            workloads=list(map(named, obstacle.workloads)),
+            lost_node=obstacle.lost_node or None,
+            depends_on_order=obstacle.depends_on_order,
+        )
+    return Growth(percent=None if growth.percent < 0 else growth.percent, estimated=growth.is_estimate, limit=limit)
+
+
+def pool_report(cluster: ClusterState, pool: PoolNodes, growth: PoolGrowth[BlockedWorkload] | None) -> PoolOverview:
+    """Describe one pool."""
+    usage = pool_usage(cluster, pool.nodes)
+    full = growth.full if growth else None
+    shares = {name: amounts.requested_fraction for name, amounts in (full.usage if full else usage).items()}
+    largest = largest_fitting_pod(cluster, pool.nodes)
+    return PoolOverview(
+        pool=pool.name,
+        nodes=len(pool.nodes),
+        resources=_loads(usage),
+        runs_out_first=[name for name, share in shares.items() if 0 < share == max(shares.values())],
+        largest_pod=largest and LargestPod(node=largest[0], requests=largest[1]),
+        growth=growth_report(growth.today) if growth else None,
+        growth_after_node_loss=growth_report(growth.after_node_loss) if growth else None,
+        growth_until_full=full.percent if full else None,
+    )
+
+
+def trend_report(source: str, before: SimulationResult, after: SimulationResult) -> CapacityTrend:
+    """Compare the pools of two settled clusters."""
+    old_pools = {pool.name: pool for pool in pools_of(before.session.cluster, before.api_state)}
+    new_pools = {pool.name: pool for pool in pools_of(after.session.cluster, after.api_state)}
+    trends = []
+    for name in sorted(old_pools | new_pools):
+        old = old_pools.get(name, PoolNodes(name, (), {}))
+        new = new_pools.get(name, PoolNodes(name, (), {}))
+        old_loads = _loads(pool_usage(before.session.cluster, old.nodes))
+        new_loads = _loads(pool_usage(after.session.cluster, new.nodes))
+        trends.append(
+            PoolTrend(
+                pool=name,
+                nodes_before=len(old.nodes),
+                nodes_after=len(new.nodes),
+                before=old_loads,
+                after=new_loads,
+                workloads=_workload_trends(old, new, old_loads | new_loads),
+            )
+        )
+    return CapacityTrend(source=source, pools=trends)
+
+
+def _workload_trends(old: PoolNodes, new: PoolNodes, loads: Mapping[str, Load]) -> list[WorkloadTrend]:
+    """Rank the workloads by the largest share of a resource that they have taken or freed."""
+    ranked = []
+    for key in sorted({*old.workloads, *new.workloads}):
+        before = +old.workloads.get(key, Counter())
+        after = +new.workloads.get(key, Counter())
+        if before != after:
+            share = max(
+                (abs(after[name] - before[name]) / load.allocatable for name, load in loads.items()), default=0
+            )
+            ranked.append((share, WorkloadTrend(workload=named(key), before=dict(before), after=dict(after))))
+    return [trend for _, trend in sorted(ranked, key=lambda item: -item[0])]
+
+
+def _loads(usage: Mapping[str, ResourceUsage]) -> dict[str, Load]:
+    return {name: Load(amounts.requested, amounts.allocatable) for name, amounts in usage.items()}

@@ -1,0 +1,116 @@
+"""The capacity overview's data model."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Annotated, Literal
+
+from kschedctl.objects.report_object import NamedObject, ReportObject, doc
+from kschedctl.reports.blocked import DiagnosedReport
+from kschedctl.reports.check.model import workload_title
+from kschedctl.reports.model import Blocked, Caveat, ClusterSummary, SchedulerSummary, SimulatedAnswer, failure
+from kschedctl.reports.simulate.model import Load
+from kschedctl.reports.suggest.fixes import FixReport
+
+_LOADS = doc("By resource. `pods` are pod slots, and `attachments:DRIVER` is the attach limit of a CSI driver.")
+
+
+class GrowthLimit(ReportObject, frozen=True, kw_only=True):
+    """The least growth that was found not to fit."""
+
+    percent: Annotated[int, doc("That growth.")]
+    first: Annotated[Blocked, doc("The first of `workloads`, with its cause.")]
+    fact: Annotated[str, doc("The main fact of that cause.")]
+    next_step: Annotated[str, doc("What to do about it. Not verified by simulation, and may be empty.")] = ""
+    workloads: Annotated[list[NamedObject], doc("All workloads that lack pods at that growth, by name.")]
+    lost_node: Annotated[str | None, doc("The node after whose loss they do.")] = None
+    depends_on_order: Annotated[bool, doc("Whether that growth fits in some orders of events.")] = False
+
+
+class Growth(ReportObject, frozen=True, kw_only=True):
+    """How much growth fits without preemption, by the rules of the change `grow`."""
+
+    percent: Annotated[int | None, doc("The growth that fits. Null if a node loss leaves pods pending even today.")]
+    estimated: Annotated[bool, doc("Whether it was tried only step by step, and with the loss of only one node.")]
+    limit: Annotated[GrowthLimit | None, doc("What stops more. Null if more was not tried.")]
+
+
+class LargestPod(ReportObject, frozen=True, kw_only=True):
+    """The largest requests that one more pod can have together."""
+
+    node: Annotated[str, doc("A node that has them free.")]
+    requests: Annotated[dict[str, int], doc("Cpu in millicores, memory in bytes, accelerators as counts.")]
+
+
+class PoolOverview(ReportObject, frozen=True, kw_only=True):
+    """Schedulable nodes that the same pods can use."""
+
+    pool: Annotated[str, doc("The pool or instance type, if any, and what sets these nodes apart from its others.")]
+    nodes: Annotated[int, doc("Their number.")]
+    resources: Annotated[dict[str, Load], _LOADS]
+    runs_out_first: Annotated[list[str], doc("The resources that are fullest once growth has filled it, or else now.")]
+    largest_pod: Annotated[LargestPod | None, doc("Null if no node has a free pod slot.")]
+    growth: Annotated[Growth | None, doc("For its workloads, while all others grow too. Null if none of them grows.")]
+    growth_after_node_loss: Annotated[Growth | None, doc("The growth at which it still survives its worst node loss.")]
+    growth_until_full: Annotated[
+        int | None, doc("An estimate in percent, if workloads that reach a limit of their own just stop growing.")
+    ]
+
+
+class WorkloadTrend(ReportObject, frozen=True, kw_only=True):
+    """The requests of one workload in one pool, with its pod count as `pods`."""
+
+    workload: NamedObject
+    before: Annotated[dict[str, int], doc("In the earlier snapshot, by resource.")]
+    after: Annotated[dict[str, int], doc("Now, by resource.")]
+
+
+class PoolTrend(ReportObject, frozen=True, kw_only=True):
+    """One pool in an earlier snapshot and now."""
+
+    pool: Annotated[str, doc("As in `pools`. It may exist only on one side.")]
+    nodes_before: Annotated[int, doc("Its schedulable nodes in the earlier snapshot.")]
+    nodes_after: Annotated[int, doc("Its schedulable nodes now.")]
+    before: Annotated[dict[str, Load], _LOADS]
+    after: Annotated[dict[str, Load], _LOADS]
+    workloads: Annotated[list[WorkloadTrend], doc("The workloads whose requests in it changed, the most first.")]
+
+
+class CapacityTrend(ReportObject, frozen=True, kw_only=True):
+    """What has changed since an earlier snapshot."""
+
+    source: Annotated[str, doc("That snapshot.")]
+    pools: Annotated[list[PoolTrend], doc("The pools of both, by name.")]
+
+
+class CapacityOverview(DiagnosedReport, frozen=True, kw_only=True):
+    """How full each pool is, and how much growth fits. The verdict is no if none does."""
+
+    kind: Annotated[Literal["CapacityOverview"], doc("The report kind.")] = "CapacityOverview"
+    scheduler: SchedulerSummary
+    cluster: ClusterSummary
+    changes: Annotated[list[str], doc("The changes that were applied first, in order.")]
+    namespace: Annotated[str | None, doc("The only namespace whose workloads grow, if any.")]
+    growing_workloads: Annotated[int, doc("The number of workloads that grow.")]
+    growing_share: Annotated[float, doc("Their fraction of the cpu requests in all pools.")]
+    growth: Annotated[Growth | None, doc("For all of them together. Null if there are none.")]
+    pools: Annotated[list[PoolOverview], doc("The pools, by name.")]
+    other_nodes: Annotated[list[str], doc("The cordoned, not ready and control plane nodes, which no pool counts.")]
+    since: Annotated[CapacityTrend | None, doc("Null without an earlier snapshot.")] = None
+    fixes: Annotated[list[FixReport], doc("Always empty. `plan --grow` finds the nodes for more growth.")] = []
+
+    def simulated_answer(self) -> SimulatedAnswer:
+        """See `Report.simulated_answer`."""
+        if not self.pools:
+            return "no"
+        if self.growth is None or self.growth.percent or self.growth.limit is None:
+            return "yes"
+        return "undecided" if self.growth.limit.first.cause.code == "not-judged" else "no"
+
+    def failures(self) -> Iterable[Caveat]:
+        """See `Report.failures`."""
+        if not self.pools:
+            yield failure("unschedulable", "every node is cordoned, not ready or in the control plane", "schedule")
+        elif self.growth is not None and self.growth.limit is not None:
+            first = self.growth.limit.first
+            yield failure(first.cause.code, first.cause.text, first.stage, workloads=[workload_title(first.workload)])

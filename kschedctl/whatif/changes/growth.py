@@ -1,0 +1,210 @@
+"""The change that raises the replicas of many workloads by a percentage, and its rules."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from math import ceil
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.errors import Place, UsageError
+from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.meta import ObjectMeta, TopLevel
+from kschedctl.objects.node_selection import parse_selector
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.selectors import Selector
+from kschedctl.products.platforms import is_system_component
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.controllers.horizontal_autoscaler import replica_bounds_by_workload
+from kschedctl.simulation.replicas import scale
+from kschedctl.whatif.changes.change_context import ChangeContext
+from kschedctl.whatif.changes.change_parsers import MalformedChangeError, parse_reference
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_object
+from kschedctl.workloads.replica_bounds import ReplicaBounds
+from kschedctl.workloads.workload import (
+    ReplicatedWorkload,
+    WorkloadKey,
+    pod_template,
+    replica_count,
+    user_facing_key,
+    workload_key,
+)
+
+MAX_GROWTH: Final = 1000
+"""In percent."""
+_PERCENTAGE: Final = re.compile(r"\+?(\d{1,6}(?:\.\d{1,2})?)%", re.ASCII)
+_NAMESPACE_KINDS: Final = ("ns", "namespace", "namespaces")
+_REPLICATED_KINDS: Final = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController")
+
+
+class GrowingWorkload(Struct, frozen=True):
+    """A workload that grows.
+
+    Attributes:
+        key: Its name in reports.
+        scaled_key: The object that has its replica count.
+        replicas: That count before the growth.
+        bounds: The range of its HorizontalPodAutoscaler or ScaledObject, if it has one.
+    """
+
+    key: WorkloadKey
+    scaled_key: WorkloadKey
+    replicas: int
+    bounds: ReplicaBounds | None
+
+    def replicas_at(self, percent: float) -> int:
+        """Round up, as a HorizontalPodAutoscaler does."""
+        return self.replicas + ceil(round(self.replicas * percent / 100, 6))  # 10% of 30 must not be 3.0000001
+
+    def exceeds_bounds(self, percent: float) -> bool:
+        """Return whether it needs more replicas than its autoscaler allows."""
+        return self.bounds is not None and self.replicas_at(percent) > max(self.bounds.maximum, self.replicas)
+
+    def grow(self, api_state: ApiState, percent: float, place: Place | None = None) -> None:
+        """Scale it, as far as its autoscaler allows."""
+        workload = api_state.ownership.workload(self.scaled_key)
+        replicas = self.replicas_at(percent)
+        replicas = self.bounds.clamp(replicas) if self.bounds else replicas
+        if workload is not None and replicas > (replica_count(workload) or 0):
+            scale(api_state, workload, replicas, place, sender="HorizontalPodAutoscaler" if self.bounds else "")
+
+    def bounds_text(self, percent: float) -> str:
+        """Say that it exceeds its bounds."""
+        assert self.bounds is not None
+        autoscaler = workload_key(self.bounds.source)
+        return f"needs {self.replicas_at(percent)} replicas, but {autoscaler} allows {self.bounds.maximum}"
+
+
+@dataclass(frozen=True, slots=True)
+class Grow(Change):
+    """Raise replica counts by a percentage, rounding up. See `growing_workloads` for those that stay.
+
+    Attributes:
+        percent: The growth, such as 30.
+        workloads: `[NAMESPACE/]KIND/NAME`, `namespace/NAME` or a label selector. Empty for all.
+    """
+
+    percent: float
+    workloads: str = ""
+
+    def apply(self, world: ApiState) -> None:
+        """See `Change.apply`."""
+        for workload in self.targets(world):
+            workload.grow(world, self.percent, self.place)
+            if workload.exceeds_bounds(self.percent):
+                world.ignored_scaling.append(f"{workload.key} {workload.bounds_text(self.percent)}")
+
+    def targets(self, api_state: ApiState) -> list[GrowingWorkload]:
+        """Return the workloads to scale, and record those that should grow but cannot be simulated.
+
+        Raises:
+            UsageError: The percentage is out of range, or the selection has no workload that grows.
+        """
+        if not 0 <= self.percent <= MAX_GROWTH:
+            raise UsageError(f"cannot {self}: the percentage must be from 0% to {MAX_GROWTH}%")
+        targets = growing_workloads(api_state, self.workloads)
+        if not targets and self.workloads:
+            raise UsageError(
+                f"cannot {self}: it selects no workload that grows",
+                hint="A workload needs an autoscaler or at least 2 replicas, unless it is named as KIND/NAME.",
+            )
+        if missing := sorted(set(_missing_workloads(api_state, self.workloads))):
+            api_state.ignored_scaling.append(
+                f"the input has only the pods of {format_names(missing)}, which cannot grow"
+            )
+        elif self.percent and not targets:
+            api_state.ignored_scaling.append("nothing grows: no workload has an autoscaler or at least 2 replicas")
+        return targets
+
+    def __str__(self) -> str:
+        return f"grow {self.workloads}={self.percent:g}%" if self.workloads else f"grow {self.percent:g}%"
+
+
+def parse_grow(argument_text: str, context: ChangeContext) -> list[Change]:
+    """Parse `[WORKLOADS=]PERCENT`."""
+    selection, _, percentage = argument_text.rpartition("=")
+    match = _PERCENTAGE.fullmatch(percentage)
+    if match is None or float(match[1]) > MAX_GROWTH:
+        raise MalformedChangeError(f"expected a percentage from 0% to {MAX_GROWTH}%, got {percentage!r}")
+    return [Grow(float(match[1]), parse_reference(selection, context) if _is_reference(selection) else selection)]
+
+
+def growing_workloads(api_state: ApiState, selection: str = "") -> list[GrowingWorkload]:
+    """Return the selected workloads that follow the load, by name.
+
+    A single replica is often single by design, and system components follow the size of the cluster. They grow only
+    if they have an autoscaler or are named. DaemonSets, Jobs and workloads without replicas never do.
+    """
+    is_named = _is_reference(selection)
+    is_selected = _selects(selection)
+    all_bounds = replica_bounds_by_workload(api_state)
+    growing = []
+    for workload in [find_object(api_state, selection)] if is_named else _replicated_workloads(api_state):
+        if not isinstance(workload, ReplicatedWorkload) or _is_revision(workload, api_state):
+            continue
+        key = workload_key(workload)
+        bounds = all_bounds.get(key) or all_bounds.get(user_facing_key(workload))
+        replicas = replica_count(workload) or 0
+        if bounds and replicas and (applied := api_state.deployed.get(key)) and not applied.scaled:
+            # The autoscaler will undo the count in a manifest.
+            replicas = bounds.clamp(max(replicas, (applied.before and replica_count(applied.before)) or 0))
+        template = pod_template(workload)
+        if bounds:
+            follows_load = bounds.minimum < bounds.maximum and bounds.scales_out and not bounds.paused
+        else:
+            follows_load = replicas > 1 and not is_system_component(workload.namespace, template.spec)
+        is_match = is_selected(workload.metadata) or is_selected(
+            replace(workload.metadata, labels=template.metadata.labels)
+        )
+        if replicas and (is_named or (follows_load and is_match)):
+            pods = api_state.pods_of(workload) if workload.metadata.controller else []
+            growing.append(GrowingWorkload(api_state.workload_of(pods[0]) if pods else key, key, replicas, bounds))
+    return sorted(growing, key=lambda workload: workload.scaled_key)
+
+
+def _replicated_workloads(api_state: ApiState) -> Iterator[TopLevel]:
+    for kind in (Deployment, StatefulSet, ReplicaSet, ReplicationController):
+        yield from api_state.all(kind)
+
+
+def _is_revision(workload: TopLevel, api_state: ApiState) -> bool:
+    owner = workload.metadata.controller
+    return bool(owner and owner.kind == "Deployment" and api_state.find(Deployment, owner.name, workload.namespace))
+
+
+def _missing_workloads(api_state: ApiState, selection: str) -> Iterator[str]:
+    """Yield the workloads that have several pods in the input, but no object to scale."""
+    is_selected = _selects(selection)
+    owned = ((pod, pod.metadata.controller) for pod in api_state.pods)
+    by_owner = group_pairs(
+        ((pod.namespace, owner.name), pod) for pod, owner in owned if owner and owner.kind in _REPLICATED_KINDS
+    )
+    for pod, *others in by_owner.values():
+        if not others or not is_selected(pod.metadata) or is_system_component(pod.namespace, pod.spec):
+            continue
+        if not any(map(api_state.ownership.workload, api_state.ownership.owner_chain(pod))):
+            yield str(api_state.workload_of(pod))
+
+
+def _namespace_in(selection: str) -> str:
+    kind, _, name = selection.partition("/")
+    return name if kind.lower() in _NAMESPACE_KINDS and "/" not in name else ""
+
+
+def _is_reference(selection: str) -> bool:
+    return "/" in selection and not re.search(r"[=!(,]", selection) and not _namespace_in(selection)
+
+
+def _selects(selection: str) -> Callable[[ObjectMeta], bool]:
+    if namespace := _namespace_in(selection):
+        return lambda metadata: (metadata.namespace or DEFAULT_NAMESPACE) == namespace
+    if not selection or _is_reference(selection):
+        return lambda _: not selection
+    selector = Selector(parse_selector(selection))
+    return lambda metadata: selector.matches(metadata.labels)

@@ -1,0 +1,1 @@
+"""How much the workloads of each pool can grow."""

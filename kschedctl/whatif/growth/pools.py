@@ -1,0 +1,105 @@
+"""Measure node pools: what runs on them, how full they are, and the largest pod that they can take."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Final
+
+import numpy as np
+from msgspec import Struct
+
+from kschedctl.objects.pod import Pod
+from kschedctl.products.accelerators import names_accelerator
+from kschedctl.scheduler.cache.state import ClusterState
+from kschedctl.scheduler.volumes.cluster_storage import ClusterStorage
+from kschedctl.scheduler.volumes.csi_nodes import NO_LIMIT
+from kschedctl.simulation.store import Store
+from kschedctl.whatif.changes.utilization import PODS, ResourceUsage, Utilization
+from kschedctl.whatif.risks.pool_headroom import pool_rows
+from kschedctl.workloads.workload import WorkloadKey
+
+ATTACHMENTS: Final = "attachments:"
+"""With the name of a CSI driver, the resource that stands for its attach limit."""
+
+
+class PoolNodes(Struct, frozen=True):
+    """Schedulable nodes that the same pods can use.
+
+    Attributes:
+        name: The pool or instance type, if any, and what sets these nodes apart from its others.
+        nodes: The nodes. The one whose loss is likely to be the worst comes first.
+        workloads: The total requests and the pod count of each workload on them.
+    """
+
+    name: str
+    nodes: tuple[str, ...]
+    workloads: Mapping[WorkloadKey, Counter[str]]
+
+
+def pools_of(cluster: ClusterState, store: Store) -> list[PoolNodes]:
+    """Return the pools, with the same nodes as in `check`."""
+    pools = []
+    requests_by_class = [
+        {PODS: 1, **dict(zip(cluster.resources.names, amounts, strict=True))}
+        for amounts in cluster.pods.classes.requests.tolist()
+    ]
+    for name, rows in pool_rows(cluster):
+        workloads: dict[WorkloadKey, Counter[str]] = {}
+        for record in (cluster.pods.records[pod] for row in rows for pod in cluster.usage.pods[row]):
+            key = store.workload_of(record.pod.source or Pod(metadata=record.pod.metadata))
+            workloads.setdefault(key, Counter()).update(requests_by_class[record.pod_class.index])
+        nodes = tuple(cluster.nodes.names[row] for row in _worst_first(cluster, rows))
+        pools.append(PoolNodes(name, nodes, workloads))
+    return pools
+
+
+def _worst_first(cluster: ClusterState, rows: Sequence[int]) -> list[int]:
+    """Sort nodes by size, and then by their largest pod, which is the hardest to reschedule."""
+    largest_node = np.maximum(cluster.nodes.allocatable[rows].max(axis=0), 1)
+
+    def weight(row: int) -> tuple[float, float]:
+        requests = cluster.pods.classes.requests[cluster.pods.pod_class[list(cluster.usage.pods[row])]]
+        size = round(float((cluster.nodes.allocatable[row] / largest_node).sum()), 1)
+        return -size, -float((requests / largest_node).max(initial=0))
+
+    return sorted(rows, key=weight)
+
+
+def pool_usage(cluster: ClusterState, nodes: Collection[str]) -> dict[str, ResourceUsage]:
+    """Return cpu, memory, pod slots and accelerators, and the other resources and attach limits that are in use."""
+    totals = {**Utilization.from_cluster(cluster).total(set(nodes)), **dict(_attachments(cluster, nodes))}
+    return {
+        resource: usage
+        for resource, usage in totals.items()
+        if usage.allocatable
+        and (usage.requested or resource in ("cpu", "memory", PODS) or names_accelerator(resource))
+    }
+
+
+def _attachments(cluster: ClusterState, nodes: Collection[str]) -> Iterator[tuple[str, ResourceUsage]]:
+    storage = ClusterStorage.of(cluster)
+    rows = [cluster.nodes.row_of[name] for name in nodes]
+    for driver in storage.csi_nodes.limited_drivers:
+        limits = storage.csi_nodes.attach_limits(driver)[rows]
+        attached = storage.attached_volumes(portworx_by_annotation=False).attached_counts(driver)[rows]
+        is_limited = limits != NO_LIMIT
+        yield ATTACHMENTS + driver, ResourceUsage(int(attached[is_limited].sum()), int(limits[is_limited].sum()))
+
+
+def largest_fitting_pod(cluster: ClusterState, nodes: Collection[str]) -> tuple[str, dict[str, int]] | None:
+    """Return the node that has the most of its scarcest resource free, and what it has free. It needs a pod slot."""
+    usage = Utilization.from_cluster(cluster)
+    rows = [cluster.nodes.row_of[name] for name in sorted(nodes)]
+    sizes = dict(zip(usage.resources, usage.allocatable[rows].max(axis=0).tolist(), strict=True))
+    resources = [
+        name for name, size in sizes.items() if size and (name in ("cpu", "memory") or names_accelerator(name))
+    ]
+    free_by_node = {}
+    for row in rows:
+        free = dict(zip(usage.resources, (usage.allocatable[row] - usage.requested[row]).tolist(), strict=True))
+        if free.get(PODS, 0) > 0:
+            free_by_node[usage.nodes[row].name] = {name: max(free[name], 0) for name in resources}
+    return max(
+        free_by_node.items(), key=lambda item: sorted(item[1][name] / sizes[name] for name in resources), default=None
+    )

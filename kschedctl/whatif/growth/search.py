@@ -1,0 +1,331 @@
+"""Find how much the workloads of each pool can grow, while all others grow too.
+
+One pass adds replicas step by step until every pool is full. That is cheap, but it is only one order of events. So
+its figures are upper bounds, which are then lowered until the same growth also fits at once and in other orders.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from typing import Final, Generic, TypeVar
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.observer import SILENT, Observer
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.scheduler.plugins.node_resources_fit import TOO_MANY_PODS
+from kschedctl.scheduler.plugins.node_volume_limits import REASON as MAX_VOLUME_COUNT
+from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.tracked_pod import TrackedPod
+from kschedctl.whatif.changes.growth import MAX_GROWTH, Grow
+from kschedctl.whatif.changes.utilization import ResourceUsage
+from kschedctl.whatif.disruption.spare_nodes import SpareNodes
+from kschedctl.whatif.growth.pools import PoolNodes, pool_usage
+from kschedctl.whatif.growth.trial import Demands, GrowthTrial, settle_for_growth
+from kschedctl.whatif.orders import ENOUGH_SLACK, can_repeat, options_for_order, slack_of
+from kschedctl.whatif.risks.disruption import Disruption
+from kschedctl.whatif.risks.effects import RiskEvent
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec
+from kschedctl.workloads.workload import WorkloadKey
+
+T = TypeVar("T")
+
+_STEP: Final = 5
+_MAX_PODS_BEYOND_DOUBLING: Final = 1000
+_CYCLES_FOR_CONFIRMATION: Final = 6000
+"""Work is counted and not timed, so that the result is the same on every machine."""
+_CYCLES_FOR_ORDERS: Final = 800
+_MAX_ORDERS: Final = 12
+_ORDERS_FOR_FAILED_LOSS: Final = 3
+_PODS_STARTED_PER_CYCLE: Final = 20
+
+
+class _Scope(Struct, frozen=True, cache_hash=True):
+    """What one figure is about.
+
+    Attributes:
+        workloads: The workloads that must get their pods.
+        lost_nodes: The nodes whose loss, one at a time, must leave no pod pending. The likely worst comes first.
+    """
+
+    workloads: frozenset[WorkloadKey]
+    lost_nodes: tuple[str, ...] = ()
+
+
+class GrowthObstacle(Struct, Generic[T], frozen=True):
+    """What goes wrong at some growth.
+
+    Attributes:
+        percent: That growth.
+        workloads: The workloads that lack pods.
+        cause: The diagnosis of the first of them.
+        lost_node: The node after whose loss it happens, if any.
+        depends_on_order: Whether the same growth fits in another order of events.
+    """
+
+    percent: int
+    workloads: Sequence[WorkloadKey]
+    cause: T
+    lost_node: str = ""
+    depends_on_order: bool = False
+
+
+class GrowthRange(Struct, Generic[T], frozen=True):
+    """The most growth that fits, and the least that does not.
+
+    Attributes:
+        percent: The growth that fits, or -1 if a node loss fails even without growth.
+        obstacle: What stops more. None if the search ended first.
+        is_estimate: Whether `percent` was only tried step by step.
+    """
+
+    percent: int
+    obstacle: GrowthObstacle[T] | None = None
+    is_estimate: bool = False
+
+
+class FullPool(Struct, frozen=True):
+    """A pool when it lacks capacity, if workloads that are blocked by anything else just stop growing."""
+
+    percent: int
+    usage: Mapping[str, ResourceUsage]
+
+
+class PoolGrowth(Struct, Generic[T], frozen=True):
+    """The growth of one pool's workloads. `full` is None if the search ended before the pool lacked capacity."""
+
+    today: GrowthRange[T]
+    after_node_loss: GrowthRange[T]
+    full: FullPool | None
+
+
+class GrowthSearch(Generic[T]):
+    """The growth trials on one cluster.
+
+    Args:
+        session: The cluster. It is not modified.
+        options: The scheduler options.
+        spec: The changes to apply first.
+        selection: The workloads that grow, as for `Grow`.
+        fail_mode: How nodes fail.
+        diagnose: Says why a workload lacks pods, while the trial's fork is open.
+    """
+
+    def __init__(
+        self,
+        session: Session,
+        options: SchedulingOptions,
+        spec: SimulationSpec,
+        selection: str,
+        fail_mode: FailMode,
+        diagnose: Callable[[SimulationResult, WorkloadKey], T],
+    ) -> None:
+        self._session = session
+        self._options = options
+        self._spec = spec
+        self._fail_mode = fail_mode
+        self._diagnose = diagnose
+        self.simulator = settle_for_growth(session, options, spec)
+        self.workloads = Grow(0, selection).targets(self.simulator.api_state)
+        self._simulators = {0: self.simulator}
+        self._spare_cycles = _CYCLES_FOR_CONFIRMATION
+        self._stopped_at: dict[WorkloadKey, int] = {}
+        self._estimates: dict[_Scope, GrowthRange[T]] = {}
+        self._full_pools: dict[str, FullPool] = {}
+
+    def run(
+        self, pools: Sequence[PoolNodes], check: Callable[[GrowthTrial], None], observer: Observer = SILENT
+    ) -> tuple[GrowthRange[T] | None, dict[str, PoolGrowth[T]]]:
+        """Return the growth of all workloads, and by pool. `check` gets the trials that may rest on assumptions."""
+        everything = _Scope(frozenset(workload.key for workload in self.workloads))
+        settled = SimulationResult(self.simulator, replace(self._spec, ignore_pending=True), self._session)
+        broken = None
+        if keys := sorted(settled.affected_workloads):  # the changes do not fit even without growth
+            broken = GrowthRange(0, GrowthObstacle(0, keys, self._diagnose(settled, keys[0])))
+        if not everything.workloads:
+            return broken, {}
+        losses = {pool.name: _Scope(everything.workloads.intersection(pool.workloads), pool.nodes) for pool in pools}
+        losses = {name: scope for name, scope in losses.items() if scope.workloads}
+        scopes = {name: _Scope(scope.workloads) for name, scope in losses.items()}
+        self._estimate([everything, *scopes.values(), *losses.values()], pools, check, observer)
+        overall = self._confirm(everything, is_required=True)
+        today = {}
+        for name, scope in scopes.items():
+            if (obstacle := overall.obstacle) and obstacle.workloads[0] in scope.workloads:
+                own_keys = [key for key in obstacle.workloads if key in scope.workloads]
+                today[name] = replace(overall, obstacle=replace(obstacle, workloads=own_keys))
+            else:
+                today[name] = self._confirm(scope, overall.percent)
+        by_pool = {}
+        for name, scope in losses.items():
+            if today[name].percent <= self._estimates[scope].percent:
+                self._estimates[scope] = replace(today[name], is_estimate=True)
+            after_loss = self._confirm(scope)
+            after_loss = today[name] if after_loss.percent > today[name].percent else after_loss
+            by_pool[name] = PoolGrowth(today[name], after_loss, self._full_pools.get(name))
+        return broken or overall, by_pool
+
+    def _estimate(
+        self,
+        scopes: Collection[_Scope],
+        pools: Sequence[PoolNodes],
+        check: Callable[[GrowthTrial], None],
+        observer: Observer = SILENT,
+    ) -> None:
+        """Grow step by step, and note where each scope is blocked."""
+        self._estimates = dict.fromkeys(scopes, GrowthRange(-1, is_estimate=True))
+        added_count = 0
+        previous = 0
+        with self.simulator.fork() as cluster:
+            for percent in _steps():
+                growing = [workload for workload in self.workloads if workload.key not in self._stopped_at]
+                scaled = (own for own in growing if own.replicas_at(percent) > own.replicas_at(previous))
+                if percent and (not growing or (percent > 100 and added_count > _MAX_PODS_BEYOND_DOUBLING)):
+                    break
+                observer.progress("percent of growth", percent, None)
+                with cluster.fork() as fork:
+                    fork.keep()
+                    trial = GrowthTrial(fork, self._spec, [(workload, percent) for workload in scaled])
+                    self._record_step(trial, percent)
+                    self._stop_blocked(trial, pools, percent, previous)
+                    if percent == _STEP or trial.api_state.scale_up.nodes:  # the first step adds to every workload
+                        check(trial)
+                added_count += len(trial.tasks)
+                previous = percent
+
+    def _record_step(self, trial: GrowthTrial, percent: int) -> None:
+        for scope, estimate in self._estimates.items():
+            if estimate.obstacle is not None:
+                continue
+            is_unchanged = percent and not (trial.tasks or trial.unscaled)
+            obstacle = None if is_unchanged else self._obstacle(trial, scope.workloads, scope.lost_nodes[:1], percent)
+            self._estimates[scope] = (
+                replace(estimate, obstacle=obstacle) if obstacle else replace(estimate, percent=percent)
+            )
+
+    def _stop_blocked(self, trial: GrowthTrial, pools: Sequence[PoolNodes], percent: int, previous: int) -> None:
+        self._stopped_at |= dict.fromkeys(trial.affected_workloads, percent)
+        samples = {pod.workload: pod for pod in trial.pending}.values()
+        trial.simulator.explain(samples)
+        short = {pod.workload for pod in samples if _lacks_capacity(pod)}
+        for pool in pools:
+            if pool.name not in self._full_pools and not short.isdisjoint(pool.workloads):
+                self._full_pools[pool.name] = FullPool(previous, pool_usage(trial.session.cluster, pool.nodes))
+        in_open_pools = {key for pool in pools if pool.name not in self._full_pools for key in pool.workloads}
+        for key in {key for pool in pools for key in pool.workloads} - in_open_pools:
+            self._stopped_at.setdefault(key, percent)
+
+    def _confirm(self, scope: _Scope, known_to_fit: int = 0, *, is_required: bool = False) -> GrowthRange[T]:
+        """Narrow an estimate down to a growth that fits at once. Unless it `is_required`, only if that is cheap."""
+        estimate = self._estimates[scope]
+        obstacle = estimate.obstacle
+        fitting = -1 if scope.lost_nodes else known_to_fit
+        failing = obstacle.percent if obstacle else estimate.percent + 1
+        candidate = max(estimate.percent, fitting + 1)
+        step = _STEP
+        is_cheap = self._cycles(scope, failing) <= _CYCLES_FOR_ORDERS and self._spare_cycles > 0
+        if not (is_cheap or is_required or estimate.percent <= fitting):
+            return estimate
+        while failing - fitting > (1 if is_cheap else max(_STEP, fitting // 10)):
+            lowest, highest = self._same_replicas(candidate, fitting, failing)
+            if new_obstacle := self._try_orders(scope, lowest):
+                obstacle = replace(
+                    new_obstacle,
+                    depends_on_order=new_obstacle.depends_on_order
+                    or (lowest <= estimate.percent and not new_obstacle.lost_node),
+                )
+                failing = lowest
+            else:
+                fitting = highest
+            candidate = max(failing - step, (fitting + failing) // 2, fitting + 1)
+            step *= 2
+        if is_cheap and obstacle is not None and obstacle is estimate.obstacle:
+            obstacle = self._try_orders(scope, failing) or replace(obstacle, depends_on_order=True)
+        return GrowthRange(min(fitting, failing - 1), obstacle)
+
+    def _demands(self, percent: int) -> Demands:
+        """A workload that is blocked, or whose pools are full, would only add more pending pods."""
+        return [(workload, min(percent, self._stopped_at.get(workload.key, percent))) for workload in self.workloads]
+
+    def _added_pods(self, percent: int) -> int:
+        return sum(workload.replicas_at(own) - workload.replicas for workload, own in self._demands(percent))
+
+    def _same_replicas(self, percent: int, fitting: int, failing: int) -> tuple[int, int]:
+        """Return the range of open percentages that round to the same replica counts."""
+        percentages = range(fitting + 1, failing)
+        count = self._added_pods(percent)
+        start = bisect_left(percentages, count, key=self._added_pods)
+        return percentages[start], percentages[bisect_right(percentages, count, key=self._added_pods) - 1]
+
+    def _cycles(self, scope: _Scope, percent: int) -> int:
+        displaced = len(self.simulator.api_state.pods_on(scope.lost_nodes)) * (100 + percent) // 100
+        return 1 + self._added_pods(percent) + displaced + len(self._session.loaded_pods) // _PODS_STARTED_PER_CYCLE
+
+    def _try_orders(self, scope: _Scope, percent: int) -> GrowthObstacle[T] | None:
+        """Grow at once, in several orders if that is tight. Stop as soon as two of them disagree."""
+        cycles = self._cycles(scope, percent)
+        count = self._options.orders or max(1, min(_MAX_ORDERS, _CYCLES_FOR_ORDERS // cycles))
+        obstacle = None
+        has_passed = False
+        for seed in range(count if can_repeat(self._session, self._options, self._spec) else 1):
+            self._spare_cycles -= cycles
+            with self._simulator_for(seed).fork() as fork:
+                fork.measure_slack()
+                trial = GrowthTrial(fork, self._spec, self._demands(percent))
+                own = self._obstacle(trial, scope.workloads, scope.lost_nodes, percent, known=obstacle)
+                is_clear = (
+                    own.workloads[0] in trial.unscaled
+                    if own
+                    else not scope.lost_nodes and slack_of(fork) >= ENOUGH_SLACK
+                )
+            obstacle = obstacle or own
+            has_passed = has_passed or own is None
+            if is_clear or (obstacle and (has_passed or (obstacle.lost_node and seed >= _ORDERS_FOR_FAILED_LOSS))):
+                break
+        return obstacle and replace(obstacle, depends_on_order=has_passed)
+
+    def _simulator_for(self, seed: int) -> Simulator:
+        if seed not in self._simulators:
+            order = EventOrder(abs(self._options.seed) + seed)
+            options = options_for_order(self._session, self._options, order)
+            self._simulators[seed] = settle_for_growth(self._session, options, replace(self._spec, order=order))
+        return self._simulators[seed]
+
+    def _obstacle(
+        self,
+        trial: GrowthTrial,
+        workloads: Collection[WorkloadKey],
+        lost_nodes: Sequence[str],
+        percent: int,
+        known: GrowthObstacle[T] | None = None,
+    ) -> GrowthObstacle[T] | None:
+        """Return what a trial, or a node loss after it, blocks. A `known` obstacle saves the diagnosis."""
+        if keys := sorted(key for key in trial.affected_workloads if key in workloads):
+            return known or GrowthObstacle(percent, keys, self._diagnose(trial, keys[0]))
+        is_safe = SpareNodes(trial.simulator).covers_failure
+        for node in (node for node in lost_nodes if not (lost_nodes[1:] and is_safe([node], mode=self._fail_mode))):
+            with trial.simulator.fork() as fork:
+                result = Disruption(RiskEvent.NODE_LOSS, node, fail_mode=self._fail_mode).simulate(fork)
+                if keys := sorted(result.affected_workloads):
+                    return known or GrowthObstacle(percent, keys, self._diagnose(result, keys[0]), node)
+        return None
+
+
+def _steps() -> Iterator[int]:
+    yield from range(0, 100, _STEP)
+    yield from range(100, 300, 4 * _STEP)
+    yield from range(300, MAX_GROWTH + 1, 20 * _STEP)
+
+
+def _lacks_capacity(pod: TrackedPod) -> bool:
+    """Return whether full nodes stop a pod, and no rule about other pods keeps it from a node that is not full."""
+    reasons = pod.event_reasons  # kube-scheduler's own, since these trials inspect no decision
+    is_short = any(
+        reason in (TOO_MANY_PODS, MAX_VOLUME_COUNT) or reason.startswith("Insufficient ") for reason in reasons
+    )
+    return is_short and not any("affinity rules" in reason or "free ports" in reason for reason in reasons)

@@ -1,0 +1,86 @@
+"""Let the workloads of a settled cluster grow into its free capacity."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import replace
+
+from kschedctl.admission.rejection import AdmissionRejection
+from kschedctl.apiserver.request import Refused
+from kschedctl.causes.base import named
+from kschedctl.objects.report_object import Setting
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.stages import BlockCode, BlockReason, Stage, refusal_reason
+from kschedctl.whatif.changes.growth import Grow, GrowingWorkload
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, start_simulator
+from kschedctl.workloads.workload import WorkloadKey, workload_key
+
+Demands = Sequence[tuple[GrowingWorkload, float]]
+"""Workloads, each with its growth in percent."""
+
+
+class GrowthTrial(SimulationResult):
+    """The cluster after some growth. Pods that were pending before do not count.
+
+    Attributes:
+        unscaled: The workloads whose autoscaler or admission does not allow the new replica count.
+    """
+
+    def __init__(self, simulator: Simulator, spec: SimulationSpec, demands: Demands) -> None:
+        api_state = simulator.api_state
+        self.unscaled: dict[WorkloadKey, BlockReason] = {}
+        for workload, percent in demands:
+            known_count = len(api_state.objections)
+            workload.grow(api_state, percent)
+            for response in api_state.objections[known_count:]:
+                if isinstance(response, Refused):
+                    self.unscaled[workload.key] = refusal_reason(AdmissionRejection(response.reasons))
+            if workload.exceeds_bounds(percent):
+                self.unscaled[workload.key] = _bounds_reason(workload, percent)
+        simulator.settle()
+        super().__init__(simulator, replace(spec, ignore_pending=True), simulator.session)
+
+    @property
+    def affected_workloads(self) -> list[WorkloadKey]:
+        """See `SimulationResult.affected_workloads`."""
+        return list(dict.fromkeys([*self.unscaled, *super().affected_workloads]))
+
+
+def _bounds_reason(workload: GrowingWorkload, percent: float) -> BlockReason:
+    assert workload.bounds is not None
+    autoscaler = workload_key(workload.bounds.source)
+    field = "maxReplicaCount" if autoscaler.kind == "ScaledObject" else "maxReplicas"
+    text = f"it {workload.bounds_text(percent)}"
+    return BlockReason(
+        Stage.CREATE,
+        BlockCode.MAX_REPLICAS,
+        autoscaler,
+        text,
+        settings=(Setting(object=named(autoscaler), path=f"/spec/{field}"),),
+        next_step=f"Raise {field} of {autoscaler}",
+    )
+
+
+def settle_for_growth(session: Session, options: SchedulingOptions, spec: SimulationSpec) -> Simulator:
+    """Settle a copy of a cluster with some changes. Later pods do not preempt, as that only moves a shortage."""
+    simulator = start_simulator(session, options, replace(spec, measures_slack=False, count_excess_pods=False))
+    simulator.settle()
+    simulator.session.disable_preemption()
+    return simulator
+
+
+def run_growth(
+    changes: Iterable[Grow], session: Session, options: SchedulingOptions, spec: SimulationSpec
+) -> GrowthTrial:
+    """Try some growth after the manifests and changes. With `changes` bound, a `Question` can run it."""
+    with settle_for_growth(session, options, spec).fork() as fork:
+        fork.keep()
+        if spec.measures_slack:
+            fork.measure_slack()
+        demands = [(workload, change.percent) for change in changes for workload in change.targets(fork.api_state)]
+        trial = GrowthTrial(fork, spec, demands)
+        fork.explain(trial.unscheduled)
+    return trial

@@ -1,0 +1,82 @@
+"""The `growth` expectation."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.objects.phrases import plural
+from kschedctl.simulation.tracked_pod import pod_count
+from kschedctl.whatif.changes.change_context import ChangeContext
+from kschedctl.whatif.changes.change_text import parse_change
+from kschedctl.whatif.changes.growth import Grow
+from kschedctl.whatif.growth.trial import GrowthTrial, run_growth
+from kschedctl.whatif.orders import Question, slack_of, tightest
+from kschedctl.whatif.scenarios.baseline import by_workload, cause_key, displaced_amounts
+from kschedctl.whatif.scenarios.check_results import ExpectationResult, ExpectationRule, Violation, limited
+from kschedctl.whatif.scenarios.context import CheckContext
+from kschedctl.whatif.scenarios.registry import ExpectationType
+
+
+def _check(changes: tuple[Grow, ...], context: CheckContext) -> Iterator[ExpectationResult]:
+    inputs = context.basis
+    spec = replace(inputs.spec, measures_slack=context.result.spec.measures_slack)
+    trial = run_growth(changes, inputs.base_session, inputs.options, spec)
+    growth = " and ".join(
+        f"{change.percent:g}% growth" + (change.workloads and f" of {change.workloads}") for change in changes
+    )
+    violations = [violation.prefixed(f"with {growth}, ") for violation in _violations(trial)]
+    question = Question(partial(run_growth, changes), title=growth)
+    yield ExpectationResult(
+        ExpectationRule.GROWTH,
+        f"has capacity for {growth}",
+        ("growth",),
+        limited(violations, context.max_findings, "workload"),
+        tight_trials=tightest([(slack_of(trial.simulator), question)]),
+        grown=trial,
+    )
+
+
+def _violations(trial: GrowthTrial) -> Iterator[Violation]:
+    pods_by_key = by_workload(sorted(trial.unscheduled, key=lambda pod: not pod.pending))
+    for key, pods in pods_by_key.items():
+        yield Violation.of_pods(
+            f"{plural(pod_count(pods), 'pod')} of {key} cannot start",
+            pods,
+            workload=key,
+            cause=cause_key(pods[0]),
+            amounts=displaced_amounts(pods, {key}),
+            depends_on_placement=True,
+        )
+    for key, reason in trial.unscaled.items():
+        yield Violation(f"{key} cannot be scaled: {reason.message}", key, about=reason.blocker, code=reason.code)
+
+
+def _parse(value: str | list[str], context: ChangeContext) -> tuple[Grow, ...]:
+    texts = [value] if isinstance(value, str) else value
+    changes = (change for text in texts for change in parse_change("grow", text, context, option_name="growth"))
+    return tuple(change for change in changes if isinstance(change, Grow))
+
+
+_PERCENTAGE: Final = {"type": "string", "pattern": r"^(.+=)?\+?(1000|\d{1,3}(\.\d{1,2})?)%$", "examples": ["30%"]}
+
+GROWTH: Final = ExpectationType[tuple[Grow, ...]](
+    rule="growth",
+    failure="the expected growth does not fit",
+    key="growth",
+    description="Workloads can grow by a percentage, without preemption.",
+    schema={
+        "description": "The growth that must fit afterward, written as for the change `grow`. A list grows together.",
+        "if": {"type": "array"},
+        "then": {"minItems": 1, "items": _PERCENTAGE},
+        "else": _PERCENTAGE,
+    },
+    parse=_parse,
+    check=_check,
+    next_step="To see how much growth fits in each pool, run kschedctl capacity on the same cluster",
+    attributes=("growth",),
+    order=65,
+)
