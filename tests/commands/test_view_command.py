@@ -19,6 +19,7 @@ VERBS = {
     "preempt": ("fixtures/preempt-cascade/pod.yaml", "-c", "fixtures/preempt-cascade/cluster.yaml"),
     "simulate": ("-f", f"{RELEASE}/manifests", "-c", f"{RELEASE}/cluster.yaml"),
     "drain": ("w3", "w4", "-c", f"{RELEASE}/cluster.yaml"),
+    "capacity overview": ("-c", "fixtures/shop/prod.yaml"),
     "check": ("-c", "fixtures/check/cluster.yaml", "--no-fixes"),
     "capacity": ("deploy/web", "-n", "shop", "-c", f"{RELEASE}/cluster.yaml"),
     "gate": ("fixtures/gate-release/tight.yaml",),

@@ -3,6 +3,7 @@
 import random
 
 import pytest
+from msgspec.structs import replace
 
 from kschedctl.errors import UsageError
 from kschedctl.reports.check.document import _risk_table
@@ -279,3 +280,12 @@ def test_new_node_is_not_verified_with_a_label_that_its_pool_does_not_set(other_
 
     proofs = [fix["proof"] for fix in fixes if any("add-node" in change["entry"] for change in fix["changes"])]
     assert ("passes" in proofs) == is_verified
+
+
+@pytest.mark.parametrize(("group", "effect", "is_shown"), [(0, "down", False), (1, "down", True), (0, "stuck", True)])
+def test_summary_omits_a_possible_risk_only_beside_a_likely_one_of_its_cause(tmp_path, group, effect, is_shown):
+    report = checked(tmp_path, *nodes(), *app("web", "a1", pod={"nodeSelector": {"tier": "gone"}}))
+    likely = report.risks[0]
+    possible = replace(likely, likelihood="possible", group=group, effect=RiskEffect(effect))
+
+    assert (possible in replace(report, risks=[likely, possible]).main_risks) == is_shown

@@ -75,7 +75,7 @@ def names(reports: Iterable[Check]) -> Iterator[str]:
 
 def _blocks(report: Check) -> Iterator[Block]:
     open_risks = sorted((risk for risk in report.risks if risk.is_open), key=lambda risk: risk.group)
-    groups = grouped(open_risks, lambda risk: risk.group)
+    groups = grouped(sorted(report.main_risks, key=lambda risk: risk.group), lambda risk: risk.group)
     if groups[1:]:
         yield _cause_table(report, groups)
     for group in groups[:1]:
@@ -232,7 +232,7 @@ def _pool_charts(report: Check) -> list[PoolChart]:
 
 
 def _key_figures(report: Check) -> list[KeyFigure]:
-    worst = sentences.worst_by_workload(risk for risk in report.risks if risk.is_open)
+    worst = sentences.worst_by_workload(report.main_risks)
     figures = [KeyFigure("Workloads", str(len(report.workloads)))]
     for same in grouped(worst, lambda risk: risk.effect):
         tone = Tone.NO if same[0].effect.rank <= report.fail_on.rank else Tone.MIXED

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from functools import cached_property
+from math import inf
 from typing import Annotated, Literal
 
 from kschedctl.objects.report_object import NamedObject, ReportObject, doc
@@ -123,6 +124,18 @@ class Check(DiagnosedReport, frozen=True, kw_only=True, dict=True):
         """The risks that make the verdict no."""
         severe = (risk for risk in self.risks if risk.effect.rank <= self.fail_on.rank)
         return [risk for risk in severe if risk.is_open and risk.likelihood != "possible"]
+
+    @property
+    def main_risks(self) -> list[WorkloadRisk]:
+        """The open risks, without the rare victims of a cause that is likely to harm another workload as much."""
+        risks = [risk for risk in self.risks if risk.is_open]
+        likely = sorted((risk for risk in risks if risk.likelihood != "possible"), key=lambda risk: -risk.effect.rank)
+        worst_rank = {risk.group: risk.effect.rank for risk in likely}
+        return [
+            risk
+            for risk in risks
+            if risk.likelihood != "possible" or risk.effect.rank < worst_rank.get(risk.group, inf)
+        ]
 
     @property
     def untried(self) -> list[NamedObject]:

@@ -69,7 +69,7 @@ def worst_by_workload(risks: Iterable[WorkloadRisk]) -> list[WorkloadRisk]:
 def verdict(report: Check) -> str:
     """Count the workloads by their worst open risk."""
     total = plural(len(report.workloads), "workload")
-    open_risks = worst_by_workload(risk for risk in report.risks if risk.is_open)
+    open_risks = worst_by_workload(report.main_risks)
     by_effect = grouped(open_risks, lambda risk: _predicate(risk, 1))
     clauses = [f"{len(same)} {_predicate(same[0], len(same))}" for same in by_effect]
     untried = report.untried

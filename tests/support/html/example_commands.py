@@ -39,6 +39,7 @@ VERBS = {
     "drain": ("w3", "w4", "-c", SHOP, "--timeline"),
     "check": ("-c", "fixtures/check/cluster.yaml"),
     "capacity": ("deploy/web", "-n", "shop", "-c", SHOP),
+    "capacity overview": ("-c", "fixtures/planning/cluster.yaml", "--since", "fixtures/planning/last-week.yaml"),
     "plan": (
         "fixtures/plan/release.yaml",
         "--catalogue",
