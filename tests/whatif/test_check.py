@@ -268,7 +268,7 @@ def test_each_row_has_the_requests_of_its_own_workload(tmp_path):
 
 
 @pytest.mark.parametrize(("other_pool", "is_verified"), [("main", False), ("other", True)])
-def test_new_node_is_not_verified_with_a_label_that_its_pool_does_not_set(other_pool, is_verified):
+def test_new_node_is_not_verified_with_a_label_that_its_pool_does_not_set(in_tmp_path, other_pool, is_verified):
     pool_key = "cloud.google.com/gke-nodepool"
     cluster = [
         labeled(m.node("a"), {pool_key: "main", "license": "yes"}),
