@@ -1,0 +1,107 @@
+"""Estimate what pods can use on a node type that does not run yet, and how far off that may be."""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+from msgspec import Struct
+
+from kschedctl.objects.meta import RawQuantity, ResourceList
+from kschedctl.objects.node import Node
+from kschedctl.objects.quantity import parse_quantity
+from kschedctl.products.node_types import NodeReservation, Tiers
+
+Bound = Literal["low", "likely", "high"]
+
+_TOLERANCE: Final = 0.05
+_VISIBLE_FRACTION: Final = {"cpu": 1.0, "memory": 0.975}
+"""Measured EKS and GKE nodes report 1.6% to 3.5% less memory than their type's nominal size."""
+_UNITS: Final = {"cpu": "m", "memory": "Mi"}
+_KUBELET_POD_LIMIT: Final = 110
+
+
+class Estimate(Struct, frozen=True):
+    """The range of one allocatable amount."""
+
+    low: RawQuantity
+    likely: RawQuantity
+    high: RawQuantity
+
+    def at(self, bound: Bound) -> RawQuantity:
+        """Return one of the amounts."""
+        return {"low": self.low, "likely": self.likely, "high": self.high}[bound]
+
+
+def estimate_allocatable(
+    nominal: ResourceList, max_pods: int, reservation: NodeReservation | None, old_node: Node
+) -> dict[str, Estimate]:
+    """Estimate CPU and memory by a platform's formula, or else by the fraction that `old_node` reserves.
+
+    If the formula is wrong for `old_node`, its pool may have kubelet settings of its own, so the range grows.
+    """
+    estimates = {}
+    for resource in filter(nominal.__contains__, _UNITS):
+        size = _amount(nominal, resource)
+        visible = _VISIBLE_FRACTION[resource]
+        old_size = _amount(old_node.status.capacity, resource)
+        old_reserved = old_size - _amount(allocatable_of(old_node), resource) if old_size else 0
+        if reservation is not None:
+            reserved = _reserved(reservation, resource, size, max_pods)
+            error = old_reserved - _reserved(reservation, resource, old_size / visible, pod_limit(old_node))
+        elif old_reserved > 0:
+            reserved = size * old_reserved / old_size
+            error = old_reserved - reserved
+        else:
+            continue
+        likely = size * visible - reserved
+        corrected = likely - error if old_size else likely
+        low = min(likely, corrected) * (1 - _TOLERANCE)
+        high = min(max(likely, corrected) * (1 + _TOLERANCE), size)
+        amounts = (f"{max(round(amount), 0)}{_UNITS[resource]}" for amount in (low, likely, high))
+        estimates[resource] = Estimate(*amounts)
+    return estimates
+
+
+def estimate_pod_limit(default: int, old_limit: int, old_default: int | None) -> Estimate:
+    """Estimate a pod limit from the type's `default`, by how the old nodes relate to their own, if it is known."""
+    if old_default is None:
+        return Estimate(min(default, old_limit), default, max(default, old_limit))
+    if old_limit == old_default:
+        return Estimate(default, default, default)
+    if old_limit > old_default:  # prefix delegation or another CNI
+        return Estimate(min(old_limit, _KUBELET_POD_LIMIT), old_limit, old_limit)
+    # The limit is either fixed, or lower on every type because an interface is reserved.
+    scaled = default * old_limit // old_default
+    return Estimate(min(scaled, old_limit), min(default, old_limit), max(scaled, old_limit))
+
+
+def allocatable_of(node: Node) -> ResourceList:
+    """Return a node's allocatable resources, which default to its capacity."""
+    return node.status.allocatable or node.status.capacity
+
+
+def pod_limit(node: Node) -> int:
+    """Return how many pods a node can run."""
+    return parse_quantity(allocatable_of(node).get("pods", 0)).value()
+
+
+def _amount(resources: ResourceList, resource: str) -> float:
+    return parse_quantity(resources.get(resource, 0)).nano / parse_quantity(f"1{_UNITS[resource]}").nano
+
+
+def _reserved(reservation: NodeReservation, resource: str, size: float, max_pods: int) -> float:
+    if resource == "cpu":
+        return _tiered(reservation.cpu, size)
+    amounts = [_tiered(reservation.memory, size)] if reservation.memory else []
+    if reservation.memory_by_pods:
+        fixed, per_pod = reservation.memory_by_pods
+        amounts.append(fixed + per_pod * max_pods)
+    return min(amounts) + reservation.eviction_memory
+
+
+def _tiered(tiers: Tiers, size: float) -> float:
+    reserved = 0.0
+    for tier_size, fraction in tiers:
+        reserved += min(size, tier_size) * fraction
+        size = max(size - tier_size, 0)
+    return reserved
