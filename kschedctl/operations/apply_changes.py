@@ -83,7 +83,11 @@ def with_changes_applied(
     simulator.settle()
     settled_objects = simulator.objects()
     result = SimulationResult(simulator, spec, cluster.session)
-    caveats = (*cluster.change_caveats, *cluster.caveats(SettledCluster(cluster.input, result, is_preparation=True)))
+    settled = SettledCluster(cluster.input, result, is_preparation=True)
+    caveats = (*cluster.change_caveats, *cluster.caveats(settled))
+    if settled.replacement is not None and settled.replacement.fits_only_if_larger:
+        # A caveat reports the doubt. Pods that are left pending would make it a firm no.
+        settled_objects = settled.replacement.at("high").result.simulator.objects()
     if new_nodes := simulator.api_state.scale_up.nodes:
         applied_change_texts += (f"{new_nodes[0].autoscaler} adds {plural(len(new_nodes), 'node')}",)
     changed_cluster: Cluster = replace(

@@ -160,13 +160,32 @@ def _needs_hostname_label(node_template: Node, name: str, *, is_clone: bool) -> 
     return has_label if is_clone else not has_label or name != node_template.name
 
 
-def _copy_local_objects(api_state: ApiState, source_store: Store, source_node: Node, node: Node) -> None:
+def replace_hardware(api_state: ApiState, nodes: Sequence[Node], like: Node | None, csi_node: CsiNode | None) -> None:
+    """Give copied nodes the attach limits and devices of a loaded node, or else only those of `csi_node`."""
+    names = {node.name for node in nodes}
+    for device_slice in api_state.all(ResourceSlice):
+        if device_slice.spec.node_name in names:
+            api_state.drop(device_slice)
+    for node in nodes:
+        if (copied := api_state.find(CsiNode, node.name)) is not None:
+            api_state.drop(copied)
+        if like is not None:
+            _copy_hardware(api_state, api_state.loaded, like, node)
+        elif csi_node is not None:
+            api_state.put(replace(csi_node, metadata=ObjectMeta(name=node.name)))
+
+
+def _copy_hardware(api_state: ApiState, source_store: Store, source_node: Node, node: Node) -> None:
     csi_node = source_store.find(CsiNode, source_node.name)
     if csi_node is not None:
         api_state.put(replace(csi_node, metadata=replace(csi_node.metadata, name=node.name)))
     for device_slice in source_store.all(ResourceSlice):
         if device_slice.spec.node_name == source_node.name:
             api_state.put(_copy_resource_slice(device_slice, source_node.name, node.name))
+
+
+def _copy_local_objects(api_state: ApiState, source_store: Store, source_node: Node, node: Node) -> None:
+    _copy_hardware(api_state, source_store, source_node, node)
     for pod in source_store.pods_on([source_node.name]):
         if is_static_pod(pod):
             _copy_bound_pod(api_state, pod, node.name)

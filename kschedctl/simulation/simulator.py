@@ -158,6 +158,7 @@ class Simulator:
             EndlessError: The cluster does not converge.
         """
         controllers = [*self.controllers, *extra_controllers]
+        pool_drainers = self._pool_drainers()
         max_rounds = _MAX_ROUNDS + 2 * len(self.session.cluster.pods)
         for _ in range(max_rounds):
             for controller in controllers:
@@ -174,9 +175,18 @@ class Simulator:
             if self.informer.pod_creation.on_idle() or self._node_autoscalers.on_idle(self.api_state):
                 continue
             has_acted = sum(controller.on_idle(self.api_state) for controller in controllers)
-            if not has_acted and not self.loop.retry_leftover_pods():
+            if has_acted or self.loop.retry_leftover_pods():
+                continue
+            if not any(drainer.on_idle(self.api_state) for drainer in pool_drainers):
                 return
         raise EndlessError(f"the controllers are still changing the cluster after {max_rounds} rounds")
+
+    def _pool_drainers(self) -> list[Controller]:
+        if not (moves := [move for move in self.api_state.pool_moves if not move.has_started]):
+            return []
+        from kschedctl.simulation.controllers.pool_drainer import PoolDrainer  # slow to import
+
+        return [PoolDrainer(self.api_state, move) for move in moves]
 
     def _advance_fast_rollouts(self) -> None:
         """Let the rollouts whose pods start faster than they stop continue until they need a pod to be gone."""

@@ -32,7 +32,7 @@ PDB_SCALE_UNKNOWN = register(
 def budgets_of_evicted_pods(drained_nodes: DrainedNodes) -> Iterator[Finding]:
     """Check the PDBs that let a drain evict pods."""
     drain = drained_nodes.result
-    return _unknown_scales(drain.api_state, (drained_pod.pod for drained_pod in drain.pods if drained_pod.wave))
+    return unknown_scales(drain.api_state, (drained_pod.pod for drained_pod in drain.pods if drained_pod.wave))
 
 
 @runs_on(Disruptions)
@@ -40,10 +40,11 @@ def budgets_of_drainable_pods(disruptions: Disruptions) -> Iterator[Finding]:
     """Check the PDBs of the pods that a scenario's drains would evict."""
     pod_records = disruptions.displaced if disruptions.drains else ()
     sample_pods = {pod_record.pod_class.index: pod_record.pod for pod_record in pod_records}.values()
-    return _unknown_scales(disruptions.result.api_state, (running_pod(pod, "") for pod in sample_pods))
+    return unknown_scales(disruptions.result.api_state, (running_pod(pod, "") for pod in sample_pods))
 
 
-def _unknown_scales(api_state: ApiState, pods: Iterable[Pod]) -> Iterator[Finding]:
+def unknown_scales(api_state: ApiState, pods: Iterable[Pod]) -> Iterator[Finding]:
+    """Report the PDBs of evicted pods whose owner may have no scale subresource."""
     from kschedctl.simulation.disruption_budgets import DisruptionBudgets, has_scale_subresource
 
     budgets, owner_kind_by_pdb = DisruptionBudgets(api_state), {}

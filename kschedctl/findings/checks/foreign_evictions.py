@@ -68,7 +68,7 @@ def simulated_evictions(settled: SettledCluster) -> Iterator[Finding]:
     displaced = [task.pod for task in result.tasks if task.running_on and task.origin is PodOrigin.DISPLACED]
     yield from _unknown_controllers(displaced)
     has_drain = any(isinstance(change, DrainNodes) for change in result.spec.changes)
-    if has_drain or (settled.further.drains and settled.further.changes):
+    if has_drain or api_state.pool_moves or (settled.further.drains and settled.further.changes):
         # Pods that get no replacement have no task.
         nodes = {node.name for node in api_state.nodes if not node.spec.unschedulable}
         nodes = {node.name for node in api_state.loaded.nodes} - nodes

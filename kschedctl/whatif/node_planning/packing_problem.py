@@ -88,7 +88,8 @@ class SampleCluster:
         self.must_reschedule_victims = True
         manifests = [obj for obj in spec.manifests if not (is_hook(obj) and isinstance(obj, (Pod, *WORKLOAD_TYPES)))]
         base_spec = SimulationSpec(manifests, spec.rollout, spec.changes, pruned=spec.pruned)
-        api_state = build_api_state(base_session.objects, base_spec, runs_in_phases=False)
+        type_file = base_session.autoscaling.instance_types
+        api_state = build_api_state(base_session.objects, base_spec, runs_in_phases=False, instance_types=type_file)
         rolling = (api_state.ownership.workload(key) for key, applied in api_state.deployed.items() if applied.rolls)
         self._terminating_pods = {pod_key(pod) for owner in rolling if owner for pod in api_state.pods_of(owner)}
         # Nodes from templates bypass the controllers, which would create thousands of DaemonSet pods.

@@ -109,7 +109,7 @@ def find_unremovable_nodes(
     scale_down_rules = ScaleDownRules(api_state)
     requests = DrainRequests(api_state)
     control_plane = ControlPlaneNodes(api_state).names
-    data_reasons = group_pairs(_data_reasons(api_state))
+    data_reasons = group_pairs(local_data_reasons(api_state))
     keep_reason_by_node = {}
     for node in api_state.nodes:
         reasons = chain(
@@ -147,7 +147,8 @@ def _keep_reasons(
         yield KeepReason(code, blocker.message, blocker.pods)
 
 
-def _data_reasons(api_state: ApiState) -> Iterator[tuple[str, KeepReason]]:
+def local_data_reasons(api_state: ApiState) -> Iterator[tuple[str, KeepReason]]:
+    """Yield the nodes whose deletion may lose data, although no pod would stay pending."""
     waiver = "(--allow-caveat host-path-data)"
     for pod in _pods_with_own_data(api_state):
         annotations = pod.metadata.annotations

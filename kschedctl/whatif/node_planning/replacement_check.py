@@ -1,0 +1,296 @@
+"""Check the cluster after a pool's replacement for what the move alone does not show, as for a plan to shrink it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace as replace_change
+from functools import cached_property
+from itertools import chain, takewhile
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from kschedctl.autoscaling.instance_types.estimates import Bound
+from kschedctl.errors import UsageError
+from kschedctl.objects.apps import Deployment, StatefulSet
+from kschedctl.objects.node import Node
+from kschedctl.objects.phrases import format_names
+from kschedctl.scheduler.cycle.options import SchedulingOptions
+from kschedctl.simulation.attachments import local_volumes_by_node
+from kschedctl.simulation.modes import FailMode, ReplicaMode
+from kschedctl.simulation.order import EventOrder
+from kschedctl.simulation.replicas import scale
+from kschedctl.simulation.session import Session
+from kschedctl.simulation.simulator import Simulator
+from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
+from kschedctl.whatif.changes.replace_pool import ReplacePool
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FailureUnit, failure_domains
+from kschedctl.whatif.node_planning.unremovable_nodes import local_data_reasons
+from kschedctl.whatif.orders import Question, attempts, can_repeat, describe_unscheduled
+from kschedctl.whatif.risks.new_risks import BrokenRestart, RestartCheck, lost_pods
+from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
+from kschedctl.workloads import Workload, WorkloadKey, workload_key
+from kschedctl.workloads.daemon_set import should_run_on
+from kschedctl.workloads.workload import is_scaled_to_zero
+
+_MIN_ORDERS: Final = 3
+_MAX_ORDERS: Final = 12
+_PODS_FOR_ORDERS: Final = 1200
+"""Work is counted and not timed. Among many pods, free capacity depends less on where single ones land."""
+_MAX_ROLLED_WORKLOADS: Final = 100
+_NO_FAILURES: Final = FailureTolerance()
+
+
+class Problem(Struct, frozen=True):
+    """Why a replacement fails: `pods` without a node, also after the loss of `failed`, or a `restart`."""
+
+    text: str
+    pods: Sequence[TrackedPod] = ()
+    restart: BrokenRestart | None = None
+    failed: tuple[str, ...] = ()
+
+
+class ReplacementCheck:
+    """The trials for a simulation that replaces pools. Each runs when its result is first read.
+
+    Args:
+        session: The cluster before all changes.
+        options: The scheduler options.
+        spec: What to simulate. Pods that were already pending do not count.
+        survival: The failures that the cluster must survive afterward.
+        before: The cluster with all changes except the replacements, if it is known.
+    """
+
+    def __init__(
+        self,
+        session: Session,
+        options: SchedulingOptions,
+        spec: SimulationSpec,
+        survival: FailureTolerance = _NO_FAILURES,
+        before: Simulator | None = None,
+    ) -> None:
+        self._session = session
+        self._options = replace(options, every_failure=False, score_single=False, reuse=True, timings=None)
+        self._survival = survival
+        self._at_bound: dict[Bound, ReplacementCheck] = {}
+        self.spec = replace(spec, record_events=False, measures_slack=False)
+        if before is not None:
+            self.before = before
+
+    @classmethod
+    def of(cls, result: SimulationResult) -> ReplacementCheck:
+        """Return the check for a command's result."""
+        return cls(result.base_session, result.session.scheduler.options, result.spec)
+
+    @cached_property
+    def result(self) -> SimulationResult:
+        """The simulation in the order of the input."""
+        return simulate(self._session, self._options, self.spec)
+
+    @cached_property
+    def before(self) -> Simulator:
+        """The cluster with all changes except the replacements."""
+        changes = [change for change in self.spec.changes if not isinstance(change, ReplacePool)]
+        try:
+            return simulate(self._session, self._options, replace(self.spec, changes=changes)).simulator
+        except UsageError:  # a later change names a new node
+            changes = list(takewhile(lambda change: not isinstance(change, ReplacePool), self.spec.changes))
+            return simulate(self._session, self._options, replace(self.spec, changes=changes)).simulator
+
+    @property
+    def is_estimated(self) -> bool:
+        """Whether the size of some new nodes is an estimate."""
+        return any(move.estimates and move.added for move in self.result.api_state.pool_moves)
+
+    def at(self, bound: Bound) -> ReplacementCheck:
+        """Return the check with all estimates at one end of their range."""
+        if not self.is_estimated:
+            return self
+        if bound not in self._at_bound:
+            changes = [
+                replace_change(change, bound=bound) if isinstance(change, ReplacePool) else change
+                for change in self.spec.changes
+            ]
+            spec = replace(self.spec, changes=changes)
+            self._at_bound[bound] = ReplacementCheck(self._session, self._options, spec, self._survival, self.before)
+        return self._at_bound[bound]
+
+    @cached_property
+    def move_problem(self) -> Problem | None:
+        """What the move itself leaves undone."""
+        return _move_problem(self.result)
+
+    @cached_property
+    def problem(self) -> Problem | None:
+        """What fails in the order of the input, during the move or later."""
+        return self.move_problem or self._later_problem(self.result)
+
+    @property
+    def fits_only_if_larger(self) -> bool:
+        """Whether the move fails, but not at the high end of the estimates."""
+        return self.move_problem is not None and self.at("high").move_problem is None
+
+    @cached_property
+    def problem_in_any_order(self) -> Problem | None:
+        """The first problem in any order of events."""
+        return self.problem or next(filter(None, self._problems_in_other_orders()), None)
+
+    @cached_property
+    def fails_in_every_order(self) -> bool:
+        """Whether no order of events is free of problems."""
+        return self.problem is not None and all(self._problems_in_other_orders())
+
+    def _problems_in_other_orders(self) -> Iterator[Problem | None]:
+        """A real move, and each rollout after it, shifts the gaps that a surge pod needs."""
+        if not (can_repeat(self._session, self._options, self.spec) and self._affected_nodes):
+            return
+        size = max(len(self.result.tasks), len(self._session.loaded_pods) // 10, 1)
+        count = self._options.orders or min(_MAX_ORDERS, max(_MIN_ORDERS, _PODS_FOR_ORDERS // size))
+        orders = [EventOrder(abs(self._options.seed) + number) for number in range(1, count)]
+        for attempt in attempts(Question(), self._session, self._options, self.spec, orders):
+            if attempt.result is None:
+                yield Problem(attempt.problem)
+            elif (problem := _move_problem(attempt.result)) or len(self._restarts.workloads) > _MAX_ROLLED_WORKLOADS:
+                yield problem or self.problem
+            else:
+                yield self._later_problem(attempt.result, attempt.order)
+
+    def _later_problem(self, result: SimulationResult, rollout_order: EventOrder | None = None) -> Problem | None:
+        if failure := next(self._survival.fatal_failures(result.simulator), None):
+            outcome = failure.skip_reason or describe_unscheduled(failure.pending)
+            text = f"after the loss of {format_names(failure.failed)}, {outcome}"
+            return Problem(text, failure.pending, failed=failure.failed)
+        with result.simulator.fork() as fork:
+            # An autoscaler would copy the old nodes, which the pool can no longer launch.
+            for move in (move for move in result.api_state.pool_moves if move.changes_type):
+                labels = move.members[0].metadata.labels.items()
+                fork.api_state.fail_domains((key, value) for key, value in labels if value == move.pool)
+            if rollout_order is not None:
+                self._restarts.roll_out_all(fork, rollout_order)
+            restart = self._restarts.first_broken(fork)
+        return None if restart is None else Problem(restart.text, restart=restart)
+
+    @cached_property
+    def _affected_nodes(self) -> list[Node]:
+        """The nodes that are deleted, and those that take their pods."""
+        api_state = self.result.api_state
+        targets = sorted({task.node for task in self.result.tasks if task.running_on and task.node})
+        removed = [node for move in api_state.pool_moves for node in move.removed]
+        return [*removed, *filter(None, (api_state.find(Node, name) for name in targets))]
+
+    @cached_property
+    def _restarts(self) -> RestartCheck:
+        restarts = RestartCheck(self.before)
+        restarts.workloads = list(filter(self._is_affected, restarts.workloads))
+        return restarts
+
+    def _is_affected(self, key: WorkloadKey) -> bool:
+        """Admission may add tolerations, so only a pod shows that a workload cannot use the nodes."""
+        pods = self.before.api_state.descendant_pods(key)
+        if not pods or key.kind == "DaemonSet":
+            return bool(self._affected_nodes)
+        spec = replace(pods[0].spec, node_name="")
+        return any(should_run_on(spec, node) for node in self._affected_nodes)
+
+    @cached_property
+    def _removed_names(self) -> set[str]:
+        return {node.name for move in self.result.api_state.pool_moves for node in move.removed}
+
+    @cached_property
+    def lost_volumes(self) -> list[str]:
+        """The bound local volumes on deleted nodes that no pod uses now."""
+        volumes_by_node = local_volumes_by_node(self.before.api_state)
+        return sorted(volume for node in self._removed_names for volume in volumes_by_node.get(node, ()))
+
+    @cached_property
+    def lost_host_data(self) -> list[WorkloadKey]:
+        """The workloads that may have hostPath data on deleted nodes."""
+        before = self.before.api_state
+        names = {name for _, reason in local_data_reasons(before) for name in reason.pods}
+        pods = before.pods_on(sorted(self._removed_names), finished=True)
+        return sorted({before.workload_of(pod) for pod in pods if pod.full_name in names})
+
+    @cached_property
+    def drain_problem(self) -> Problem | None:
+        """What keeps an old node whatever replaces it, unless the user accepts that finding."""
+        moves = self.result.api_state.pool_moves
+        names_by_finding = {
+            "drain-blocked-by-pdb": [
+                f"PDB {refusal.pdbs[0].name}" for move in moves for refusal in move.refused if refusal.status
+            ],
+            "drain-needs-flag": [f"pod {pod.name}" for move in moves for pod in move.bare_pods],
+            "tied-to-deleted-node": ["a local volume" for _ in self.lost_volumes],
+        }
+        for check_id, names in names_by_finding.items():
+            if names and check_id not in self._session.admission_inputs.accepted:
+                return Problem(f"{names[0]} keeps a node")
+        return None
+
+    @cached_property
+    def doubt(self) -> Problem | None:
+        """What may suffer although nothing fails."""
+        if self.lost_host_data and "host-path-data" not in self._session.admission_inputs.accepted:
+            return Problem(f"{self.lost_host_data[0].name} loses hostPath data")
+        return Problem(f"{self.stranded_at_zero[0].name} cannot scale up") if self.stranded_at_zero else None
+
+    @cached_property
+    def stranded_at_zero(self) -> list[WorkloadKey]:
+        """The workloads without replicas whose first one has a node only today."""
+        api_state = self.result.api_state
+        workloads: Iterator[Workload] = chain(api_state.all(Deployment), api_state.all(StatefulSet))
+        return [
+            workload_key(workload)
+            for workload in filter(is_scaled_to_zero, workloads)
+            if not _can_start(self.result.simulator, workload) and _can_start(self.before, workload)
+        ]
+
+    @cached_property
+    def short_at_maximum(self) -> list[WorkloadKey]:
+        """The workloads that get all their pods only today, if every HPA scales to its maximum."""
+        short = _short_at_maximum(self.result.simulator)
+        return sorted(short - _short_at_maximum(self.before)) if short else []
+
+    @property
+    def gathered_on_one_node(self) -> list[WorkloadKey]:
+        """The workloads that run on several nodes only today."""
+        moved = sorted({task.workload for task in self.result.tasks if task.running_on})
+        return [key for key in moved if _host_count(self.before, key) > 1 == _host_count(self.result.simulator, key)]
+
+    def newly_exposed(self, unit: FailureUnit, mode: FailMode) -> list[WorkloadKey]:
+        """Return the workloads that the loss of one node or zone costs more pods than today."""
+        if len(failure_domains(self.before, unit)) < 2:
+            return []
+        after = worst_losses(self.result.simulator, unit, mode)
+        today = worst_losses(self.before, unit, mode) if after else {}
+        return sorted(key for key, count in after.items() if count > today.get(key, 0))
+
+
+def worst_losses(simulator: Simulator, unit: FailureUnit, mode: FailMode = FailMode.GONE) -> dict[WorkloadKey, int]:
+    """Return the most pods of each workload that the loss of one node or zone leaves unscheduled."""
+    losses_by_workload = lost_pods(simulator, unit, mode)
+    return {key: max(pod_count(loss.pods) for loss in losses) for key, losses in losses_by_workload.items()}
+
+
+def _move_problem(result: SimulationResult) -> Problem | None:
+    if pods := result.simulator.newly_unscheduled:
+        return Problem(describe_unscheduled(pods), pods)
+    return Problem(result.obstacle) if result.stuck_rollouts else None
+
+
+def _host_count(simulator: Simulator, key: WorkloadKey) -> int:
+    return len({pod.spec.node_name for pod in simulator.api_state.descendant_pods(key)} - {""})
+
+
+def _can_start(simulator: Simulator, workload: Workload) -> bool:
+    with simulator.fork() as fork:
+        scale(fork.api_state, workload, 1, None)
+        fork.settle()
+        return not fork.newly_unscheduled
+
+
+def _short_at_maximum(simulator: Simulator) -> set[WorkloadKey]:
+    with simulator.fork() as fork:
+        fork.api_state.replica_mode = ReplicaMode.MAX
+        fork.settle()
+        return {pod.workload for pod in fork.newly_unscheduled}
