@@ -44,6 +44,7 @@ kschedctl plan --catalogue shapes.yaml --scale deploy/web=40
 kschedctl plan release/ --catalogue shapes.yaml --survive zones=1
 kschedctl plan --shrink -c prod.json.gz
 kschedctl plan --shrink --catalogue shapes.yaml --keep pool=db
+kschedctl plan --replace-pool general --catalogue shapes.yaml
 """
 _MAX_MIXES: Final = 200
 _SURVIVE_PATTERN = re.compile(r"(?P<kind>nodes|zones)=(?P<count>[1-9][0-9]{0,3})", re.ASCII)
@@ -135,7 +136,8 @@ def plan(
 
     Reports the cheapest node mix found that schedules all pending pods and manifests, and a lower bound on the
     cost. With --shrink, reports the nodes that can be drained one by one without leaving pods pending or
-    violating a PodDisruptionBudget.
+    violating a PodDisruptionBudget. With --replace-pool POOL, compares node types for that pool; with POOL=TYPE,
+    finds the number of nodes.
 
     Exit codes: 0 a plan was found, 1 none was found (within --max-cost, if set), 2 error or no verdict.
     """

@@ -38,6 +38,7 @@ from kschedctl.reports.simulate.pending_inspection import Inspector
 from kschedctl.simulation.modes import FailMode
 from kschedctl.sources.node_templates import warn_without_pod_limit
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
+from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FatalFailure
 from kschedctl.whatif.node_planning.cheapest_mix import find_cheapest_mix
 from kschedctl.whatif.node_planning.node_type_catalog import catalog_for_cluster
@@ -76,6 +77,8 @@ def plan(
 ) -> NodePlan:
     """Search for the cheapest additional nodes that make the pending pods and the manifests schedulable.
 
+    With a `ReplacePool` change, search for the node type and the count that it leaves open instead.
+
     Raises:
         UsageError: HiGHS is not installed, a change or a node type names a missing object, no node has a
             headroom resource, or the trials ran out before any mix worked.
@@ -84,7 +87,30 @@ def plan(
     cluster = cluster.with_autoscaler_changes(question.changes)
     type_file = read_instance_types(question.catalogue or cluster.session.autoscaling.instance_types, stdin)
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
+    if any(isinstance(change, ReplacePool) for change in question.changes):
+        return _plan_pool(prepared, question, type_file, observer)
     return _plan(prepared, question, type_file, observer)
+
+
+def _plan_pool(
+    prepared: PreparedSimulation, question: PlanQuestion, type_file: InstanceTypeFile | None, observer: Observer
+) -> NodePlan:
+    from kschedctl.operations.pool_plan import plan_replacement
+
+    cluster = prepared.cluster.with_autoscaling(False, instance_types=type_file)
+    if prepared.cluster.autoscales:
+        observer.warning("--autoscale is ignored: a plan with --replace-pool counts all the nodes that the pool needs")
+    survival = FailureTolerance(
+        question.survive_nodes, question.survive_zones, question.fail_mode, question.is_fail_mode_assumed
+    )
+    return plan_replacement(
+        replace(prepared, cluster=cluster),
+        survival,
+        question.headroom,
+        question.max_cost,
+        question.most_trials,
+        observer,
+    )
 
 
 def _plan(

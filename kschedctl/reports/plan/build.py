@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from kschedctl.reports.explain.build import ReportHeader
 from kschedctl.reports.free_capacity.build import node_capacities_before_after
 from kschedctl.reports.free_capacity.fragmentation import measure_fragmentation
@@ -117,23 +119,30 @@ def _added_node_reports(node_plan: NodePlanResult, catalog: NodeTypeCatalog) -> 
         prefix = node_type.add_nodes_change(purchase_option.zone, node_count).name
         nodes = [node for node in new_nodes if node.name == prefix or node.name.startswith(f"{prefix}-new-")]
         node_usages = [usage_by_node[node.name] for node in nodes]
-        shares = _combined_utilization(node_usages)
-        max_share = max(shares.values(), default=0.0)
-        limiting = [name for name, share in shares.items() if share >= max_share - _LIMITING_MARGIN]
-        added_node_reports.append(
-            BoughtNodes(
-                shape=node_type.name,
-                zone=purchase_option.zone,
-                count=node_count,
-                price_per_hour=node_type.price,
-                cost=round(node_type.price * node_count, 6),
-                pods=sum(usage["pods"].requested for usage in node_usages),
-                full=limiting,
-                stranded={name: round(1 - share, 4) for name, share in shares.items() if name not in limiting},
-                node_zone=next((node.metadata.first_label(ZONE_KEYS) or "" for node in nodes), ""),
-            )
-        )
+        node_zone = next((node.metadata.first_label(ZONE_KEYS) or "" for node in nodes), "")
+        report = bought_nodes(node_type.name, purchase_option.zone, node_count, node_type.price, node_usages)
+        added_node_reports.append(replace(report, node_zone=node_zone))
     return added_node_reports
+
+
+def bought_nodes(
+    type_name: str, zone: str, count: int, price: float, node_usages: Sequence[Mapping[str, ResourceUsage]]
+) -> BoughtNodes:
+    """Report new nodes of one type in one zone."""
+    shares = _combined_utilization(node_usages)
+    max_share = max(shares.values(), default=0.0)
+    limiting = [name for name, share in shares.items() if share >= max_share - _LIMITING_MARGIN]
+    return BoughtNodes(
+        shape=type_name,
+        zone=zone,
+        count=count,
+        price_per_hour=price,
+        cost=round(price * count, 6),
+        pods=sum(usage["pods"].requested for usage in node_usages),
+        full=limiting,
+        stranded={name: round(1 - share, 4) for name, share in shares.items() if name not in limiting},
+        node_zone=zone,
+    )
 
 
 def _combined_utilization(node_usages: Sequence[Mapping[str, ResourceUsage]]) -> dict[str, float]:

@@ -26,7 +26,8 @@ from kschedctl.reports.key_figures import plan_key_figures
 from kschedctl.reports.lower_bound import gap_to_lower_bound_text, lower_bound_text
 from kschedctl.reports.next_steps import failure_command
 from kschedctl.reports.node_names import failure_phrase
-from kschedctl.reports.plan.model import BoughtNodes, NodePlan, UselessShape
+from kschedctl.reports.plan import replacement
+from kschedctl.reports.plan.model import BoughtNodes, NodePlan, PoolReplacement, UselessShape
 from kschedctl.reports.prices import format_price
 from kschedctl.reports.scale_up.document import with_autoscaler
 from kschedctl.reports.sentences import join_names
@@ -62,6 +63,8 @@ def names(reports: Iterable[NodePlan]) -> Iterator[str]:
 
 def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
     """Lay out one report."""
+    if report.replacement is not None:
+        return _replacement_document(report, report.replacement, context)
     preempted_text = f", {plural(len(report.evictions), 'running pod')} preempted" if report.evictions else ""
     report_document = ReportDocument(
         Headline(Tone.YES if report.possible else Tone.NO, _verdict_text(report) + preempted_text),
@@ -75,6 +78,29 @@ def document(report: NodePlan, context: DocumentContext) -> ReportDocument:
         fits_screen=True,
     )
     report_document = with_autoscaler(report_document, report.cluster)
+    return with_findings(report_document, report.cluster.caveats, report.simulated_answer())
+
+
+def _replacement_document(report: NodePlan, pool: PoolReplacement, context: DocumentContext) -> ReportDocument:
+    problems = [*uncreated_problems(report.not_created, report.quota_increases), *pending_problems(report.pending)]
+    report_document = ReportDocument(
+        replacement.headline(report, pool),
+        header_line=header_line(report, context.now),
+        nodes=report.rooms,
+        changes=report.changes,
+        build_charts=lambda: _build_charts(report),
+        key_figures=replacement.key_figures(pool),
+        blocks=[
+            FactList(cause_facts(rooted(problems, report.blocked_workloads))),
+            FactList.from_pairs([*replacement.fact_rows(report, pool), *requirement_rows(report)]),
+            *replacement.comparison_blocks(pool),
+            *cluster_blocks(report.cluster),
+            *pending_reasons(report.pending),
+            *preemption_blocks(report.evictions),
+            *utilization_blocks(report),
+        ],
+        fits_screen=True,
+    )
     return with_findings(report_document, report.cluster.caveats, report.simulated_answer())
 
 

@@ -56,6 +56,36 @@ class UselessShape(ReportObject, frozen=True):
     price_per_hour: Annotated[float, doc("Price of one node.")]
 
 
+class PoolOption(ReportObject, frozen=True, kw_only=True):
+    """One node type for a pool."""
+
+    node_type: Annotated[str, doc("The type's name. Empty if the pool keeps its types.")]
+    count: Annotated[int, doc("Number of nodes. If it does not fit, the number that `reason` is about.")]
+    fits: Annotated[bool, doc("Whether every pod moves, and every workload can still restart.")]
+    cost: Annotated[float | None, doc("Hourly cost of these nodes, if it is known.")]
+    limited_by: Annotated[str, doc("What rules out one node fewer, or the type. Empty if a given count fits.")]
+    reason: Annotated[str, doc("The same as a sentence.")]
+    uncertain: Annotated[str, doc("Why it may not fit. Empty if nothing about this type is in doubt.")]
+    estimated: Annotated[list[str], doc("The allocatable resources that are estimates.")]
+
+
+class PoolReplacement(ReportObject, frozen=True, kw_only=True):
+    """The plan for a pool's node type and size."""
+
+    pool: Annotated[str, doc("The pool.")]
+    types_before: Annotated[dict[str, int], doc("Its nodes today, by instance type.")]
+    cost_before: Annotated[float | None, doc("Their hourly cost, if the catalog prices them all.")]
+    options: Annotated[list[PoolOption], doc("The types that were compared. The report is about the first.")]
+    searched: Annotated[bool, doc("Whether the count was searched for, and not given.")]
+    not_compared: Annotated[list[str], doc("The types that the search did not reach, or that no zone offers.")]
+    zones: Annotated[dict[str, int], doc("The pool's nodes afterward, by zone.")]
+    removed: Annotated[list[str], doc("The nodes to drain and delete.")]
+    moved: Annotated[int, doc("Number of pods that are evicted.")]
+    moved_elsewhere: Annotated[int, doc("Number of those that are scheduled outside the pool.")]
+    gives_up: Annotated[list[str], doc("The margins that the cluster has only today.")]
+    undecided: Annotated[bool, doc("Whether it fails only for an estimate of the new nodes' size.")]
+
+
 class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
     """A plan for adding nodes."""
 
@@ -101,6 +131,7 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
     fragmentation: FragmentationField = None
     trials: Annotated[int, doc("Number of node combinations simulated.")]
     all_tried: Annotated[bool, doc("Whether the search finished before its limit.")]
+    replacement: Annotated[PoolReplacement | None, doc("The result of `--replace-pool`. Null without it.")] = None
 
     @property
     def fixes_for_question(self) -> list[FixReport]:
@@ -113,6 +144,8 @@ class NodePlan(DiagnosedReport, frozen=True, kw_only=True):
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""
+        if self.replacement is not None and self.replacement.undecided:
+            return "undecided"
         return self.cluster.answer(self.possible)
 
     def failures(self) -> Iterable[Caveat]:

@@ -1,0 +1,42 @@
+"""Propose a larger count for a pool that the question replaces. Nodes of its old type would be no fix."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace as replace_change
+from typing import Final
+
+from msgspec.structs import replace
+
+from kschedctl.advice.question import Failures
+from kschedctl.advice.trials import Trials
+from kschedctl.causes.steps.kinds import FixKind
+from kschedctl.causes.steps.step import ChangeStep, Steps
+from kschedctl.objects.phrases import plural
+from kschedctl.whatif.changes.replace_pool import ReplacePool, merge_replacements
+from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
+
+_RUNS_FOR_SEARCH: Final = 6
+
+
+def pool_size_steps(trials: Trials, failures: Failures) -> Iterator[Steps]:
+    """Use the count that `plan` finds. If the move itself fits, try a spare node and then one for each zone."""
+    changes = merge_replacements(failures.spec.changes)
+    for change in changes:
+        if not isinstance(change, ReplacePool) or trials.runs_left <= _RUNS_FOR_SEARCH:
+            continue
+        from kschedctl.whatif.node_planning.replacement_search import ReplacementSearch  # slow to import
+
+        request = replace_change(change, count=None)
+        spec = replace(failures.spec, changes=[request if other is change else other for other in changes])
+        search = ReplacementSearch(failures.session, trials.question.options, spec, request, FailureTolerance())
+        result = search.fewest_nodes(change.node_type)
+        trials.spend(_RUNS_FOR_SEARCH)
+        current = len(search.members) if change.count is None else change.count
+        needed = result.change.count or 0
+        spares = (1, len(search.pool.zones_for(result.pool_type)))
+        counts = {needed} if needed > current else {current + spare for spare in spares}
+        for count in sorted(counts) if result.fits else ():
+            if count <= search.max_count(result.pool_type):
+                text = f"Give pool {change.pool} {plural(count, f'{change.node_type} node'.strip())}"
+                yield (ChangeStep(FixKind.NEW_NODE, text, changes=(replace_change(change, count=count),)),)
