@@ -173,6 +173,8 @@ class Scheduler:
         if cluster.pods.classes.has_priority_below(pod.priority):
             return False
         framework = self._frameworks[pod.pod.spec.scheduler_name]
+        if not cluster.nodes.count:
+            return True
         return not framework.preempts_pod_groups and self._evaluations.fits_nowhere(framework, pod, cluster)
 
     def _ordinary(self, framework: Framework, cluster: ClusterState) -> OrdinaryPods | None:
