@@ -37,7 +37,7 @@ from kschedctl.whatif.changes.pool_types import type_of
 from kschedctl.whatif.changes.replace_pool import ReplacePool, merge_replacements
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance, FailureUnit
 from kschedctl.whatif.node_planning.node_type_catalog import NodeTypeCatalog
-from kschedctl.whatif.node_planning.replacement_check import Problem, ReplacementCheck
+from kschedctl.whatif.node_planning.replacement_check import PoolProblem, ReplacementCheck
 from kschedctl.whatif.node_planning.replacement_search import ReplacementSearch, TypeResult
 from kschedctl.whatif.node_planning.requirements import NodePlanResult, PlanRequirements, ReserveHeadroom
 from kschedctl.whatif.scenarios.margins import is_too_large
@@ -129,7 +129,7 @@ def _report(
     """Report the simulation. A broken restart is a finding, as in every other command."""
     cluster = prepared.cluster
     header = prepared.checked(prepared.settled(planned), Disruptions(cluster.input, planned, survival))
-    doubts = (caveat_of(finding, cluster.allowed_caveats) for finding in _survival_doubts(check, survival))
+    doubts = (caveat_of(finding, cluster.allowed_caveats) for finding in _further_doubts(check, survival))
     header = replace(header, cluster=with_caveats(header.cluster, *doubts))
     problem = check.problem
     failed = problem.failed if problem else ()
@@ -146,7 +146,10 @@ def _report(
     )
 
 
-def _survival_doubts(check: ReplacementCheck, survival: FailureTolerance) -> Iterator[Finding]:
+def _further_doubts(check: ReplacementCheck, survival: FailureTolerance) -> Iterator[Finding]:
+    """Report what the checks of a settled cluster leave to the command: a no in only some orders, and `--survive`."""
+    if check.move_problem is not None and not check.fails_in_every_order:
+        yield ORDER_DEPENDENT.finding("the pods fit in some other orders of the move")
     if not survival.is_required:
         return
     if (problem := check.at("low").problem) and problem.failed and not check.at("high").problem:
@@ -196,7 +199,7 @@ def _option(result: TypeResult, *, is_searched: bool) -> PoolOption:
     )
 
 
-def _limit_name(problem: Problem) -> str:
+def _limit_name(problem: PoolProblem) -> str:
     if problem.failed:
         return "--survive"
     if problem.restart is not None:
@@ -219,10 +222,10 @@ def _lost_margins(check: ReplacementCheck, survival: FailureTolerance) -> Iterat
     if is_too_large(check.result):
         yield "Node and zone failures were not compared in a cluster of this size (see --survive)"
         return
-    for unit in FailureUnit:
-        if workloads := check.newly_exposed(unit, survival.mode):
-            names = format_names(list(map(str, workloads)), 1)
-            yield f"Surviving the loss of a {unit.singular}, for {names} (see --survive {unit}=1)"
+    if exposed := {unit: keys for unit in FailureUnit if (keys := check.newly_exposed(unit, survival.mode))}:
+        units = " or ".join(unit.singular for unit in exposed)
+        names = format_names(sorted({str(key) for keys in exposed.values() for key in keys}), 1)
+        yield f"Surviving the loss of a {units}, for {names} (see --survive)"
     if workloads := check.gathered_on_one_node:
         yield f"All replicas of {format_names(list(map(str, workloads)), 1)} share one node"
 

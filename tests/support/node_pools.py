@@ -27,10 +27,10 @@ SHAPES = [shape("small", 2, 0.1), shape("medium", 4, 0.2), shape("large", 8, 0.3
 NOMINAL = [shape("nominal", 2, 0.1, field="capacity")]
 
 
-def move(target, objects=WEB, command="simulate", *, nodes=POOL, shapes=SHAPES, **files):
+def move(target, objects=WEB, command="simulate", *, pool="general", nodes=POOL, shapes=SHAPES, **files):
     """Return a command that moves the pool to `target`, which may be empty."""
     files.setdefault("types", {"apiVersion": "kschedctl.dev/v1alpha1", "kind": "Catalogue", "shapes": shapes})
-    change = f"general={target}".removesuffix("=")
+    change = f"{pool}={target}".removesuffix("=")
     return Case(
         f"{command} --replace-pool {change} --instance-types types.json", [*nodes, *_BASICS, *objects], **files
     )

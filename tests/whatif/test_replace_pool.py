@@ -2,7 +2,7 @@
 
 import pytest
 
-from kschedctl import ReplacePool
+from kschedctl import Cluster, ReplacePool
 from kschedctl.autoscaling.instance_types.estimates import Estimate, estimate_allocatable, estimate_pod_limit
 from kschedctl.errors import UsageError
 from kschedctl.objects.quantity import parse_quantity
@@ -13,8 +13,8 @@ from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_entries import change_entry, parse_entry
 from kschedctl.whatif.changes.change_text import parse_change
 from tests.support import manifests as m
-from tests.support.cases import cron_job, labeled, parsed, patched
-from tests.support.check_clusters import NODES, app, running
+from tests.support.cases import Case, cron_job, labeled, parsed, patched
+from tests.support.check_clusters import NODES, app, running, write
 from tests.support.node_pools import GKE_POOL, NOMINAL, POOL, RECREATE, SHAPES, TYPE, WEB, hpa, move, shape
 from tests.support.own_formats import scenario
 
@@ -103,11 +103,14 @@ DATABASE = running(m.stateful_set("db", 2, m.pod_spec(500), zonal=True), "a1", "
 DATABASE += [csi_node(name, 25) for name in NODES]
 HOST_DATA = {"volumes": [{"name": "data", "hostPath": {"path": "/data"}}]}
 NEAR_ESTIMATE = {"nodes": GKE_POOL, "shapes": NOMINAL}
+LOCAL_TERM = {"matchExpressions": [{"key": m.HOSTNAME, "operator": "In", "values": ["a1"]}]}
+LOCAL = {"spec": {"nodeAffinity": {"required": {"nodeSelectorTerms": [LOCAL_TERM]}}}, "status": {"phase": "Bound"}}
+LOCAL_DATABASE = [patched(obj, **LOCAL) if obj["metadata"]["name"] == "pvc-db-0" else obj for obj in DATABASE]
 EDGE_POOL = [labeled(POOL[0], {"edge": "true"}), *POOL[1:]]
 VERDICTS = {
     "fits": ("yes", "large:2", WEB, {}),
     "too few nodes": ("no", "small:3", WEB, {}),
-    "no nodes": ("no", "0", WEB, {"nodes": [*POOL, m.node("c1", tainted=True)]}),
+    "no nodes": ("no", "0", WEB, {}),
     "DaemonSet takes its share": ("no", "small:4", app("web", "a1", cpu=1950), {}),
     "pod limit": ("no", "few:2", WEB, {"shapes": [shape("few", 8, 1, pods=2)]}),
     "PDB paces": ("yes", "large:2", [*app("web", "a1", "a1", "a1"), m.pdb("web", maxUnavailable=1)], {}),
@@ -124,6 +127,8 @@ VERDICTS = {
         {"nodes": EDGE_POOL},
     ),
     "old type selected": ("no", "large:4", app("web", "a1", pod={"nodeSelector": {TYPE: "medium"}}), {}),
+    "local volume": ("no", "large:4", LOCAL_DATABASE, {}),
+    "unused local volume": ("no", "large:4", [*WEB, *LOCAL_DATABASE[1:3]], {}),
     "hostPath": ("unknown", "large:4", app("web", "a1", pod=HOST_DATA), {}),
     "CronJob": ("no", "small:4", [cron_job(3000)], {}),
     "far below an estimate": ("yes", "nominal:4", app("web", "a1", cpu=1500), NEAR_ESTIMATE),
@@ -156,6 +161,27 @@ def test_expectation_near_an_estimate_is_uncertain(cpu, codes):
         **NEAR_ESTIMATE,
     )
     assert open_codes(case.report()) == codes
+
+
+@pytest.mark.parametrize(("target", "verdict"), [("small:4", "no"), ("small:6", "yes")])
+def test_drainable_covers_the_new_nodes(target, verdict):
+    case = move(target, WEB, "gate scenario.json --orders 1", scenario=scenario({"drainable": "*"}))
+    assert case.report()["verdict"] == verdict
+
+
+@pytest.mark.slow
+def test_sweep_compares_replacements():
+    choices = [{"name": f"n{count}", "changes": [{"replace-pool": f"general=small:{count}"}]} for count in (3, 6)]
+    sweep = m.manifest("kschedctl.dev/v1alpha1", "Sweep", "sizes", axes=[{"changes": choices}])
+    files = move("").files | {"sweep": sweep}
+    report = Case("sweep sweep.json --instance-types types.json", **files).run().report
+    assert [trial["passed"] for trial in report["trials"]] == [False, True]
+
+
+def test_transaction_moves_the_pods_when_it_settles(tmp_path):
+    with Cluster.load(write(tmp_path / "cluster.json", *POOL, *WEB)).transaction() as transaction:
+        transaction.apply(ReplacePool("general", count=1))
+        assert [answer.node for answer in transaction.settle()] == ["a1", None, None]
 
 
 def test_plan_compares_types_and_saves_the_cheapest():

@@ -56,7 +56,7 @@ POOL_BREAKS_RESTART = register(
     "After a pool's replacement, a workload can no longer restart, roll out or start its next run. "
     "Uncertain if that depends on an estimate or an autoscaler, or if it is scaled to zero.",
     "new pods of {} would have no node",
-    "To find a node type and count that fit, run kschedctl plan --replace-pool POOL",
+    "To compare node types and counts, run kschedctl plan --replace-pool POOL",
 )
 POOL_AUTOSCALED = register(
     "pool-autoscaled",

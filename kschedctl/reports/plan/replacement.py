@@ -55,17 +55,18 @@ def key_figures(pool: PoolReplacement) -> list[KeyFigure]:
 def fact_rows(report: NodePlan, pool: PoolReplacement) -> Iterator[tuple[str, str]]:
     """Yield why there is no plan, or else what the plan does."""
     best = pool.options[0]
-    if not (report.possible or pool.undecided):
+    if report.simulated_answer() == "no":
         yield from _failure_rows(report, pool)
     today = " and ".join(_nodes_text(count, node_type) for node_type, count in pool.types_before.items())
     yield "today", today + _cost_text(pool.cost_before)
     yield "after" if report.possible else "tried", _nodes_text(best.count, best.node_type) + _cost_text(best.cost)
     if len(pool.zones) > 1:
         yield "zones", ", ".join(f"{count} in {zone}" for zone, count in pool.zones.items())
-    if report.verdict == "no" or pool.undecided:
+    if report.verdict == "no" or not report.possible:
         return
     if best.limited_by and not pool.options[1:]:
         yield "limited by", best.limited_by
+    yield from (("gives up", margin) for margin in pool.gives_up)
     if pool.removed:
         is_whole = len(pool.removed) == sum(pool.types_before.values())
         nodes = "the old nodes" if is_whole else format_names(pool.removed, 4)
@@ -73,7 +74,6 @@ def fact_rows(report: NodePlan, pool: PoolReplacement) -> Iterator[tuple[str, st
         yield "steps", f"{first} {nodes}, then drain and delete one node at a time"
         elsewhere = f", {pool.moved_elsewhere} of them to other pools" if pool.moved_elsewhere else ""
         yield "moves", plural(pool.moved, "pod") + elsewhere
-    yield from (("gives up", margin) for margin in pool.gives_up)
 
 
 def comparison_blocks(pool: PoolReplacement) -> Iterator[Block]:
@@ -110,7 +110,7 @@ def _failure_rows(report: NodePlan, pool: PoolReplacement) -> Iterator[tuple[str
     elif pool.options[1:]:
         yield "next step", "Add a node type that suits these pods to the catalog, or change the pods"
     else:
-        yield "next step", f"To find a node type and count that fit, run kschedctl plan --replace-pool {pool.pool}"
+        yield "next step", f"To compare node types and counts, run kschedctl plan --replace-pool {pool.pool}"
 
 
 def _option_row(option: PoolOption, pool: PoolReplacement, *, has_prices: bool) -> Row:

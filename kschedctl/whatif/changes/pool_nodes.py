@@ -12,6 +12,7 @@ from kschedctl.autoscaling.instance_types.labels import zone_from_labels
 from kschedctl.autoscaling.instance_types.new_node import node_name
 from kschedctl.errors import UsageError
 from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node, NodeSpec
 from kschedctl.objects.node_pools import pool_or_instance_type
@@ -53,7 +54,8 @@ class PoolNodes:
         self.name = name
         self.members = pools[name]
         self._by_zone = group_pairs((zone_of(node), node) for node in self.members)
-        self._uneven_keys = uneven_labels(self.members)
+        # Karpenter chooses the labels of each node for its pods.
+        self._uneven_keys = set() if NODE_POOL in self.members[0].metadata.labels else uneven_labels(self.members)
         for node in self.members:
             if not CONTROL_PLANE_ROLES.isdisjoint(node.metadata.labels):
                 hint = "To replace such nodes one at a time, use drain --replace."

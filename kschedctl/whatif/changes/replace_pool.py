@@ -64,6 +64,7 @@ class ReplacePool(Change):
         for node in move.removed:
             self._update(world, node, with_cordon(node, True))
         world.pool_moves.append(move)
+        world.replacement_nodes |= {node.name for node in move.added}
 
     def _validate(self, world: ApiState) -> None:
         if self.count is None and not self.node_type:

@@ -44,6 +44,8 @@ def find_nodes(world: Store, target: str) -> list[Node]:
 def find_nodes_to_drain(world: ApiState, *names_or_selectors: str) -> list[Node]:
     """Like `find_nodes`, but a selector skips the nodes that the simulation added, which are meant to take the pods.
 
+    The new nodes of a replaced pool stand for its old ones, so they are not skipped.
+
     Raises:
         UsageError: A target matches no node, or only added ones.
     """
@@ -51,7 +53,11 @@ def find_nodes_to_drain(world: ApiState, *names_or_selectors: str) -> list[Node]
     for name_or_selector in names_or_selectors:
         nodes = matching_nodes = find_nodes(world, name_or_selector)
         if len(nodes) > 1 or match_node_name([nodes[0].name], name_or_selector) is None:
-            nodes = [node for node in matching_nodes if world.loaded.find(Node, node.name) is not None]
+            nodes = [
+                node
+                for node in matching_nodes
+                if world.loaded.find(Node, node.name) or node.name in world.replacement_nodes
+            ]
         if not nodes:
             hint = f"A selector never drains added nodes. Select them by name, such as {matching_nodes[0].name}."
             raise UsageError(f"{name_or_selector!r} matches only nodes that this command added", hint=hint)

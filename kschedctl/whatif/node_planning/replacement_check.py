@@ -42,7 +42,7 @@ _MAX_ROLLED_WORKLOADS: Final = 100
 _NO_FAILURES: Final = FailureTolerance()
 
 
-class Problem(Struct, frozen=True):
+class PoolProblem(Struct, frozen=True):
     """Why a replacement fails: `pods` without a node, also after the loss of `failed`, or a `restart`."""
 
     text: str
@@ -117,12 +117,12 @@ class ReplacementCheck:
         return self._at_bound[bound]
 
     @cached_property
-    def move_problem(self) -> Problem | None:
+    def move_problem(self) -> PoolProblem | None:
         """What the move itself leaves undone."""
         return _move_problem(self.result)
 
     @cached_property
-    def problem(self) -> Problem | None:
+    def problem(self) -> PoolProblem | None:
         """What fails in the order of the input, during the move or later."""
         return self.move_problem or self._later_problem(self.result)
 
@@ -132,7 +132,7 @@ class ReplacementCheck:
         return self.move_problem is not None and self.at("high").move_problem is None
 
     @cached_property
-    def problem_in_any_order(self) -> Problem | None:
+    def problem_in_any_order(self) -> PoolProblem | None:
         """The first problem in any order of events."""
         return self.problem or next(filter(None, self._problems_in_other_orders()), None)
 
@@ -141,7 +141,7 @@ class ReplacementCheck:
         """Whether no order of events is free of problems."""
         return self.problem is not None and all(self._problems_in_other_orders())
 
-    def _problems_in_other_orders(self) -> Iterator[Problem | None]:
+    def _problems_in_other_orders(self) -> Iterator[PoolProblem | None]:
         """A real move, and each rollout after it, shifts the gaps that a surge pod needs."""
         if not (can_repeat(self._session, self._options, self.spec) and self._affected_nodes):
             return
@@ -150,17 +150,17 @@ class ReplacementCheck:
         orders = [EventOrder(abs(self._options.seed) + number) for number in range(1, count)]
         for attempt in attempts(Question(), self._session, self._options, self.spec, orders):
             if attempt.result is None:
-                yield Problem(attempt.problem)
+                yield PoolProblem(attempt.problem)
             elif (problem := _move_problem(attempt.result)) or len(self._restarts.workloads) > _MAX_ROLLED_WORKLOADS:
-                yield problem or self.problem
+                yield problem or (None if self.move_problem else self.problem)
             else:
                 yield self._later_problem(attempt.result, attempt.order)
 
-    def _later_problem(self, result: SimulationResult, rollout_order: EventOrder | None = None) -> Problem | None:
+    def _later_problem(self, result: SimulationResult, rollout_order: EventOrder | None = None) -> PoolProblem | None:
         if failure := next(self._survival.fatal_failures(result.simulator), None):
             outcome = failure.skip_reason or describe_unscheduled(failure.pending)
             text = f"after the loss of {format_names(failure.failed)}, {outcome}"
-            return Problem(text, failure.pending, failed=failure.failed)
+            return PoolProblem(text, failure.pending, failed=failure.failed)
         with result.simulator.fork() as fork:
             # An autoscaler would copy the old nodes, which the pool can no longer launch.
             for move in (move for move in result.api_state.pool_moves if move.changes_type):
@@ -169,7 +169,7 @@ class ReplacementCheck:
             if rollout_order is not None:
                 self._restarts.roll_out_all(fork, rollout_order)
             restart = self._restarts.first_broken(fork)
-        return None if restart is None else Problem(restart.text, restart=restart)
+        return None if restart is None else PoolProblem(restart.text, restart=restart)
 
     @cached_property
     def _affected_nodes(self) -> list[Node]:
@@ -212,7 +212,7 @@ class ReplacementCheck:
         return sorted({before.workload_of(pod) for pod in pods if pod.full_name in names})
 
     @cached_property
-    def drain_problem(self) -> Problem | None:
+    def drain_problem(self) -> PoolProblem | None:
         """What keeps an old node whatever replaces it, unless the user accepts that finding."""
         moves = self.result.api_state.pool_moves
         names_by_finding = {
@@ -224,15 +224,15 @@ class ReplacementCheck:
         }
         for check_id, names in names_by_finding.items():
             if names and check_id not in self._session.admission_inputs.accepted:
-                return Problem(f"{names[0]} keeps a node")
+                return PoolProblem(f"{names[0]} keeps a node")
         return None
 
     @cached_property
-    def doubt(self) -> Problem | None:
+    def doubt(self) -> PoolProblem | None:
         """What may suffer although nothing fails."""
         if self.lost_host_data and "host-path-data" not in self._session.admission_inputs.accepted:
-            return Problem(f"{self.lost_host_data[0].name} loses hostPath data")
-        return Problem(f"{self.stranded_at_zero[0].name} cannot scale up") if self.stranded_at_zero else None
+            return PoolProblem(f"{self.lost_host_data[0].name} loses hostPath data")
+        return PoolProblem(f"{self.stranded_at_zero[0].name} cannot scale up") if self.stranded_at_zero else None
 
     @cached_property
     def stranded_at_zero(self) -> list[WorkloadKey]:
@@ -272,10 +272,10 @@ def worst_losses(simulator: Simulator, unit: FailureUnit, mode: FailMode = FailM
     return {key: max(pod_count(loss.pods) for loss in losses) for key, losses in losses_by_workload.items()}
 
 
-def _move_problem(result: SimulationResult) -> Problem | None:
+def _move_problem(result: SimulationResult) -> PoolProblem | None:
     if pods := result.simulator.newly_unscheduled:
-        return Problem(describe_unscheduled(pods), pods)
-    return Problem(result.obstacle) if result.stuck_rollouts else None
+        return PoolProblem(describe_unscheduled(pods), pods)
+    return PoolProblem(result.obstacle) if result.stuck_rollouts else None
 
 
 def _host_count(simulator: Simulator, key: WorkloadKey) -> int:

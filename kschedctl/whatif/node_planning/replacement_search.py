@@ -27,7 +27,7 @@ from kschedctl.whatif.changes.pool_types import PoolType, PoolTypes, architectur
 from kschedctl.whatif.changes.replace_pool import MAX_POOL_SIZE, ReplacePool
 from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
-from kschedctl.whatif.node_planning.replacement_check import Problem, ReplacementCheck
+from kschedctl.whatif.node_planning.replacement_check import PoolProblem, ReplacementCheck
 from kschedctl.whatif.simulate import SimulationSpec
 from kschedctl.workloads.controllers import is_daemon_set_pod
 
@@ -50,7 +50,7 @@ class TypeResult(Struct, frozen=True):
     pool_type: PoolType
     fits: bool
     cost: float | None
-    limit: Problem | None
+    limit: PoolProblem | None
     doubt: str
 
 
@@ -165,7 +165,7 @@ class ReplacementSearch:
         return min(pool_type.max_nodes + kept_count, MAX_POOL_SIZE)
 
     def _result(
-        self, change: ReplacePool, pool_type: PoolType, check: ReplacementCheck, limit: Problem | None
+        self, change: ReplacePool, pool_type: PoolType, check: ReplacementCheck, limit: PoolProblem | None
     ) -> TypeResult:
         move = next(move for move in check.result.api_state.pool_moves if move.pool == change.pool)
         cost = self.cost_of(move.nodes) if pool_type.price is None else round(pool_type.price * len(move.nodes), 6)
@@ -223,15 +223,15 @@ class ReplacementSearch:
         return not result.fits, shortfall, bool(result.doubt), expense, -sum(map(pool_type.describes, self.members))
 
 
-def _certain_problem(check: ReplacementCheck) -> Problem | None:
+def _certain_problem(check: ReplacementCheck) -> PoolProblem | None:
     return check.drain_problem or (check.at("high").problem and check.problem)
 
 
-def _possible_problem(check: ReplacementCheck) -> Problem | None:
+def _possible_problem(check: ReplacementCheck) -> PoolProblem | None:
     return check.drain_problem or check.problem or check.at("low").problem_in_any_order or check.problem_in_any_order
 
 
-def _any_doubt(check: ReplacementCheck) -> Problem | None:
+def _any_doubt(check: ReplacementCheck) -> PoolProblem | None:
     return check.move_problem or check.doubt or _possible_problem(check)
 
 
@@ -239,7 +239,7 @@ def _size(resources: ResourceList, name: str) -> int:
     return to_resource_units(name, parse_quantity(resources.get(name, 0)))
 
 
-def _enough_nodes(problem_with: Callable[[int], Problem | None], count: int, highest: int) -> int:
+def _enough_nodes(problem_with: Callable[[int], PoolProblem | None], count: int, highest: int) -> int:
     """Double the count until the pods fit, or until that has twice left as many without a node."""
     best_count = count
     least_shortfall = inf
@@ -255,7 +255,7 @@ def _enough_nodes(problem_with: Callable[[int], Problem | None], count: int, hig
 
 def _first_passing(
     check: Callable[[int], ReplacementCheck],
-    problem_of: Callable[[ReplacementCheck], Problem | None],
+    problem_of: Callable[[ReplacementCheck], PoolProblem | None],
     count: int,
     highest: int,
 ) -> int | None:

@@ -4,6 +4,7 @@ from functools import partial
 
 from tests.support import manifests as m
 from tests.support import node_pools
+from tests.support.autoscaled_nodes import cluster_autoscaler
 from tests.support.cases import cron_job, labeled
 from tests.support.check_cases.common import BLOCKER, NOTE, NOTHING, UNKNOWN
 from tests.support.check_clusters import app
@@ -14,6 +15,12 @@ move = partial(node_pools.move, command="simulate --orders 1")
 
 def estimated(cpu):
     return move("nominal", app("web", "a1", cpu=cpu), nodes=GKE_POOL, shapes=NOMINAL)
+
+
+def autoscaled(target, *objects, options=""):
+    nodes = [labeled(node, {m.ZONE: "a"}) for node in POOL]
+    status = cluster_autoscaler(nodes, spare=2)
+    return move(target, [*status, *objects], command=f"simulate --orders 1 {options}", nodes=nodes, pool="general-a")
 
 
 CASES = {
@@ -30,6 +37,7 @@ CASES = {
     },
     "pool-breaks-restart": {
         "large CronJob": (BLOCKER, move("small", [cron_job(3000)])),
+        "large CronJob, autoscaled": (UNKNOWN, autoscaled("small", cron_job(3000))),
         "small CronJob": (NOTHING, move("small", [cron_job(1000)])),
         "CronJob that has no node today": (NOTHING, move("small", [cron_job(5000)])),
         "no node for a surge pod": (BLOCKER, move("small:2", app("web", "a1", "b1", cpu=1500))),
@@ -41,6 +49,9 @@ CASES = {
             UNKNOWN,
             move("large", nodes=[labeled(node, {"karpenter.sh/nodepool": "general"}) for node in POOL]),
         ),
+        "new type": (NOTE, autoscaled("large")),
+        "new type, its nodes counted": (UNKNOWN, autoscaled("large", options="--autoscale")),
+        "same type": (NOTHING, autoscaled("3")),
         "fixed size": (NOTHING, move("large")),
     },
     "pool-limits-scaling": {
