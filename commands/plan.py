@@ -41,10 +41,10 @@ app = typer.Typer(rich_markup_mode=None, pretty_exceptions_enable=False, add_com
 EXAMPLES = """
 kschedctl plan release/ -c prod.json.gz
 kschedctl plan --catalogue shapes.yaml --scale deploy/web=40
+kschedctl plan --replace-pool general --catalogue shapes.yaml
 kschedctl plan release/ --catalogue shapes.yaml --survive zones=1
 kschedctl plan --shrink -c prod.json.gz
 kschedctl plan --shrink --catalogue shapes.yaml --keep pool=db
-kschedctl plan --replace-pool general --catalogue shapes.yaml
 """
 _MAX_MIXES: Final = 200
 _SURVIVE_PATTERN = re.compile(r"(?P<kind>nodes|zones)=(?P<count>[1-9][0-9]{0,3})", re.ASCII)
