@@ -62,6 +62,7 @@ if TYPE_CHECKING:
     )
     from kschedctl.whatif.changes.growth import Grow
     from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, StrategicPatch
+    from kschedctl.whatif.changes.replace_pool import ReplacePool
     from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 
 __all__ = [
@@ -95,6 +96,7 @@ __all__ = [
     "Prioritize",
     "Registry",
     "RemoveNode",
+    "ReplacePool",
     "RolloutMode",
     "Sampling",
     "Scale",
@@ -181,6 +183,7 @@ _EXPORTS: Final = {
     ),
     "whatif.changes.autoscaler_changes": ("CountNewNodes", "SetPoolLimit"),
     "whatif.changes.object_changes": ("AddObject", "JsonPatch", "StrategicPatch"),
+    "whatif.changes.replace_pool": ("ReplacePool",),
 }
 """Module -> the public names that it defines."""
 

@@ -21,6 +21,7 @@ from kschedctl.simulation.store import Store
 from kschedctl.whatif.changes.changes import AddNode, Change, Delete
 from kschedctl.whatif.changes.decoding import InvalidWriteError
 from kschedctl.whatif.changes.object_changes import JsonPatch, cluster_changes, reference_key, with_patches
+from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.changes.writes import write_request
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.release import Release
@@ -56,7 +57,7 @@ class FixAdmission:
 
     def answer(self, changes: Sequence[Change], targets: Iterable[TopLevel]) -> type[AdmissionResponse]:
         """Return the worst answer to some changes. `targets` are the live objects that they name."""
-        changes = [change for change in changes if not isinstance(change, AddNode)]
+        changes = [change for change in changes if not isinstance(change, AddNode | ReplacePool)]
         if not changes:
             return Admitted
         if (key := repr(changes)) not in self._answers:

@@ -260,6 +260,7 @@ class Failures(Struct, frozen=True, dict=True):
         """The nodes that the question drains or cordons permanently. An upgrade replaces its nodes."""
         result = self.results[0]
         names = {*self.question.closed_nodes, *(result.nodes if type(result) is DrainSimulation else ())}
+        names.update(node.name for move in result.api_state.pool_moves for node in move.removed)
         for change in self.spec.changes:
             if isinstance(change, DrainNodes) or (isinstance(change, Cordon) and change.cordoned):
                 names.update(node.name for node in find_nodes(result.api_state, change.nodes))

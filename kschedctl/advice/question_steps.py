@@ -24,7 +24,7 @@ from kschedctl.objects.apps import DaemonSet, Deployment
 from kschedctl.objects.json_patch import add_op
 from kschedctl.objects.karpenter_labels import NODE_POOL
 from kschedctl.objects.node import Node
-from kschedctl.objects.node_pools import node_pool
+from kschedctl.objects.node_pools import node_pool, pool_or_instance_type
 from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import host_ports
@@ -35,6 +35,7 @@ from kschedctl.simulation.nodes import lasting_taints
 from kschedctl.whatif.changes.autoscaler_changes import CountNewNodes, SetPoolLimit
 from kschedctl.whatif.changes.changes import AddNode, Change, Cordon, Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch
+from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.changes.targets import find_nodes
 from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.whatif.node_planning.node_type_catalog import NodeType
@@ -313,6 +314,8 @@ def _node_types(failures: Failures, nodes: Sequence[Node]) -> list[NodeType]:
         nodes = [node for node in nodes if NODE_POOL not in node.metadata.labels]
     closed_pools = {*retired_pools(failures.session.cluster.nodes.objects), failures.emptied(node_pool)} - {None}
     nodes = [node for node in nodes if node_pool(node) not in closed_pools]
+    replaced = {change.pool for change in failures.spec.changes if isinstance(change, ReplacePool)}
+    nodes = [node for node in nodes if pool_or_instance_type(node) not in replaced]
     nodes = [node for node in nodes if node.metadata.labels.get(ZONE) not in failures.closed_zones]
     node_types = own_node_types(nodes, (pod.pod for pod in failures.pods), may_waste_devices=not failures.pods).shapes
     # Pods that a drain or a failure displaces go back to their own pool if they can.

@@ -20,6 +20,7 @@ from kschedctl.advice.confirmation import Confirmation
 from kschedctl.advice.fix import Fix, FixReach, placed_on
 from kschedctl.advice.harms import gives_way, judged
 from kschedctl.advice.pdb_steps import overlap_steps, pdb_fixes, pdb_steps
+from kschedctl.advice.pool_size_steps import pool_size_steps
 from kschedctl.advice.question import FailedPart, Failures, PodToFix, Review
 from kschedctl.advice.question_steps import (
     autoscale_step,
@@ -65,6 +66,7 @@ _GENERATORS: Final[tuple[_Generator, ...]] = (
     autoscaler_steps,
     workload_repairs,
     deadlock_steps,
+    pool_size_steps,
     node_steps,
     undo_steps,
     workload_steps,
@@ -73,7 +75,7 @@ _GENERATORS: Final[tuple[_Generator, ...]] = (
     cause_steps,
 )
 """In order of preference: slips, what adding nodes cannot replace, then capacity, then what has a trade-off."""
-_FOR_OTHER_ORDERS: Final[tuple[_Generator, ...]] = (binding_mode_steps, autoscaler_steps, node_steps)
+_FOR_OTHER_ORDERS: Final[tuple[_Generator, ...]] = (binding_mode_steps, autoscaler_steps, pool_size_steps, node_steps)
 """A question that passes in some orders has no wrong setting."""
 
 

@@ -26,6 +26,7 @@ SIMULATION_TOPICS: Final = frozenset(
         "foreign_evictions",
         "orders",
         "patches",
+        "pool_replacements",
         "rollouts",
         "trials",
         "upgrades",

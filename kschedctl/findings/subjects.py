@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from kschedctl.whatif.disruption.failure_tolerance import FailureTolerance
     from kschedctl.whatif.disruption.upgrade import UpgradeSimulation
     from kschedctl.whatif.evaluation.candidates import PodCandidates
+    from kschedctl.whatif.node_planning.replacement_check import ReplacementCheck
     from kschedctl.whatif.orders import OrderComparison
     from kschedctl.whatif.scale_up.outcome import ScaleUpOutcome
     from kschedctl.whatif.scenarios.check_results import ExpectationResult
@@ -289,7 +290,20 @@ class SettledCluster(Subject, frozen=True):
     @cached_property
     def unevaluated(self) -> Mapping[str, str]:
         """For each pending pod that makes the answer unknown instead of no, the cause."""
-        return {task.name: f"{task.workload} decides what is recreated" for task in self.guessed} | self._unreadable
+        causes = {task.name: f"{task.workload} decides what is recreated" for task in self.guessed}
+        if self.replacement is not None and self.replacement.fits_only_if_larger:
+            displaced = self.result.simulator.newly_unscheduled
+            causes |= {task.name: "the size of the new nodes is an estimate" for task in displaced}
+        return causes | self._unreadable
+
+    @cached_property
+    def replacement(self) -> ReplacementCheck | None:
+        """The further trials that the replacement of a pool needs, if there is one."""
+        if not self.result.api_state.pool_moves:
+            return None
+        from kschedctl.whatif.node_planning.replacement_check import ReplacementCheck
+
+        return ReplacementCheck.of(self.result)
 
     @cached_property
     def guessed(self) -> list[TrackedPod]:
@@ -313,6 +327,9 @@ class SettledCluster(Subject, frozen=True):
         from kschedctl.whatif.disruption.drain import DrainSimulation
 
         removes_nodes = any(isinstance(change, DrainNodes | FailDomain | RemoveNode) for change in spec.changes)
+        moves = result.api_state.pool_moves
+        drains_pool = any(move.removed for move in moves)
+        removes_nodes |= drains_pool
         is_resizing = bool(result.simulator.informer.resizing_pods)
         yield CreatedPods(
             self.cluster,
@@ -320,8 +337,10 @@ class SettledCluster(Subject, frozen=True):
             [task.record for task in result.tasks if task.record is not None],
             Effects(
                 preempts=bool(result.evictions),
-                drains=extra_scope.drains,
-                new_nodes=extra_scope.new_nodes or adds_nodes(spec.changes),
+                drains=extra_scope.drains or drains_pool,
+                new_nodes=extra_scope.new_nodes
+                or adds_nodes(spec.changes)
+                or any(move.changes_type for move in moves),
                 changes=extra_scope.changes or bool(spec.manifests or spec.changes),
                 evicts=any(isinstance(change, DrainNodes) for change in spec.changes),
                 empties_nodes=not self.is_preparation and (removes_nodes or isinstance(self.result, DrainSimulation)),

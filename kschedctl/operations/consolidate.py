@@ -37,6 +37,7 @@ from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
+from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.disruption.failure_tolerance import (
     FailureTolerance,
     FailureUnit,
@@ -101,12 +102,16 @@ def consolidate(
         )
         cluster = cluster.with_autoscaling(False)
         ignored_flag_caveat.append(NodeAutoscaling(cluster.session, ignored=ignore_reason))
+    if any(isinstance(change, ReplacePool) for change in question.changes):
+        cluster = cluster.with_autoscaling(False, instance_types=type_file)
     cluster = cluster.with_autoscaler_changes(question.changes)
     prepared = PreparedSimulation.read(cluster, question, stdin, observer)
     spec = prepared.plan()
     catalog = None
     if type_file is not None:
-        catalog = catalog_for_cluster(type_file, build_api_state(cluster.objects, spec).nodes)
+        catalog = catalog_for_cluster(
+            type_file, build_api_state(cluster.objects, spec, instance_types=type_file).nodes
+        )
     check_resources(question.headroom, cluster.session.cluster.nodes.objects)
     requirements = ConsolidationRequirements(
         spec,

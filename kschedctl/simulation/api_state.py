@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from enum import Enum, auto
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import numpy as np
 from msgspec import Struct, field
@@ -45,6 +45,10 @@ from kschedctl.workloads.names import with_unused_name
 from kschedctl.workloads.readiness import is_ready, is_starting, revision_of, unready_revisions
 from kschedctl.workloads.release import ReleaseStep
 from kschedctl.workloads.replacement_pods import is_replaced_after_termination
+
+if TYPE_CHECKING:
+    from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
+    from kschedctl.simulation.pool_move import PoolMove
 
 TERMINATION_GRACE: Final = 300
 """How long after its grace period a pod may still exist."""
@@ -148,6 +152,9 @@ class ApiState(Store):
         dropped_fields: What JSON merge patches removed without naming it.
         maybe_changed_workloads: Applied workloads that were not rolled out, although their template may have changed.
         bypassed_pdbs: The PDBs that would have refused an eviction, and whether they would refuse it permanently.
+        instance_types: The node types that a change can name, in addition to those that run.
+        pool_moves: The replacements of node pools.
+        replacement_nodes: The nodes that they add. Forks know these too.
     """
 
     def __init__(self, objects: Iterable[TopLevel], lazy_pods: Callable[[], Iterable[Pod]] | None = None) -> None:
@@ -155,6 +162,8 @@ class ApiState(Store):
         self.session: Session | None = None
         self.autoscaling = AutoscalingSettings(LoadedCluster(()))
         self.order = EventOrder()
+        self.replacement_nodes: frozenset[str] = frozenset()
+        self.instance_types: InstanceTypeFile | None = None
         self.snapshot_time: float | None = None
         self._gates: FeatureGates | None = None
         self.admission_inputs: AdmissionInputs | None = None
@@ -175,6 +184,7 @@ class ApiState(Store):
         """Take the time, the feature gates and admission from a session. Writes need them before it starts."""
         looked_at, self._gates = session.cluster.looked_at, session.scheduler.configuration.gates
         self.snapshot_time = None if looked_at is None else looked_at / 1e9
+        self.instance_types = session.autoscaling.instance_types
         self.admission_inputs = self.admission_inputs or session.admission_inputs.with_release(release)
 
     def submit(self, request: AdmissionRequest) -> AdmissionResponse:
@@ -222,6 +232,7 @@ class ApiState(Store):
         self.objections: list[AdmissionResponse] = []
         self.maybe_changed_workloads: list[WorkloadKey] = []
         self.bypassed_pdbs: dict[str, bool] = {}
+        self.pool_moves: list[PoolMove] = []
         self._deletions: dict[Key, Deletion] = {}
         self._waiting_for_name: dict[Key, TrackedPod] = {}
         self._new_pod_count = 0

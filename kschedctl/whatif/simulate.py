@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import cached_property, partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct, field
 
@@ -34,10 +34,14 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.sources.content import paused_gc
 from kschedctl.whatif.changes.changes import AddNode, Change
 from kschedctl.whatif.changes.recreation import check_claims_unused, delete_before_apply
+from kschedctl.whatif.changes.replace_pool import merge_replacements
 from kschedctl.whatif.changes.utilization import Utilization
 from kschedctl.workloads import Workload, WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
 from kschedctl.workloads.workload import pod_template
+
+if TYPE_CHECKING:
+    from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
 
 _POLICY_KINDS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 _ADMISSION_KINDS: Final = ("ResourceQuota", "LimitRange", "Namespace", "PriorityClass", "RuntimeClass", *_POLICY_KINDS)
@@ -132,6 +136,11 @@ class SimulationResult:
             tracked_pod.workload: tracked_pod for tracked_pod in self.tasks if not tracked_pod.placed
         }.items():
             tracked_pod.extra_copies = api_state.extra_copies.get(key, 0)
+
+    @property
+    def base_session(self) -> Session:
+        """The cluster before the simulation."""
+        return self._base_session
 
     @cached_property
     def utilization_before(self) -> Utilization:
@@ -266,17 +275,19 @@ def build_api_state(
     *,
     runs_in_phases: bool = True,
     session: Session | None = None,
+    instance_types: InstanceTypeFile | None = None,
 ) -> ApiState:
     """Return the objects after a plan's manifests and changes, before any controller has reconciled them.
 
     `spec.counts` applies only with a `configuration`. Without `runs_in_phases`, hooks and sync waves start together.
-    The `session` supplies the snapshot's time, by which a scale-down ranks pods.
+    The `session` supplies the snapshot's time, by which a scale-down ranks pods, and overrides `instance_types`.
     """
     api_state = ApiState(objects)
     api_state.order = spec.order
+    api_state.instance_types = instance_types
     if session is not None:
         api_state.configure(session, spec.release)
-    later_changes = delete_before_apply(api_state, spec.manifests, spec.changes)
+    later_changes = delete_before_apply(api_state, spec.manifests, merge_replacements(spec.changes))
     # A replay is not idle until its end, so it cannot wait for hooks.
     install_release(
         api_state,

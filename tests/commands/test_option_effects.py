@@ -182,6 +182,7 @@ CHANGES = [
     unblocks("--add-node node.json"),
     blocks("--remove-node b1"),
     blocks("--cordon b1"),
+    unblocks("--replace-pool general=4"),
     unblocks("--uncordon b1", "-c cordoned.json"),
     blocks("--drain b1"),
     blocks(f"--fail-domain {m.ZONE}=b"),

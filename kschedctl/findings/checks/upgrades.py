@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from kschedctl.findings.checks.drains import waiting_replicas
 from kschedctl.findings.checks.failures import CONTROL_PLANE_LOST
 from kschedctl.findings.finding import Finding, Weight, blocker_if
@@ -124,7 +126,7 @@ def zones_of_new_nodes(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
         workloads = {
             drained.workload
             for drained in (upgrade.pods if len(by_zone) > 1 else ())
-            if drained.task and drained.node in alone and _needs_zone(drained.pod, alone[drained.node], store)
+            if drained.task and drained.node in alone and needs_zone(drained.pod, alone[drained.node], store)
         }
         if workloads:
             yield UPGRADE_ZONES_ASSUMED.finding(
@@ -134,7 +136,8 @@ def zones_of_new_nodes(upgraded_pools: UpgradedPools) -> Iterator[Finding]:
             )
 
 
-def _needs_zone(pod: Pod, node: Node, store: Store) -> bool:
+def needs_zone(pod: Pod, node: Node, store: Store) -> bool:
+    """Return whether a volume or a selector ties a pod to the zone of its node."""
     claims = filter(
         None,
         (
@@ -144,7 +147,8 @@ def _needs_zone(pod: Pod, node: Node, store: Store) -> bool:
         ),
     )
     volumes = filter(None, (store.find(PersistentVolume, claim.spec.volume_name) for claim in claims))
-    zones = {other.metadata.first_label(ZONE_KEYS) for other in (node, *store.nodes) if matches_node(pod.spec, other)}
+    spec = replace(pod.spec, node_name="")
+    zones = {other.metadata.first_label(ZONE_KEYS) for other in (node, *store.nodes) if matches_node(spec, other)}
     return len(zones) == 1 or any(volume.spec.node_affinity for volume in volumes)
 
 

@@ -26,6 +26,7 @@ from kschedctl.whatif.changes.autoscaler_changes import SetPoolLimit
 from kschedctl.whatif.changes.change_entries import change_entry
 from kschedctl.whatif.changes.changes import AddNode, Change, Delete
 from kschedctl.whatif.changes.object_changes import JsonPatch, reference_key
+from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.workloads import WorkloadKey
 
 _MAX_SHARED_SETTINGS: Final = 6
@@ -139,6 +140,8 @@ def _change_report(change: Change, commands: list[str], definitions: Definitions
         subject = NamedObject(
             kind="NewNode", name=change.like or change.name or (change.template.name if change.template else "")
         )
+    elif isinstance(change, ReplacePool):
+        subject = NamedObject(kind="NodeGroup", name=change.pool)
     elif isinstance(change, SetPoolLimit):
         subject = NamedObject(kind="NodeGroup", name=change.node_group)
     else:

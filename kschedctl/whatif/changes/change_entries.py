@@ -24,6 +24,7 @@ from kschedctl.whatif.changes.changes import (
     TaintNodes,
 )
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, StrategicPatch, decode_node
+from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE
 
 
@@ -104,7 +105,7 @@ def change_entry(change: Change) -> Mapping[str, Any]:
             return {"pool-limit": {"nodeGroup": node_group, "maxSize": max_size}}
         case CountNewNodes():
             return {"autoscale": True}
-        case Cordon() | Delete() | EvictPod() | LabelNodes() | Scale() | TaintNodes():
+        case Cordon() | Delete() | EvictPod() | LabelNodes() | ReplacePool() | Scale() | TaintNodes():
             kind, _, argument = describe_change(change).partition(" ")
             return {kind: argument}
     raise ValueError(f"{type(change).__name__} cannot be written as an entry")

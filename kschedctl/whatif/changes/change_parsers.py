@@ -28,6 +28,7 @@ from kschedctl.whatif.changes.changes import (
     TaintNodes,
 )
 from kschedctl.whatif.changes.object_changes import StrategicPatch
+from kschedctl.whatif.changes.replace_pool import ReplacePool
 from kschedctl.workloads.limits import MAX_ADDED_NODES, MAX_REPLICAS
 
 _TAINT_EFFECTS: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
@@ -79,6 +80,23 @@ def _parse_bounded_int(digits_text: str, max_value: int) -> int:
     if len(digits_text) > len(str(max_value)) or int(digits_text) > max_value:
         raise MalformedChangeError(f"{digits_text} exceeds the limit of {max_value:,}")
     return int(digits_text)
+
+
+def parse_replace_pool(argument_text: str, change_context: ChangeContext) -> list[Change]:
+    """Parse `POOL`, `POOL=TYPE`, `POOL=TYPE:COUNT`, `POOL=:COUNT` or `POOL=COUNT`."""
+    pool, equals_sign, target = map(str.strip, argument_text.partition("="))
+    if not pool:
+        raise MalformedChangeError("missing pool name")
+    if equals_sign and not target:
+        raise MalformedChangeError("missing node type or count")
+    if "=" in target:
+        raise MalformedChangeError("expected only one =")
+    if re.fullmatch(r"[-+]?[0-9.]+%?", target):
+        target = f":{target}"
+    node_type, colon, count_text = map(str.strip, target.partition(":"))
+    if colon and not re.fullmatch(r"[0-9]{1,9}", count_text):
+        raise MalformedChangeError(f"expected a number of nodes, got {count_text!r}")
+    return [ReplacePool(pool, node_type, int(count_text) if colon else None)]
 
 
 def parse_scale(argument_text: str, change_context: ChangeContext) -> list[Change]:

@@ -35,6 +35,11 @@ CHANGE_SYNTAXES: Final[Mapping[str, ChangeSyntax]] = MappingProxyType(
         "add-node": ChangeSyntax(
             "FILE[=N]|like=NODE[=N]", "like=n4=3", "Add N copies of each node in a file, or of an existing node."
         ),
+        "replace-pool": ChangeSyntax(
+            "POOL=[TYPE][:COUNT]",
+            "general=m5.2xlarge:4",
+            "Move a node pool to another node type or size, as PDBs allow. plan finds what is left out.",
+        ),
         "scale": ChangeSyntax("KIND/NAME=N", "deployment/web=5", "Set a workload's replica count."),
         "replicas": ChangeSyntax("current|min|max", "max", "Scale autoscaled workloads to a bound."),
         "grow": ChangeSyntax(

@@ -118,6 +118,7 @@ _PARSERS: Final[Mapping[str, Callable[[str, ChangeContext], list[Change]]]] = Ma
         "uncordon": lambda argument_text, context: [Cordon(argument_text, cordoned=False)],
         "fail-domain": parsers.parse_fail_domain,
         "add-node": parsers.parse_add_node,
+        "replace-pool": parsers.parse_replace_pool,
         "scale": parsers.parse_scale,
         "replicas": parsers.parse_replicas,
         "grow": parse_grow,

@@ -199,9 +199,11 @@ def consolidate(
     make_inspector = None if decision_inspector is None else lambda _: decision_inspector
     keep_inspector = keep_inspector or decision_inspector
     initial_simulation = simulate(base_session, options, requirements.spec_with_headroom, inspector=make_inspector)
-    api_state = build_api_state(base_session.objects, requirements.spec)
+    type_file = base_session.autoscaling.instance_types
+    api_state = build_api_state(base_session.objects, requirements.spec, instance_types=type_file)
     session = settled_session(initial_simulation)
-    nodes = {node.name: node for node in api_state.nodes}  # before headroom is subtracted
+    replaced = {node.name for move in api_state.pool_moves for node in move.removed}
+    nodes = {node.name: node for node in api_state.nodes if node.name not in replaced}  # before headroom is subtracted
     matcher = NodeTypeMatcher(requirements.shapes, api_state)
     node_types = {name: matcher.match(node) for name, node in nodes.items()}
     default_price = float(not requirements.shapes)

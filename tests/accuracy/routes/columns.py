@@ -38,6 +38,7 @@ _UNSCALABLE = (("DaemonSet", None), ("CronJob", None))
 _DAEMONS_STAY = (("DaemonSet", Need.NODE_UPDATE),)
 _DAEMONS_END = (("DaemonSet", Need.NOTHING),)
 _DAEMONS_START = (("DaemonSet", Need.POD | Need.NODE_UPDATE),)
+_LARGE_TYPE = {"name": "large", "node": {"status": {"allocatable": {"cpu": 64, "memory": "256Gi", "pods": 110}}}}
 
 COLUMNS = {
     "explain-file": Column("explain new.json"),
@@ -73,6 +74,9 @@ COLUMNS = {
         "drain {node} --disable-eviction", Need.POD | Need.NODE_UPDATE | Need.POD_DELETION, by_kind=_DAEMONS_STAY
     ),
     "replace": Column("drain pool=general --replace --allow-caveat upgrade-assumed", _DRAIN, by_kind=_DAEMONS_START),
+    "replace-pool": Column(
+        "simulate --replace-pool general=large --instance-types types.json", _DRAIN, "ReplacePool", _DAEMONS_START
+    ),
     "survives": Column("gate survives.json", by_kind=_DAEMONS_END),
     "drainable": Column("gate drainable.json", _DRAIN, by_kind=_DAEMONS_STAY),
     "upgradable": Column("gate upgradable.json --allow-caveat upgrade-assumed", _DRAIN, by_kind=_DAEMONS_START),
@@ -122,6 +126,7 @@ def write_inputs(row_name: str, kind: str, directory: Path) -> dict[str, str]:
         "strategic-patch": base
         | _nested(f"{template_path}/spec/containers", [{"name": "main", "image": w.NEW_IMAGE}]),
         "json-patch": [{"json-patch": {"object": names["workload"], "patch": [set_image]}}],
+        "types": manifest("kschedctl.dev/v1alpha1", "Catalogue", "routes", shapes=[_LARGE_TYPE]),
         "add": [{"add-object": new}],
         "evict": [{"evict": names["pod"]}],
         "survives": _scenario(survives={"nodes": 1}) | {"failMode": "gone"},

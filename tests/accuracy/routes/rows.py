@@ -316,7 +316,7 @@ ROWS = {
         [*patch(*w.NODES, status=_PRESSURE), *_taint_nodes("node.kubernetes.io/disk-pressure")],
         "untolerated taint",
         kubelet_stops=["DaemonSet"],
-        skips=["add-node", "replace", "upgradable", "plan"],  # a new node has no pressure
+        skips=["add-node", "replace", "replace-pool", "upgradable", "plan"],  # a new node has no pressure
         may_be_unknown=True,
     ),
 }

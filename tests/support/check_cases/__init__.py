@@ -1,6 +1,14 @@
 """Inputs that make each check report, and near misses that must not."""
 
-from tests.support.check_cases import admission, controllers, disruptions, nodes, records, releases
+from tests.support.check_cases import admission, controllers, disruptions, nodes, pools, records, releases
 
-CASES = admission.CASES | controllers.CASES | disruptions.CASES | nodes.CASES | records.CASES | releases.CASES
+CASES = (
+    admission.CASES
+    | controllers.CASES
+    | disruptions.CASES
+    | nodes.CASES
+    | pools.CASES
+    | records.CASES
+    | releases.CASES
+)
 """By check id and name: the weights of the expected findings, and the case."""
