@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec import field
+
 from kschedctl.objects.meta import Int32, KubeObject, OpaqueField, RawQuantity, ResourceList, TopLevel
 
 KEDA_PAUSED: Final = "autoscaling.keda.sh/paused"
@@ -24,8 +26,9 @@ class MetricValue(OpaqueField, frozen=True):
     """The target or the current value of a metric. Only a utilization depends on the requests."""
 
     average_utilization: Int32 | None = None
+    average_value: RawQuantity | None = None
 
-    unread_fields = "averageValue type value"
+    unread_fields = "type value"
 
 
 class ResourceMetric(OpaqueField, frozen=True):
@@ -67,6 +70,7 @@ class HorizontalPodAutoscalerStatus(KubeObject, frozen=True):
     """`status` of a HorizontalPodAutoscaler."""
 
     current_metrics: tuple[AutoscalerMetric, ...] | None = None
+    current_cpu_utilization_percentage: Int32 | None = field(default=None, name="currentCPUUtilizationPercentage")
 
 
 class HorizontalPodAutoscalerSpec(KubeObject, frozen=True):
@@ -77,8 +81,7 @@ class HorizontalPodAutoscalerSpec(KubeObject, frozen=True):
     max_replicas: Int32 = 0
     metrics: tuple[AutoscalerMetric, ...] = ()
     behavior: ScalingBehavior = ScalingBehavior()
-
-    unread_fields = "targetCPUUtilizationPercentage"
+    target_cpu_utilization_percentage: Int32 | None = field(default=None, name="targetCPUUtilizationPercentage")
 
 
 class HorizontalPodAutoscaler(TopLevel, frozen=True):
@@ -149,12 +152,20 @@ class ScaledObject(TopLevel, frozen=True):
     spec: ScaledObjectSpec = ScaledObjectSpec()
 
 
+class VpaEvictionRequirement(KubeObject, frozen=True):
+    """One entry of `evictionRequirements`. Only its presence is read."""
+
+    unread_fields = "changeRequirement resources"
+
+
 class VpaUpdatePolicy(KubeObject, frozen=True):
     """`spec.updatePolicy`."""
 
     update_mode: str = ""
+    min_replicas: Int32 | None = None
+    eviction_requirements: tuple[VpaEvictionRequirement, ...] = ()
 
-    unread_fields = "evictAfterOOMSeconds evictionRequirements minReplicas"
+    unread_fields = "evictAfterOOMSeconds"
 
 
 class VpaStartupBoost(KubeObject, frozen=True):
@@ -200,6 +211,7 @@ class VpaContainerRecommendation(KubeObject, frozen=True):
     container_name: str = ""
     target: ResourceList = {}
     lower_bound: ResourceList = {}
+    upper_bound: ResourceList = {}
 
 
 class VpaRecommendation(KubeObject, frozen=True):

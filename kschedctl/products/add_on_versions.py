@@ -39,6 +39,12 @@ CLUSTER_AUTOSCALER: Final = AddOn(
     "Cluster Autoscaler", "cluster-autoscaler", (1, 37), source="kubernetes/autoscaler 55c37cd5eb: cluster-autoscaler/"
 )
 ADD_ONS: Final = (KUEUE, KARPENTER, CLUSTER_AUTOSCALER)
+_vpa_component = partial(AddOn, source="kubernetes/autoscaler v1.8.1: vertical-pod-autoscaler/deploy/")
+VPA_COMPONENTS: Final = (
+    _vpa_component("VPA updater", "vpa-updater", (1, 8)),
+    _vpa_component("VPA admission controller", "vpa-admission-controller", (1, 8)),
+)
+"""Running pods are resized only if both run. Many clusters install only the recommender."""
 
 
 class ChangedDefault(ProductFact, frozen=True):

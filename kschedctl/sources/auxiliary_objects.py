@@ -47,6 +47,10 @@ def decode_auxiliary(raw_object: Any, kind: Kind) -> TopLevel:
     """
     from kschedctl.sources.cluster_autoscaler import with_parsed_data
 
+    if kind.type is HorizontalPodAutoscaler:
+        from kschedctl.sources.hpa_versions import with_v2_metrics
+
+        raw_object = with_v2_metrics(raw_object)
     obj = decode(raw_object, kind.type)
     if isinstance(obj, AutoscalerConfigMap):
         return with_parsed_data(obj, raw_object)

@@ -159,7 +159,8 @@ def _object_change(
         for path, old_value, new_value in _differences(_comparable_data(old_object), _comparable_data(new_object), ())
         # Scheduling ignores these.
         if {"kschedctlDigest", "kschedctlDigests", "kschedctlNoHostData", "managedByHelm"}.isdisjoint(path)
-        if path[:2] != ("status", "currentMetrics")  # the load of an HPA changes all the time
+        # The load of an HPA changes all the time.
+        if path[:2] not in (("status", "currentMetrics"), ("status", "currentCPUUtilizationPercentage"))
         if path[-1] != "kschedctlSecurity" or (old_value and new_value)  # reading an old List derives an empty one
     ]
     return ObjectChange(name=name, fields=field_changes)

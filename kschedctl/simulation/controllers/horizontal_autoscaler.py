@@ -6,16 +6,18 @@ from msgspec.structs import replace
 
 from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.kinds import object_key
-from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject
+from kschedctl.objects.pod import PodSpec
+from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler
 from kschedctl.simulation.api_state import ApiState, AppliedWorkload
 from kschedctl.simulation.controllers.controller import Controller
+from kschedctl.simulation.controllers.vpa_updater import active_vpa, targets_of_changed_vpas
+from kschedctl.simulation.disruption_budgets import is_healthy
 from kschedctl.simulation.modes import ReplicaMode
 from kschedctl.simulation.replicas import create_missing_pods, scale
 from kschedctl.simulation.store import pod_key
 from kschedctl.workloads import Workload, WorkloadKey, replica_count, workload_key
-from kschedctl.workloads.readiness import is_ready
 from kschedctl.workloads.replica_bounds import ReplicaBounds, bounds_by_target, scale_target_key
-from kschedctl.workloads.utilization import replicas_for_requests
+from kschedctl.workloads.utilization import ReplicaDemand, replicas_for_requests
 from kschedctl.workloads.workload import pod_template, user_facing_key
 
 
@@ -24,7 +26,7 @@ class HorizontalAutoscaler(Controller):
 
     def __init__(self) -> None:
         self._deferred_workloads: dict[WorkloadKey, AppliedWorkload] = {}
-        self._replicas_after_rollout: dict[WorkloadKey, int] = {}
+        self._awaited_workloads: dict[WorkloadKey, ReplicaBounds] = {}
 
     def reconcile(self, api_state: ApiState) -> None:
         """Check every workload at the start, and later only those that changed or whose autoscaler changed."""
@@ -33,8 +35,10 @@ class HorizontalAutoscaler(Controller):
         updated_autoscalers = {
             key for key in api_state.watch.objects if key[0] in (HorizontalPodAutoscaler, ScaledObject)
         }
+        vpa_targets = set(targets_of_changed_vpas(api_state))
         if not (
             scale_to_bound
+            or vpa_targets
             or updated_autoscalers
             or api_state.deployed
             or api_state.scaled_workloads
@@ -56,6 +60,8 @@ class HorizontalAutoscaler(Controller):
             for key in (workload_key(workload), user_facing_key(workload))
         }
         for key, replica_bounds in bounds_by_workload.items():
+            if key in vpa_targets and not scale_to_bound:
+                self._awaited_workloads[key] = replica_bounds
             is_scaling_requested = (
                 scale_to_bound
                 or key in changed_keys
@@ -76,17 +82,19 @@ class HorizontalAutoscaler(Controller):
         """Start the rollouts that waited for their old revision to reach its peak, and react to those that ended."""
         deferred_workloads, self._deferred_workloads = self._deferred_workloads, {}
         api_state.deployed.update(deferred_workloads)
-        scaled_count = sum(self._scale_after_rollout(api_state, key) for key in list(self._replicas_after_rollout))
+        scaled_count = sum(self._scale_after_rollout(api_state, key) for key in list(self._awaited_workloads))
         return bool(deferred_workloads or scaled_count)
 
     def _scale_after_rollout(self, api_state: ApiState, key: WorkloadKey) -> bool:
         """Wait for the new pods, since only they have the higher utilization."""
-        workload = api_state.ownership.workload(key)
+        workload = scale_target(api_state, key)
         pods = api_state.descendant_pods(key)
         is_updated = all(pod_key(pod) in api_state.tracked_by_key and api_state.is_available(pod) for pod in pods)
         if workload is None or not is_updated or len(pods) != replica_count(workload):
             return False
-        if (replicas := self._replicas_after_rollout.pop(key)) <= len(pods):
+        bounds = self._awaited_workloads.pop(key)
+        replicas = min(demand_of_new_pods(api_state, key).replicas, bounds.maximum)
+        if replicas <= len(pods) or bounds.paused or not bounds.scales_out:
             return False
         scale(api_state, workload, replicas, sender="HorizontalPodAutoscaler")
         api_state.notes.append(f"{key}: with the lower requests, its HPA needs {replicas} replicas for today's load")
@@ -111,9 +119,7 @@ class HorizontalAutoscaler(Controller):
                 max(replicas, _replicas_before(api_state, workload, applied_workload))
             )
         if replica_mode is ReplicaMode.CURRENT and applied_workload and replica_bounds.is_active(replicas):
-            needed = _replicas_for_load(api_state, workload)
-            if needed > desired_replicas and replica_bounds.scales_out:
-                self._replicas_after_rollout[key] = replica_bounds.clamp(needed)
+            self._awaited_workloads[scale_target_key(replica_bounds.source)] = replica_bounds
         if desired_replicas != replicas:
             scale(api_state, workload, desired_replicas, sender="HorizontalPodAutoscaler")
             api_state.notes.append(
@@ -133,16 +139,39 @@ class HorizontalAutoscaler(Controller):
             api_state.scaled_workloads.pop(key, None)
 
 
-def _replicas_for_load(api_state: ApiState, workload: Workload) -> int:
+def demand_of_new_pods(api_state: ApiState, key: WorkloadKey) -> ReplicaDemand:
+    """Return what a workload's HPAs want for its new pods, if its template or its VPA has resized them."""
+    if not _is_resized(api_state, key):
+        return ReplicaDemand()
+    tasks = ((pod, api_state.tracked_by_key.get(pod_key(pod))) for pod in api_state.descendant_pods(key))
+    new_pod = next((pod for pod, task in tasks if task and task.placed and not task.was_pending), None)
+    return replica_demand(api_state, key, new_pod.spec) if new_pod else ReplicaDemand()
+
+
+def _is_resized(api_state: ApiState, key: WorkloadKey) -> bool:
+    if vpa := active_vpa(api_state, key):
+        old_vpa = api_state.loaded.find(VerticalPodAutoscaler, vpa.name, vpa.namespace)
+        if old_vpa is None or old_vpa.spec != vpa.spec:
+            return True
+    old = api_state.loaded.ownership.workload(key)
+    new = api_state.ownership.workload(key)
+    return old is None or new is None or _resources(old) != _resources(new)
+
+
+def _resources(workload: Workload) -> object:
+    spec = pod_template(workload).spec
+    return spec.resources, [container.resources for container in spec.all_containers]
+
+
+def replica_demand(api_state: ApiState, key: WorkloadKey, new: PodSpec) -> ReplicaDemand:
     """Compare with the input, whose status has the load, so that several changes in a row do not multiply."""
-    key = workload_key(workload)
-    original = api_state.loaded.ownership.workload(key)
-    pods = list(filter(is_ready, api_state.loaded.descendant_pods(key)))
-    if original is None or not pods:
-        return 0
-    specs = (pods[0].spec, pod_template(original).spec, pod_template(workload).spec)
-    autoscalers = (hpa for hpa in api_state.all(HorizontalPodAutoscaler) if scale_target_key(hpa) == key)
-    return max((replicas_for_requests(hpa, len(pods), *specs) for hpa in autoscalers), default=0)
+    running = [pod.spec for pod in api_state.original.descendant_pods(key) if is_healthy(pod)]
+    autoscalers = api_state.index(HorizontalPodAutoscaler, scale_target_key).get(key, {}).values()
+    demands = [replicas_for_requests(hpa, running, new) for hpa in autoscalers]
+    return ReplicaDemand(
+        max((demand.replicas for demand in demands), default=0),
+        tuple(resource for demand in demands for resource in demand.unknown_loads),
+    )
 
 
 def _replicas_before(api_state: ApiState, workload: Workload, applied_workload: AppliedWorkload) -> int:

@@ -19,6 +19,7 @@ CONTROLLERS: Final[list[type[Controller] | str]] = [
     "stateful_set:StatefulSetClaimController",
     "stateful_set:WaitingReplicaController",
     "persistent_volume:PersistentVolumeController",
+    "vpa_updater:VpaUpdater",
     "gate_owners:GateOwners",
     "fargate:FargateScheduler",
 ]

@@ -65,6 +65,7 @@ _KNOWN_CONTROLLERS: Final = frozenset(
         "ReleaseController",
         "ServiceLoadBalancer",
         "StatefulSetClaimController",
+        "VpaUpdater",
         "WaitingReplicaController",
         "WorkloadController",
     )

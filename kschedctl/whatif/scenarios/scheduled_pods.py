@@ -15,6 +15,8 @@ from kschedctl.objects.pod import Pod
 from kschedctl.objects.pod_requests import CPU, MEMORY, pod_requests
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
+from kschedctl.scheduler.cache.mutation.vertical_autoscaler import vpa_target
 from kschedctl.simulation.tracked_pod import PodOrigin, PreemptedPod, TrackedPod, pod_count
 from kschedctl.whatif.scenarios.baseline import by_workload, cause_key, unscheduled_amounts
 from kschedctl.whatif.scenarios.check_results import ExpectationResult, Violation
@@ -28,11 +30,17 @@ from kschedctl.workloads.daemon_set import pinned_node
 _MAX_NAMES: Final = 5
 
 
+def _resized_by_vpas(context: CheckContext) -> set[WorkloadKey]:
+    """A release answers for the pods that its VPAs evict, even if it lacks their workloads."""
+    targets = {vpa_target(obj) for obj in context.release.objects if isinstance(obj, VerticalPodAutoscaler)}
+    return targets.intersection(pod.workload for pod in context.result.tasks if not pod.was_pending)
+
+
 def _check_schedulable(expectation: str | tuple[str, ...], context: CheckContext) -> ExpectationResult:
     violations: list[Violation] = []
     if isinstance(expectation, str):
         title = "all pods are scheduled" if expectation == ALL else "all pods from the manifests are scheduled"
-        selected = set(context.manifests) if expectation == MANIFEST_PODS else None
+        selected = {*context.manifests, *_resized_by_vpas(context)} if expectation == MANIFEST_PODS else None
         if expectation == MANIFEST_PODS and context.release.raw_input is None and context.release.base_objects is None:
             violations.append(Violation("the scenario has no manifests; pass them with -f"))
     else:

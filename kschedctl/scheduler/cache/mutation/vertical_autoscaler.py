@@ -11,7 +11,7 @@ from kschedctl.admission.limit_range import apply_limit_ranges
 from kschedctl.objects.containers import Container
 from kschedctl.objects.core import LimitRange, LimitRangeItem
 from kschedctl.objects.meta import RawQuantity
-from kschedctl.objects.pod import Pod
+from kschedctl.objects.pod import Pod, PodSpec
 from kschedctl.objects.pod_requests import CPU, MEMORY
 from kschedctl.objects.quantity import ZERO, parse_quantity
 from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler, VpaContainerPolicy
@@ -27,9 +27,13 @@ def vpas_by_target(store: ObjectStore, loaded_store: ObjectStore) -> dict[Worklo
     for vpa in sorted(vpas, key=lambda vpa: (vpa.metadata.creation_timestamp or "~", vpa.name)):
         if not _is_off(vpa) or _has_startup_boost(vpa):  # as in GetMatchingVPA
             live_vpa = loaded_store.find(VerticalPodAutoscaler, vpa.name, vpa.namespace) or vpa
-            target = WorkloadKey(vpa.spec.target_ref.kind, vpa.namespace, vpa.spec.target_ref.name)
-            active_vpas.setdefault(target, replace(vpa, status=live_vpa.status))
+            active_vpas.setdefault(vpa_target(vpa), replace(vpa, status=live_vpa.status))
     return active_vpas
+
+
+def vpa_target(vpa: VerticalPodAutoscaler) -> WorkloadKey:
+    """Return the workload that a VPA resizes."""
+    return WorkloadKey(vpa.spec.target_ref.kind, vpa.namespace, vpa.spec.target_ref.name)
 
 
 def _is_off(vpa: VerticalPodAutoscaler) -> bool:
@@ -76,6 +80,13 @@ def apply_vpa(draft: PodDraft, vpa: VerticalPodAutoscaler, limit_ranges: Sequenc
         draft.note(f"VerticalPodAutoscaler {vpa.name} has no recommendation yet and may change requests later")
     if _has_startup_boost(vpa):
         draft.warn(f"the startupBoost of VerticalPodAutoscaler {vpa.name} is not counted")
+
+
+def resized_spec(spec: PodSpec, vpa: VerticalPodAutoscaler, limit_ranges: Sequence[LimitRange]) -> PodSpec:
+    """Return what a VPA makes of a new pod."""
+    draft = PodDraft(Pod(spec=spec), "", spec)
+    apply_vpa(draft, vpa, limit_ranges)
+    return draft.spec
 
 
 def pending_increases(pod: Pod, vpa: VerticalPodAutoscaler, limit_ranges: Sequence[LimitRange]) -> Iterator[bool]:
