@@ -1,6 +1,7 @@
 """Workload autoscalers react to a release."""
 
 import json
+import lzma
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,7 @@ from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import Case, patched
 from tests.support.check_clusters import app, nodes, running
+from tests.support.recommendations import open_findings, vpa
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -55,11 +57,11 @@ def test_lower_request_raises_the_replicas_at_the_same_load(autoscaler, cpu, rep
 )
 def test_vpa_that_is_switched_on_may_resize_running_pods(mode, cpu, verdict):
     spec = {"targetRef": TARGET, "updatePolicy": {"updateMode": mode}}
-    vpa = m.manifest("autoscaling.k8s.io/v1", "VerticalPodAutoscaler", "web", m.NAMESPACE, spec=spec)
+    applied = m.manifest("autoscaling.k8s.io/v1", "VerticalPodAutoscaler", "web", m.NAMESPACE, spec=spec)
     entry = {"containerName": m.pod_spec(1)["containers"][0]["name"], "target": {"cpu": cpu}}
     status = {"recommendation": {"containerRecommendations": [entry]}}
-    stored = patched(vpa, spec={"updatePolicy": {"updateMode": "Off"}}, status=status)
-    report = Case("simulate", [*nodes(), *app("web", "a1", "b1", cpu=1000), stored], [vpa]).report()
+    stored = patched(applied, spec={"updatePolicy": {"updateMode": "Off"}}, status=status)
+    report = Case("simulate", [*nodes(), *app("web", "a1", "b1", cpu=1000), stored], [applied]).report()
 
     assert report["verdict"] == verdict
 
@@ -80,3 +82,114 @@ def test_another_load_is_no_difference_between_snapshots():
         Path(f"{utilization}.json").write_text(json.dumps(m.as_list([*nodes(), hpa(utilization)])))
 
     assert cli.run("snapshot", "diff", "40.json", "60.json", "-o", "json").report["same"]
+
+
+@pytest.mark.parametrize("version", ["v1", "v2"])
+def test_replicas_match_the_real_controller(version):
+    """kube-controller-manager 1.34.3 scaled these rollouts, with a stand-in metrics API and a constant total load."""
+    lines = lzma.decompress(Path(__file__).with_name("recorded_hpas.jsonl.xz").read_bytes()).splitlines()
+    records = {f"app{index:02}": json.loads(line) for index, line in enumerate(lines)}
+    resources = {"cpu": "1000", "memory": "1Ti", "pods": "500"}
+    objects = [patched(m.node("a1"), status={"allocatable": resources, "capacity": resources})]
+    for name, record in records.items():
+        objects += running(m.deployment(name, record["replicas"], record["old"]), *["a1"] * record["replicas"])
+        autoscaler = record[version] | {"apiVersion": f"autoscaling/{version}", "kind": "HorizontalPodAutoscaler"}
+        objects.append(patched(autoscaler, metadata={"name": name}, spec={"scaleTargetRef": {"name": name}}))
+    release = [m.deployment(name, record["replicas"], record["new"]) for name, record in records.items()]
+    pods = Case("simulate", objects, release).report()["pods"]
+    excess = {name: sum(name in pod["name"] for pod in pods) - record["real"] for name, record in records.items()}
+
+    # That one scaled halfway through its rollout, to 3, which is within the tolerance.
+    assert {name: count for name, count in excess.items() if count} == {"app15": 1}
+
+
+@pytest.mark.parametrize(
+    ("autoscaler", "cpu", "options", "is_unknown"),
+    [
+        (hpa(None), 500, "", True),
+        (hpa(None, metrics=[]), 500, "", True),
+        (hpa(), 500, "", False),
+        (hpa(None), 1000, "", False),
+        (hpa(None), 1200, "", False),
+        (hpa(None), 500, "--replicas max", False),
+        (hpa(None, maxReplicas=2), 500, "", False),
+        (hpa(None, metrics=[{"type": "External", "external": {}}]), 500, "", False),
+        (hpa(None, metrics=[{"resource": {"name": "cpu", "target": {"averageValue": "1"}}}]), 500, "", False),
+        (hpa(None, metrics=[{"resource": {"name": "memory", "target": {"averageUtilization": 60}}}]), 500, "", False),
+    ],
+)
+def test_request_cut_is_unknown_without_the_load(autoscaler, cpu, options, is_unknown):
+    release = [m.deployment("web", 2, m.pod_spec(cpu, image="example.com/app:2"))]
+    report = Case(f"simulate {options}", [*nodes(), *app("web", "a1", "b1", cpu=1000), autoscaler], release).report()
+
+    assert open_findings(report) == ["hpa-load-unknown"] * is_unknown
+
+
+def test_first_request_starts_an_hpa_of_unknown_load():
+    old = m.deployment("web", 2, {"containers": [{"name": "main", "image": "example.com/app:1"}]})
+    objects = [*nodes(), *running(old, "a1", "b1"), hpa(None)]
+    report = Case("simulate", objects, [m.deployment("web", 2, m.pod_spec(100))]).report()
+
+    assert open_findings(report) == ["hpa-load-unknown"]
+
+
+def component(name):
+    return app(name, "b2", cpu=10, pod={"image": f"registry.k8s.io/autoscaling/{name}:1.8.1"})
+
+
+INSTALLED = [*component("vpa-updater"), *component("vpa-admission-controller")]
+HIGHER = vpa("web", "2", lowerBound={"cpu": "1500m"})
+LOWER = vpa("web", "500m", upperBound={"cpu": "800m"})
+ONLY_DOWN = [{"resources": ["cpu"], "changeRequirement": "TargetLowerThanRequests"}]
+UPDATES = {
+    "below the bounds": (HIGHER, {}, INSTALLED, 4, "yes"),
+    "above the bounds": (LOWER, {}, INSTALLED, 4, "yes"),
+    "within the bounds": (vpa("web", "2", lowerBound={"cpu": "1"}), {}, INSTALLED, 0, "yes"),
+    "stops at half": (vpa("web", "9", lowerBound={"cpu": "8"}), {}, INSTALLED, 2, "no"),
+    "slowed by a PDB": (HIGHER, {}, [*INSTALLED, m.pdb("web", maxUnavailable=1)], 4, "yes"),
+    "held by a PDB": (HIGHER, {}, [*INSTALLED, m.pdb("web", maxUnavailable=0)], 0, "unknown"),
+    "too few replicas": (HIGHER, {"minReplicas": 5}, INSTALLED, 0, "unknown"),
+    "in place": (HIGHER, {"updateMode": "InPlaceOrRecreate"}, INSTALLED, 0, "unknown"),
+    "eviction requirements": (HIGHER, {"evictionRequirements": ONLY_DOWN}, INSTALLED, 0, "unknown"),
+    "initial": (HIGHER, {"updateMode": "Initial"}, INSTALLED, 0, "yes"),
+    "no webhook": (HIGHER, {}, component("vpa-updater"), 0, "unknown"),
+    "the HPA follows": (LOWER, {}, [*INSTALLED, hpa()], 8, "yes"),
+    "the HPA may follow": (LOWER, {}, [hpa()], 0, "unknown"),
+    "the HPA has slack": (LOWER, {}, [hpa(20)], 0, "yes"),
+}
+
+
+@pytest.mark.parametrize(("stored", "policy", "others", "new_pods", "verdict"), UPDATES.values(), ids=UPDATES)
+def test_updater_resizes_pods_only_if_the_input_proves_it(stored, policy, others, new_pods, verdict):
+    applied = patched(stored, spec={"updatePolicy": {"updateMode": "Recreate", **policy}}, status=None)
+    objects = [*nodes(8000), *app("web", "a1", "a2", "b1", "b2", cpu=1000), stored, *others]
+    report = Case("simulate", objects, [applied]).report()
+
+    assert (len(report["pods"]), report["verdict"]) == (new_pods, verdict)
+
+
+@pytest.mark.parametrize(("cpu", "hour", "new_pods"), [("1200m", 13, 2), ("1200m", 11, 0), ("1050m", 13, 0)])
+def test_updater_acts_within_the_bounds_after_twelve_hours(cpu, hour, new_pods):
+    stored = vpa("web", cpu, lowerBound={"cpu": "500m"})
+    web = app("web", "a1", "b1", cpu=1000)
+    web[2:] = [patched(pod, status={"startTime": "2026-01-01T00:00:00Z"}) for pod in web[2:]]
+    case = Case("simulate", [], [patched(stored, spec={"updatePolicy": {"updateMode": "Recreate"}})])
+    header = {
+        "apiVersion": "kschedctl.dev/v1alpha1",
+        "kind": "ClusterSnapshot",
+        "takenAt": f"2026-01-01T{hour}:00:00Z",
+    }
+    case.files["cluster"] = header | {"items": [*nodes(), *web, stored, *INSTALLED]}
+
+    assert len(case.report()["pods"]) == new_pods
+
+
+@pytest.mark.parametrize("options", ["", "--base base.json"])
+@pytest.mark.parametrize(("cpu", "verdict"), [("1500m", "yes"), ("9", "no")])
+def test_gate_answers_for_the_pods_that_its_vpa_evicts(options, cpu, verdict):
+    stored = vpa("web", cpu, lowerBound={"cpu": "1200m"})
+    base = patched(stored, status=None)
+    objects = [*nodes(), *app("web", "a1", "b1", cpu=1000), stored, *INSTALLED]
+    release = [patched(base, spec={"updatePolicy": {"updateMode": "Recreate"}})]
+
+    assert Case(f"gate {options}", objects, release, base=[base]).report()["verdict"] == verdict

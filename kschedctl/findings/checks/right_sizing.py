@@ -1,0 +1,127 @@
+"""Checks for changed requests: recommendations that were not applied as given, and HPAs that may react."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from kschedctl.findings.checks.mutations import VPA_UPDATE_PENDING
+from kschedctl.findings.finding import Finding, Weight, unknown_if
+from kschedctl.findings.registry import register, runs_on
+from kschedctl.findings.subjects import SettledCluster
+from kschedctl.objects.grouping import group_pairs
+from kschedctl.objects.phrases import format_names
+from kschedctl.objects.workload_autoscalers import VerticalPodAutoscaler
+from kschedctl.scheduler.cache.mutation.vertical_autoscaler import resized_spec
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.controllers.horizontal_autoscaler import (
+    demand_of_new_pods,
+    replica_bounds_by_workload,
+    replica_demand,
+    scale_target,
+)
+from kschedctl.simulation.controllers.vpa_updater import active_vpa, limit_ranges_in
+from kschedctl.simulation.stages import Stage
+from kschedctl.workloads import WorkloadKey, replica_count
+from kschedctl.workloads.right_sizing import EntryRemark
+
+RIGHT_SIZE_SKIPPED = register(
+    "right-size-skipped",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "Recommendations were not applied. A note unless they would raise the requests of running pods, or none applies.",
+    "recommendations were not applied",
+)
+RIGHT_SIZE_STALE = register(
+    "right-size-stale",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "A KRR entry overwrites a request or limit that has changed since the scan.",
+    "the recommendation for {} is stale",
+    "Run KRR again, or remove the stale entries",
+)
+RIGHT_SIZE_PLACEMENT = register(
+    "right-size-placement",
+    Stage.EVICT,
+    Weight.UNKNOWN,
+    "Which nodes `plan --shrink` can remove depends on where the rollouts of `--right-size` place their pods.",
+    "the nodes to remove depend on the rollouts",
+    "Apply the new requests first, then run plan --shrink on a new snapshot",
+)
+HPA_LOAD_UNKNOWN = register(
+    "hpa-load-unknown",
+    Stage.CREATE,
+    Weight.UNKNOWN,
+    "A request falls or is first set under an HPA that targets a utilization, and the input lacks the current load.",
+    "an HPA may add replicas to {}",
+    "Take a new snapshot while the HPA reports metrics, or test its maximum with --replicas max",
+)
+
+
+@runs_on(SettledCluster)
+def recommendation_remarks(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the entries that were skipped, one finding for each reason, and those that are stale."""
+    for right_sizing in settled.result.api_state.right_sizings:
+        if stale := [remark for remark in right_sizing.remarks if remark.reason == "stale"]:
+            others = f"; also stale: {_titles(stale[1:])}" if stale[1:] else ""
+            yield RIGHT_SIZE_STALE.finding(f"{stale[0].title}: {stale[0].text}{others}", _workloads(stale))
+        skipped = (remark for remark in right_sizing.remarks if remark.reason != "stale")
+        groups = group_pairs(((remark.text, remark.raises_requests), remark) for remark in skipped)
+        for (text, raises_requests), remarks in groups.items():
+            yield RIGHT_SIZE_SKIPPED.finding(
+                f"right-sizing skips {'an increase for ' * raises_requests}{_titles(remarks)}: {text}",
+                _workloads(remarks),
+                weight=unknown_if(raises_requests or not right_sizing.matched),
+            )
+
+
+def _titles(remarks: Sequence[EntryRemark]) -> str:
+    return format_names([remark.title for remark in remarks], 2)
+
+
+def _workloads(remarks: Sequence[EntryRemark]) -> list[WorkloadKey]:
+    return list(dict.fromkeys(remark.workload for remark in remarks))
+
+
+@runs_on(SettledCluster)
+def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the HPAs that may answer lower requests with more replicas than were simulated."""
+    api_state = settled.result.api_state
+    has_changes = settled.result.spec.manifests or settled.result.spec.changes
+    for key, bounds in replica_bounds_by_workload(api_state).items() if has_changes else ():
+        workload = scale_target(api_state, key)
+        replicas = (workload and replica_count(workload)) or 0
+        if bounds.paused or not bounds.scales_out or not 0 < replicas < bounds.maximum:
+            continue
+        if resources := demand_of_new_pods(api_state, key).unknown_loads:
+            yield HPA_LOAD_UNKNOWN.finding(
+                f"with the new {resources[0]} request, {bounds} may add replicas; its status has no current load",
+                [key],
+            )
+        elif _may_scale_after_vpa(api_state, key, replicas):
+            yield VPA_UPDATE_PENDING.finding(
+                f"its VPA may lower the requests of {key}; the replicas that its HPA then adds are not counted", [key]
+            )
+
+
+@runs_on(SettledCluster)
+def missing_hpas(settled: SettledCluster) -> Iterator[Finding]:
+    """Report the HPAs that KRR has seen, and that the input lacks."""
+    api_state = settled.result.api_state
+    autoscaled = {key for right_sizing in api_state.right_sizings for key in right_sizing.autoscaled}
+    if keys := sorted(autoscaled and autoscaled - replica_bounds_by_workload(api_state).keys()):
+        yield HPA_LOAD_UNKNOWN.finding(
+            f"KRR lists an HPA for {format_names(list(map(str, keys)), 2)}, which is not in the input",
+            keys,
+            next_step="Add the output of kubectl get hpa -A -o json with -c",
+        )
+
+
+def _may_scale_after_vpa(api_state: ApiState, key: WorkloadKey, replicas: int) -> bool:
+    vpa = active_vpa(api_state, key)
+    if vpa is None or vpa.spec.update_policy.update_mode == "Initial":
+        return False
+    old_vpa = api_state.loaded.find(VerticalPodAutoscaler, vpa.name, vpa.namespace)
+    if (old_vpa and old_vpa.spec == vpa.spec) or not (pods := api_state.descendant_pods(key)):
+        return False
+    demand = replica_demand(api_state, key, resized_spec(pods[0].spec, vpa, limit_ranges_in(api_state, key.namespace)))
+    return demand.replicas > replicas or bool(demand.unknown_loads)

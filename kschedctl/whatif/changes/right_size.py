@@ -1,0 +1,63 @@
+"""The change that gives workloads the requests and limits which VPAs or KRR recommend."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final
+
+from kschedctl.errors import UsageError
+from kschedctl.simulation.api_state import ApiState
+from kschedctl.simulation.modes import RolloutMode
+from kschedctl.whatif.changes.change_context import ChangeContext
+from kschedctl.whatif.changes.changes import Change
+from kschedctl.whatif.changes.object_changes import JsonPatch
+
+if TYPE_CHECKING:
+    from kschedctl.sources.krr import KrrScan
+
+VPA_SOURCE: Final = "vpa"
+
+
+@dataclass(frozen=True, slots=True)
+class RightSize(Change):
+    """Patch pod templates with recommended requests and limits.
+
+    Attributes:
+        source: `vpa` for the cluster's VerticalPodAutoscalers in any mode, or KRR's JSON as a path or as data.
+            A file is read at once, and raises `InputError` if it is invalid.
+        rollout: What happens to the running pods.
+    """
+
+    source: str | os.PathLike[str] | Mapping[str, Any] = VPA_SOURCE
+    rollout: RolloutMode = RolloutMode.ROLLING
+    _scans: tuple[KrrScan, ...] = field(default=(), init=False, repr=False, compare=False)
+
+    def __post_init__(self) -> None:
+        if self.source != VPA_SOURCE:
+            from kschedctl.sources.krr import read_krr
+
+            source = os.fspath(self.source) if isinstance(self.source, os.PathLike) else self.source
+            object.__setattr__(self, "_scans", read_krr(source))
+
+    def apply(self, world: ApiState) -> None:
+        """See `Change.apply`."""
+        from kschedctl.whatif.changes.recommendations import from_krr, from_vpas
+
+        right_sizing = from_krr(world, self._scans) if self._scans else from_vpas(world)
+        for key, operations in right_sizing.patches.items():
+            JsonPatch(str(key), operations, self.rollout).defined_at(self.place).apply(world)
+        world.right_sizings = (*world.right_sizings, right_sizing)
+
+    def __str__(self) -> str:
+        return f"right-size {'from a KRR report' if isinstance(self.source, Mapping) else self.source}"
+
+
+def parse_right_size(argument_text: str, context: ChangeContext) -> list[Change]:
+    """Parse `vpa` or `FILE`."""
+    if argument_text == "-":
+        raise UsageError("right-size cannot read stdin", hint="Save KRR's report to a file.")
+    if argument_text.lower() == VPA_SOURCE:
+        return [RightSize(VPA_SOURCE, context.rollout)]
+    return [RightSize(context.resolve_path(argument_text), context.rollout)]
