@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import BinaryIO
 
 from msgspec.structs import replace
@@ -35,9 +36,11 @@ from kschedctl.reports.simulate.build import make_explainer
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.scheduler.cycle.schedule_one import with_every_failure
 from kschedctl.simulation.modes import FailMode
+from kschedctl.simulation.simulator import Simulator
 from kschedctl.simulation.tracked_pod import pod_count
 from kschedctl.whatif.capacity.headroom import Headroom, check_resources
 from kschedctl.whatif.changes.replace_pool import ReplacePool
+from kschedctl.whatif.changes.right_size import RightSize
 from kschedctl.whatif.disruption.failure_tolerance import (
     FailureTolerance,
     FailureUnit,
@@ -52,6 +55,7 @@ from kschedctl.whatif.node_planning.consolidation import (
 )
 from kschedctl.whatif.node_planning.consolidation import consolidate as shrink
 from kschedctl.whatif.node_planning.node_type_catalog import catalog_for_cluster
+from kschedctl.whatif.node_planning.right_sized_shrink import shrink_right_sized
 from kschedctl.whatif.node_planning.unremovable_nodes import SCALE_DOWN_REASONS, KeepReasonCode
 from kschedctl.whatif.risks.new_risks import lost_pods
 from kschedctl.whatif.scenarios.margins import is_too_large
@@ -125,14 +129,18 @@ def consolidate(
         [KeepReasonCode.DATA] if HOST_PATH_DATA.id in cluster.allowed_caveats else [],
     )
     explain_decision = make_explainer(prepared.head, every_failure=True)
-    result = shrink(
+    search = partial(
+        shrink,
         cluster.session,
         prepared.scheduling,
-        requirements,
-        explain_decision,
-        observer,
+        decision_inspector=explain_decision,
+        observer=observer,
         keep_inspector=lambda decision: filter_reasons_by_node(with_every_failure(decision)),
     )
+    right_sized = None
+    if any(isinstance(change, RightSize) for change in spec.changes):
+        right_sized = shrink_right_sized(cluster.session, prepared.scheduling, requirements, search)
+    result = right_sized.both if right_sized else search(requirements)
     # The drains come first if there are any, because the report's other figures are theirs.
     settled_clusters = [
         prepared.settled(simulation, Effects(drains=True, changes=True))
@@ -163,19 +171,24 @@ def consolidate(
         changes=prepared.change_texts,
         scale_down=scale_down_reports(scale_down),
     )
+    if right_sized:
+        from kschedctl.operations.right_sizing import with_right_sizing  # slow to import
+
+        report = with_right_sizing(report, right_sized, prepared)
     if report.verdict == "no":
         from kschedctl.operations import blocked  # only a failure needs it
 
         report = blocked.with_blocked(report, blocked.blocked_cluster(cluster, release=prepared.release))
     drainable = None
     is_protected = any(reason.code in SCALE_DOWN_REASONS for reason in result.keep_reasons.values())
-    if is_protected and not is_too_large(result.simulation):
+    if is_protected and not (right_sized or is_too_large(result.simulation)):
         unprotected = replace(requirements, waived=(*requirements.waived, *SCALE_DOWN_REASONS))
         drainable = len(shrink(cluster.session, prepared.scheduling, unprotected).removals)
+    today = (right_sized.alone if right_sized else result).simulation.simulator
     return replace(
         report,
         drainable=drainable,
-        no_longer_survives=list(_lost_tolerances(result, question.fail_mode)),
+        no_longer_survives=list(_lost_tolerances(result, today, question.fail_mode)),
         failures_compared=not is_too_large(result.simulation),
         on_one_node=_workloads_on_one_node(result),
     )
@@ -209,15 +222,15 @@ def _workloads_on_one_node(result: ConsolidationResult) -> list[str]:
     return sorted(counts, key=lambda name: -counts[name])
 
 
-def _lost_tolerances(result: ConsolidationResult, mode: FailMode) -> Iterator[LostTolerance]:
+def _lost_tolerances(result: ConsolidationResult, today: Simulator, mode: FailMode) -> Iterator[LostTolerance]:
     """Yield the worst zone and the worst node whose loss costs some workload more pods than any does today."""
     if not result.removals or is_too_large(result.simulation):
         return
     after = start_simulator(result.session, result.session.scheduler.options, SimulationSpec(), pending=False)
     for unit in (FailureUnit.ZONES, FailureUnit.NODES):
-        if not (new := lost_pods(after, unit, mode)) or len(failure_domains(result.simulation.simulator, unit)) < 2:
+        if not (new := lost_pods(after, unit, mode)) or len(failure_domains(today, unit)) < 2:
             continue
-        old = lost_pods(result.simulation.simulator, unit, mode)
+        old = lost_pods(today, unit, mode)
         counts = Counter[str]()
         workloads = set()
         for key, losses in new.items():

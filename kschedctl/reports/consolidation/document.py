@@ -8,6 +8,7 @@ from kschedctl.objects.phrases import format_names, plural
 from kschedctl.objects.units import format_resource_amount
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.consolidation.model import Consolidation
+from kschedctl.reports.consolidation.right_sizing_document import right_sizing_blocks, right_sizing_step, saving_lines
 from kschedctl.reports.document import (
     CAUSE_LABEL,
     Block,
@@ -17,6 +18,7 @@ from kschedctl.reports.document import (
     MediaSpecificBlock,
     ReasonsTable,
     ReportDocument,
+    wide_only,
 )
 from kschedctl.reports.drain.scale_down import scale_down_by_reason
 from kschedctl.reports.drain.scale_down_summary import (
@@ -63,7 +65,7 @@ def document(report: Consolidation, context: DocumentContext) -> ReportDocument:
     by_hand = Headline(Tone.YES if report.possible else Tone.NO, _verdict_text(report))
     report_document = ReportDocument(
         with_scale_down_verdict(by_hand, report.scale_down),
-        lead_lines=list(_lower_bound_lines(report)),
+        lead_lines=list(saving_lines(report) if report.right_sizing else _lower_bound_lines(report)),
         header_line=header_line(report, context.now),
         nodes=report.rooms,
         changes=report.changes,
@@ -137,6 +139,9 @@ def _blocks(report: Consolidation) -> Iterator[Block]:
     yield FactList.from_pairs([*waiting_rows, *step_rows(problems)])
     if report.blocker:
         yield FactList.from_pairs([(CAUSE_LABEL, report.blocker)])
+        if report.right_sizing and not report.failed:
+            step = "Leave that recommendation out, or find a fix with kschedctl check and the same --right-size"
+            yield FactList.from_pairs([("next step", step)])
     if report.failed:
         cause_text = f"The loss of {failure_phrase(report.failed, report.rooms)} leaves pods unscheduled"
         simulate_command = failure_command(report.failed, {node.zone for node in report.rooms}, report.fail_mode)
@@ -146,6 +151,7 @@ def _blocks(report: Consolidation) -> Iterator[Block]:
         yield FactList.from_pairs(
             (CAUSE_LABEL, f"{plural(len(group.nodes), 'node')}: {group.text}") for group in report.stays
         )
+    yield from right_sizing_blocks(report)
     if report.nodes:
         yield MediaSpecificBlock(DEFAULT_MEDIA, lambda: _removals_table(report, is_wide=False))
         yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: _removals_table(report, is_wide=True))
@@ -153,7 +159,11 @@ def _blocks(report: Consolidation) -> Iterator[Block]:
     if report.stays:
         yield ReasonsTable.single_group("why nodes are kept", report.stays)
     yield from scale_down_by_reason(report.scale_down)
-    yield FactList.from_pairs(_note_rows(report))
+    rows = list(_note_rows(report))
+    details = [row for row in rows if report.right_sizing and row[0] in ("frees", "PDBs", "search")]
+    yield FactList.from_pairs(row for row in rows if row not in details)
+    if details:  # the comparison needs their lines
+        yield wide_only(FactList.from_pairs(details))
     yield from cluster_blocks(report.cluster)
     yield from utilization_blocks(report)
 
@@ -207,6 +217,8 @@ def _note_rows(report: Consolidation) -> Iterator[tuple[str, str]]:
         step = f"Cordon {nodes_text}, then drain them one at a time in the order shown"
         if report.scale_down:  # the autoscaler's causes may leave no space for the table
             step = f"By hand: cordon {nodes_text}, then drain them one at a time in the order of -o name"
+        if report.right_sizing and report.right_sizing.workloads:
+            step = right_sizing_step(report)
         if autoscaler_removes_nodes(report.scale_down):
             step = f"Apply any changes and wait for the autoscaler. {step}"
         if report.on_one_node:

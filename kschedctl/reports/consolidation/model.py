@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 from msgspec import field
 from msgspec.structs import replace
 
-from kschedctl.objects.report_object import ReportObject, doc
+from kschedctl.objects.report_object import NamedObject, ReportObject, doc
 from kschedctl.reports.blocked import DiagnosedReport
 from kschedctl.reports.drain.scale_down import ScaleDownReport
 from kschedctl.reports.free_capacity.fragmentation import FragmentationField
@@ -22,6 +22,7 @@ from kschedctl.reports.model import (
 )
 from kschedctl.reports.simulate.model import ClosedNode, NotCreatedGroup, PendingGroup, ResourceLoad
 from kschedctl.reports.suggest.fixes import FIXES_DOC, FixReport
+from kschedctl.workloads.right_sizing import RemarkReason
 
 HoldName = Literal[
     "asked",
@@ -90,6 +91,55 @@ class StayingNodes(ReportObject, frozen=True):
     pods: Annotated[list[str], doc("The pods responsible.")]
 
 
+class ClusterSize(ReportObject, frozen=True):
+    """The cluster today or after a plan."""
+
+    nodes: Annotated[int, doc("Number of nodes.")]
+    cost: Annotated[float, doc("Their hourly cost, or their number if there are no prices.")]
+    limiting_resource: Annotated[str | None, doc("The highest entry of `requested`. Null if nothing is requested.")]
+    requested: Annotated[
+        dict[str, float], doc("Requested fraction by resource, in the pools on which right-sizing has an effect.")
+    ]
+
+
+class TotalRequests(ReportObject, frozen=True):
+    """The requests of all pods of a workload, before any node is removed."""
+
+    pods: Annotated[int, doc("Number of pods.")]
+    cpu: Annotated[int, doc("In millicores.")]
+    memory: Annotated[int, doc("In bytes.")]
+
+
+class ResizedWorkload(ReportObject, frozen=True):
+    """A workload whose template is patched."""
+
+    workload: NamedObject
+    before: TotalRequests
+    after: TotalRequests
+    share_of_saving: Annotated[
+        float, doc("Its fraction of the limiting resource that is freed in the pools that get cheaper, by price.")
+    ]
+
+
+class RecommendationRemark(ReportObject, frozen=True):
+    """A recommendation that was skipped or is stale."""
+
+    workload: NamedObject
+    container: Annotated[str | None, doc("Null if it is about the whole workload.")]
+    reason: Annotated[RemarkReason, doc("A stale entry is still applied, as are the known values of a partial one.")]
+    text: Annotated[str, doc("The reason in words.")]
+
+
+class RightSizingReport(ReportObject, frozen=True):
+    """What right-sizing saves: the difference between `shrinkAlone` and `both`."""
+
+    today: Annotated[ClusterSize, doc("With the manifests and all other changes.")]
+    shrink_alone: Annotated[ClusterSize, doc("After the plan for today's requests.")]
+    both: Annotated[ClusterSize | None, doc("After this plan. Null if the new requests fail even with all nodes.")]
+    workloads: Annotated[list[ResizedWorkload], doc("The patched workloads, the largest saving first.")]
+    remarks: Annotated[list[RecommendationRemark], doc("The entries that were skipped or are stale.")]
+
+
 class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
     """A plan for removing nodes."""
 
@@ -147,8 +197,12 @@ class Consolidation(DiagnosedReport, frozen=True, kw_only=True):
     on_one_node: Annotated[list[str], doc("Workloads whose replicas all share one node only after the removals.")] = []
     drainable: Annotated[
         int | None,
-        doc("How many nodes could go without scale-down rules. Null if they keep none, or in a large cluster."),
+        doc(
+            "How many nodes could go without scale-down rules. Null if they keep none, in a large cluster, "
+            "or with --right-size."
+        ),
     ] = None
+    right_sizing: Annotated[RightSizingReport | None, doc("Null without --right-size.")] = None
 
     def brief(self) -> Consolidation:
         """Return a copy without per-node data."""

@@ -1,0 +1,105 @@
+"""Lay out what right-sizing adds to a `plan --shrink` report."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from kschedctl.objects.phrases import plural
+from kschedctl.objects.units import format_resource_amount
+from kschedctl.reports.cause.chains import title_of
+from kschedctl.reports.consolidation.model import ClusterSize, Consolidation, ResizedWorkload, RightSizingReport
+from kschedctl.reports.document import Block, MediaSpecificBlock
+from kschedctl.reports.output_media import DEFAULT_MEDIA, NON_DEFAULT_MEDIA
+from kschedctl.reports.prices import format_price
+from kschedctl.reports.table import CellKind, Column, Table, TableBuilder
+
+_MOST_OF_THE_SAVING: Final = 0.8
+_MAX_WORKLOADS: Final = 3
+
+
+def saving_lines(report: Consolidation) -> Iterator[str]:
+    """State the part of the saving that is due to right-sizing."""
+    if report.right_sizing is None or (both := report.right_sizing.both) is None:
+        return
+    alone = report.right_sizing.shrink_alone
+    saving = round(alone.cost - both.cost, 6)
+    if not saving:
+        yield "Right-sizing saves no more than shrinking alone"
+        return
+    nodes = alone.nodes - both.nodes
+    amounts = [plural(abs(nodes), "node")] if nodes * saving > 0 else []
+    if report.priced:
+        amounts.append(f"{format_price(abs(saving))} per hour")
+    yield f"Right-sizing {'saves' if saving > 0 else 'costs'} {' and '.join(amounts)} more than shrinking alone"
+
+
+def right_sizing_step(report: Consolidation) -> str:
+    """Say how to carry out the plan. If its nodes are in doubt, do not advise draining them."""
+    rollout = "Roll out the new requests (--save-fix) and watch for OOM kills"
+    if any(caveat.code == "right-size-placement" for caveat in report.cluster.caveats):
+        return f"{rollout}. Then run plan --shrink on a new snapshot"
+    nodes = "the nodes" if report.rounds == 1 else "the nodes of each round"
+    return f"{rollout}. Then cordon {nodes} and drain them in order (-o wide)"
+
+
+def right_sizing_blocks(report: Consolidation) -> Iterator[Block]:
+    """Yield the three sizes and the workloads behind the saving. Wide output has all workloads and remarks."""
+    if (comparison := report.right_sizing) is None:
+        return
+    yield _sizes_table(comparison, has_prices=report.priced)
+    if comparison.both and comparison.workloads:
+        if comparison.both.cost < comparison.shrink_alone.cost and (leaders := _leaders(comparison.workloads)):
+            yield MediaSpecificBlock(DEFAULT_MEDIA, lambda: _workloads_table(leaders))
+        yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: _workloads_table(comparison.workloads))
+    if comparison.remarks:
+        yield MediaSpecificBlock(NON_DEFAULT_MEDIA, lambda: _remarks_table(comparison))
+
+
+def _leaders(workloads: Sequence[ResizedWorkload]) -> list[ResizedWorkload]:
+    leaders: list[ResizedWorkload] = []
+    for workload in workloads[:_MAX_WORKLOADS]:
+        if workload.share_of_saving and sum(leader.share_of_saving for leader in leaders) < _MOST_OF_THE_SAVING:
+            leaders.append(workload)
+    return leaders
+
+
+def _sizes_table(comparison: RightSizingReport, *, has_prices: bool) -> Table:
+    sizes = {"Today": comparison.today, "Shrinking alone": comparison.shrink_alone}
+    if comparison.both:
+        sizes["Right-sizing and shrinking"] = comparison.both
+    table = TableBuilder(list(sizes))
+    table.add(Column("cluster"), str)
+    table.add(Column("nodes", CellKind.NUMBER), lambda title: sizes[title].nodes)
+    table.add(Column("per hour", CellKind.NUMBER), lambda title: format_price(sizes[title].cost), when=has_prices)
+    table.add(Column("runs out first"), lambda title: _limit_text(sizes[title]))
+    return Table(table.columns, table.rows, is_essential=True, min_rows=len(sizes))
+
+
+def _limit_text(size: ClusterSize) -> str:
+    resource = size.limiting_resource
+    return f"{resource} ({size.requested[resource]:.0%} requested)" if resource else ""
+
+
+def _workloads_table(workloads: Sequence[ResizedWorkload]) -> Table:
+    table = TableBuilder(workloads)
+    table.add(Column("workload", CellKind.NAME_CUT), lambda row: title_of(row.workload))
+    is_scaled = any(row.before.pods != row.after.pods for row in workloads)
+    table.add(Column("pods", CellKind.NUMBER), lambda row: _change_text(row, "pods"), when=is_scaled)
+    table.add(Column("total cpu", CellKind.NUMBER), lambda row: _change_text(row, "cpu"))
+    table.add(Column("total memory", CellKind.NUMBER), lambda row: _change_text(row, "memory"))
+    table.add(Column("of saving", CellKind.NUMBER), lambda row: f"{row.share_of_saving:.0%}")
+    return Table(table.columns, table.rows, row_noun="workload", is_essential=True, min_rows=_MAX_WORKLOADS)
+
+
+def _change_text(row: ResizedWorkload, resource: str) -> str:
+    amounts = (format_resource_amount(resource, getattr(side, resource)) for side in (row.before, row.after))
+    return " to ".join(dict.fromkeys(amounts))
+
+
+def _remarks_table(comparison: RightSizingReport) -> Table:
+    table = TableBuilder(comparison.remarks)
+    table.add(Column("skipped or stale", CellKind.NAME_CUT), lambda remark: title_of(remark.workload))
+    table.add(Column("container", CellKind.NAME_CUT), lambda remark: remark.container or "")
+    table.add(Column("reason"), lambda remark: remark.text)
+    return Table(table.columns, table.rows, row_noun="recommendation")
