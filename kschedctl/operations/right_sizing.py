@@ -39,7 +39,8 @@ def with_right_sizing(report: Consolidation, plan: RightSizedPlan, prepared: Pre
 def _patches_as_fix(plan: RightSizedPlan, prepared: PreparedSimulation) -> list[FixReport]:
     api_state = plan.both.simulation.api_state
     patches = [patch for right_sizing in api_state.right_sizings for patch in right_sizing.patches.items()]
-    if not patches:
+    # If the new requests take the whole saving, a restart may fail with all nodes too, once the pods have moved.
+    if not patches or (plan.alone.removals and not plan.both.removals):
         return []
     step = ChangeStep(
         FixKind.REQUEST,

@@ -205,3 +205,10 @@ def test_hpa_that_only_krr_lists_makes_a_cut_unknown(cpu, findings):
     fields = {"hpa": {"target_cpu_utilization_percentage": 60.0}, "allocations": {"requests": {"cpu": 2.1}}}
 
     assert open_findings(case("simulate", WEB, scan("web", cpu, 2**28, **fields)).report()) == findings
+
+
+def test_requests_that_keep_every_spare_node_are_not_offered():
+    report = case(SHRINK, [*app("web", *EVERYWHERE), vpa("web", "2100m")]).run().report
+    sizes = [report["rightSizing"][name]["nodes"] for name in ("shrinkAlone", "both")]
+
+    assert (sizes, report["fixes"]) == ([1, 4], [])
