@@ -58,6 +58,7 @@ class ChangeOptions(Struct, frozen=True):
         Texts, _change_option("replicas", "Scale every workload that has an HPA or a KEDA ScaledObject to this bound.")
     ] = None
     grow: Annotated[Texts, _change_option("grow")] = None
+    right_size: Annotated[Texts, _change_option("right-size")] = None
     priority: Annotated[
         Texts, _change_option("priority", "Change the priority of a pod or a workload's pods in place.")
     ] = None

@@ -64,7 +64,9 @@ def _changes_file(name: str, entries: list[dict[str, Any]]) -> str:
     """Return the entries as a `--changes` file in memory, unless one of them names a real file."""
     for kind, value in (item for entry in entries for item in entry.items()):
         if isinstance(value, str) and (
-            kind.endswith("patch") or (kind == "add-node" and not value.startswith("like="))
+            kind.endswith("patch")
+            or (kind == "add-node" and not value.startswith("like="))
+            or (kind == "right-size" and value != "vpa")
         ):
             raise UsageError(f"{name}: {kind} cannot name a file", hint="Pass an object instead.")
     file = RenderedManifests(name)

@@ -63,6 +63,7 @@ if TYPE_CHECKING:
     from kschedctl.whatif.changes.growth import Grow
     from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, StrategicPatch
     from kschedctl.whatif.changes.replace_pool import ReplacePool
+    from kschedctl.whatif.changes.right_size import RightSize
     from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings
 
 __all__ = [
@@ -97,6 +98,7 @@ __all__ = [
     "Registry",
     "RemoveNode",
     "ReplacePool",
+    "RightSize",
     "RolloutMode",
     "Sampling",
     "Scale",
@@ -184,6 +186,7 @@ _EXPORTS: Final = {
     "whatif.changes.autoscaler_changes": ("CountNewNodes", "SetPoolLimit"),
     "whatif.changes.object_changes": ("AddObject", "JsonPatch", "StrategicPatch"),
     "whatif.changes.replace_pool": ("ReplacePool",),
+    "whatif.changes.right_size": ("RightSize",),
 }
 """Module -> the public names that it defines."""
 

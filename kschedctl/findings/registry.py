@@ -27,6 +27,7 @@ SIMULATION_TOPICS: Final = frozenset(
         "orders",
         "patches",
         "pool_replacements",
+        "right_sizing",
         "rollouts",
         "trials",
         "upgrades",

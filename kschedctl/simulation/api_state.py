@@ -49,6 +49,7 @@ from kschedctl.workloads.replacement_pods import is_replaced_after_termination
 if TYPE_CHECKING:
     from kschedctl.autoscaling.instance_types.instance_type_file import InstanceTypeFile
     from kschedctl.simulation.pool_move import PoolMove
+    from kschedctl.workloads.right_sizing import RightSizing
 
 TERMINATION_GRACE: Final = 300
 """How long after its grace period a pod may still exist."""
@@ -149,6 +150,7 @@ class ApiState(Store):
         lost_pods: Evicted pods that have no controller to replace them.
         notes: Remarks for the report.
         documents: What changes last wrote to each object, and whether that is a whole manifest. Forks share it.
+        right_sizings: What each `RightSize` change has patched and skipped.
         dropped_fields: What JSON merge patches removed without naming it.
         maybe_changed_workloads: Applied workloads that were not rolled out, although their template may have changed.
         bypassed_pdbs: The PDBs that would have refused an eviction, and whether they would refuse it permanently.
@@ -171,6 +173,7 @@ class ApiState(Store):
         self.max_equivalent_pods: int | None = None
         self.recreated: list[TopLevel] = []  # the manifests whose live objects were deleted first
         self.documents: Mapping[WorkloadKey, tuple[Mapping[str, Any], bool]] = {}
+        self.right_sizings: tuple[RightSizing, ...] = ()
         self.loaded = self.snapshot()
         self.immediate_volumes = ImmediateVolumes(self.loaded)
         self._reset_run_state()

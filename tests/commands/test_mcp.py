@@ -127,7 +127,12 @@ BAD_CALLS = [
     ("simulate", {"changes": [{"scal": "deploy/web=1"}]}, "scale"),
     ("simulate", {"changes": [{"add-node": {"like": "a", "cuont": 2}}]}, "count"),
     ("simulate", {"laterChanges": [{"patch": "node.json"}]}, "patch"),
-    *(("simulate", {"changes": [{kind: "node.json"}]}, "node") for kind in CHANGE_SYNTAXES if "patch" not in kind),
+    *(
+        ("simulate", {"changes": [{kind: "node.json"}]}, "node")
+        for kind in CHANGE_SYNTAXES
+        if "patch" not in kind and kind != "right-size"
+    ),
+    ("simulate", {"changes": [{"right-size": "node.json"}]}, "cannot name a file"),
     ("simulate", {"changes": [{"strategic-patch": "node/a=node.json"}]}, "cannot name a file"),
 ]
 

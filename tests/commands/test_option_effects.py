@@ -207,6 +207,7 @@ CHANGES = [
     unblocks("--delete shop/deployment/filler"),
     blocks("--grow shop/deployment/web=1000%"),
     unblocks("--scale shop/deployment/filler=0"),
+    unblocks("--right-size krr.json"),
     unblocks("--replicas min", "-c hpa.json"),
     turns_on("--priority shop/deployment/filler=-1", has("evictions"), "-c full.json"),
     turns_on("--priority shop/deployment/filler=-1", has("victims"), "-c full.json", only="explain,preempt"),

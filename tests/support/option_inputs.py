@@ -16,6 +16,7 @@ from tests.support.cluster_autoscaler import groups_file
 from tests.support.live.server import CERTIFICATE, TOKENS
 from tests.support.mutated_workloads import hpa, vpa
 from tests.support.own_formats import VERSION, catalogue, scenario
+from tests.support.recommendations import scan
 
 CORDONED = {"spec": {"unschedulable": True}}
 SPEC = m.pod_spec(1000, nodeSelector={"pool": "general"})
@@ -126,6 +127,7 @@ def _settings(extender_url):
         "groups": groups_file({"name": "general", "maxSize": 5, "nodeSelector": {m.ZONE: "b"}}),
         "templates": {"apiVersion": VERSION["apiVersion"], "kind": "PodTemplates", "kinds": [widget]},
         "changes": {"apiVersion": VERSION["apiVersion"], "kind": "Changes", "changes": [{"cordon": "b1"}]},
+        "krr": {"scans": [scan("filler", 0.1)]},
         "costs": {"uncordon": 1000},
         "config": CONFIG,
         "config-no-fit": CONFIG

@@ -25,6 +25,7 @@ from kschedctl.whatif.changes.changes import (
 )
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, StrategicPatch, decode_node
 from kschedctl.whatif.changes.replace_pool import ReplacePool
+from kschedctl.whatif.changes.right_size import RightSize
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE
 
 
@@ -65,6 +66,8 @@ def parse_entry(kind: str, argument: Any, context: ChangeContext) -> list[Change
             return [AddNode(count, like, template, name, labels, first=argument.get("first", False))]
         case "add-object":
             return [AddObject(argument, context.namespace or DEFAULT_NAMESPACE)]
+        case "right-size":
+            return [RightSize(argument, context.rollout)]
         case "pool-limit":
             return [SetPoolLimit(argument["nodeGroup"], argument["maxSize"])]
         case "autoscale":

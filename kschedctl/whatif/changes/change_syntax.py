@@ -48,6 +48,9 @@ CHANGE_SYNTAXES: Final[Mapping[str, ChangeSyntax]] = MappingProxyType(
             "Raise replica counts by a percentage, rounding up. WORKLOADS is KIND/NAME, namespace/NAME or a label "
             "selector. Single replicas and system components grow only if they are autoscaled or named.",
         ),
+        "right-size": ChangeSyntax(
+            "vpa|FILE", "vpa", "Apply the requests and limits that the cluster's VPAs or KRR's JSON recommend."
+        ),
         "priority": ChangeSyntax(
             "KIND/NAME=CLASS|NUMBER",
             "deployment/web=urgent",

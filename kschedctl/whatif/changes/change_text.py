@@ -30,6 +30,7 @@ from kschedctl.whatif.changes.changes import (
 )
 from kschedctl.whatif.changes.growth import parse_grow
 from kschedctl.whatif.changes.object_changes import AddObject, JsonPatch, StrategicPatch
+from kschedctl.whatif.changes.right_size import parse_right_size
 
 
 def parse_change(
@@ -122,6 +123,7 @@ _PARSERS: Final[Mapping[str, Callable[[str, ChangeContext], list[Change]]]] = Ma
         "scale": parsers.parse_scale,
         "replicas": parsers.parse_replicas,
         "grow": parse_grow,
+        "right-size": parse_right_size,
         "priority": parsers.parse_priority,
         "delete": parsers.parse_delete,
         "taint": parsers.parse_taint,

@@ -9,6 +9,7 @@ from tests.accuracy.routes import workloads as w
 from tests.accuracy.routes.records import RecordedCluster, namespace_of
 from tests.accuracy.routes.rows import ROWS, Need
 from tests.support.manifests import ZONE, manifest
+from tests.support.recommendations import scan
 
 
 @dataclass(frozen=True)
@@ -54,6 +55,7 @@ COLUMNS = {
     "patch": Column("simulate --patch merge-patch.json", _UPDATE, "Patch"),
     "json-patch": Column("simulate --changes json-patch.json", _UPDATE, "JsonPatch"),
     "strategic-patch": Column("simulate --strategic-patch strategic-patch.json", _UPDATE, "StrategicPatch"),
+    "right-size": Column("simulate --right-size krr.json", _UPDATE, "RightSize", [("Operator", None)]),
     "add-object": Column("simulate --changes add.json", change="AddObject"),
     "priority": Column("simulate --priority {workload}=system-cluster-critical", Need.WORKLOAD_UPDATE, "Prioritize"),
     "evict": Column("simulate --changes evict.json", Need.POD | Need.EVICTION, "EvictPod"),
@@ -127,6 +129,7 @@ def write_inputs(row_name: str, kind: str, directory: Path) -> dict[str, str]:
         | _nested(f"{template_path}/spec/containers", [{"name": "main", "image": w.NEW_IMAGE}]),
         "json-patch": [{"json-patch": {"object": names["workload"], "patch": [set_image]}}],
         "types": manifest("kschedctl.dev/v1alpha1", "Catalogue", "routes", shapes=[_LARGE_TYPE]),
+        "krr": {"scans": [scan("web", 0.5, 2**27 - 2**20, kind=base["kind"], namespace=namespace)]},
         "add": [{"add-object": new}],
         "evict": [{"evict": names["pod"]}],
         "survives": _scenario(survives={"nodes": 1}) | {"failMode": "gone"},
