@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from kschedctl.errors import KschedError, UsageError
 from kschedctl.findings.checks.deploy_tools import HISTORY_UNKNOWN, WAIT_TIMES_OUT
+from kschedctl.findings.checks.expectations import BASE_NOT_DEPLOYED
 from kschedctl.findings.finding import Finding
 from kschedctl.findings.subjects import AppliedRelease, CheckedScenario, SettledCluster
 from kschedctl.objects.phrases import format_names
@@ -26,7 +27,7 @@ from kschedctl.operations.simulate import (
 )
 from kschedctl.parallel import Workers
 from kschedctl.reports.model import Caveat
-from kschedctl.whatif.base_revision import change_alone, unchanged_keys
+from kschedctl.whatif.base_revision import change_alone, new_template_keys, unchanged_keys
 from kschedctl.whatif.changes.object_changes import cluster_changes
 from kschedctl.whatif.scenarios.baseline import compare
 from kschedctl.whatif.scenarios.check_results import MAX_FINDINGS, ExpectationResult
@@ -36,13 +37,19 @@ from kschedctl.whatif.scenarios.impact import Impact
 from kschedctl.whatif.scenarios.registry import expectation_types
 from kschedctl.whatif.scenarios.release_scope import ReleaseScope, as_upgrade
 from kschedctl.whatif.scenarios.values import Expectations
+from kschedctl.whatif.shortfalls import find_shortfalls
 from kschedctl.whatif.simulate import SimulationResult
 from kschedctl.workloads import WorkloadKey
 from kschedctl.workloads.manifest_set import ManifestSet
+from kschedctl.workloads.release import is_hook
 from kschedctl.workloads.workload import user_facing_key
 
 _DISRUPTION_RULES: Final = ("survives", "drainable", "upgradable")
 """The rules that mean the same for a cluster without manifests."""
+_CLUSTER_RULES: Final = (*_DISRUPTION_RULES, "max-pending", "no-preemption", "headroom")
+"""The rules whose failure a cluster can show by itself."""
+_LASTING_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
+"""The workloads that a snapshot has once they are applied. Jobs expire, and custom resources are not read."""
 _HELM_FAILURES: Final = ("object-exists", "apply-rejected", "helm-wait-times-out")
 """The unknowns with which every upgrade of a Helm release may fail, whatever it changes."""
 
@@ -94,7 +101,7 @@ class Baseline(Struct, frozen=True, dict=True):
                 next((other for other in self._results(result.rule) if other.field == result.field), None),
                 is_base_revision=self.base is not None,
                 may_need_more=impact.may_need_more,
-                required=impact.retried | self._scope.hooks if result.rule == "schedulable" else (),
+                required=impact.retried | self._required_keys if result.rule == "schedulable" else (),
             )
             if impact is not None and result.findings and (self.base is not None or result.rule in _DISRUPTION_RULES)
             else result
@@ -133,7 +140,7 @@ class Baseline(Struct, frozen=True, dict=True):
             is_refusal = caveat.code in _HELM_FAILURES or (caveat.blocks and caveat.stage == "apply")
             if caveat.is_open and caveat.code in ("config-missing", "service-account-missing"):
                 is_refusal = _keys(caveat) <= unchanged  # the chart has it, but in the wrong phase
-            if (is_refusal and self.stops_change(caveat)) or (caveat.blocks and self._scope.hooks & _keys(caveat)):
+            if (is_refusal and self.stops_change(caveat)) or (caveat.blocks and self._required_keys & _keys(caveat)):
                 return False
             # The simulation has shown a failure of later pods, so it is excused as one of today's pods would be.
             is_failure = caveat.blocks or (caveat.code == "later-pods-pending" and _identity(caveat) in identities)
@@ -145,6 +152,40 @@ class Baseline(Struct, frozen=True, dict=True):
         """Return whether an object that cannot be applied keeps out changed ones. Helm fails a release as a whole."""
         is_cluster_wide = not all(each.namespace for each in caveat.objects) or not caveat.objects
         return self._scope.is_helm and (is_cluster_wide or any(map(self._scope.includes, _keys(caveat))))
+
+    def undeployed_findings(
+        self, results: Sequence[ExpectationResult], excused: Sequence[Caveat]
+    ) -> Iterator[Finding]:
+        """Report the excused failures that start only when the base revision is applied to this cluster.
+
+        The input does not show why it is not deployed. The snapshot may be old, or this change may resume a sync.
+        """
+        failing = _failing(results, excused)
+        rules = dict.fromkeys(result.rule for result in results if result.excused and result.rule in _CLUSTER_RULES)
+        live = replace(self, base=ManifestSet())
+        if not (failing or rules) or self._context is None or live._context is None:
+            return
+        drift = Impact(live._context.result, self._context.result)
+        if keys := sorted(self._not_failing_yet(drift) & failing):
+            text = f"the failing base revision of {format_names(list(map(str, keys)))} is not deployed"
+            yield BASE_NOT_DEPLOYED.finding(text, keys, place=self.release.locate_field(keys[0]))
+        for rule in rules if drift.workloads or drift.other_objects else ():
+            if not all(result.passed for result in live._compared(self._results(rule), drift)):
+                yield BASE_NOT_DEPLOYED.finding(f"{rule} fails in the base revision, which is not deployed")
+
+    def _not_failing_yet(self, drift: Impact) -> set[WorkloadKey]:
+        """Return the workloads that applying the base would change, unless they already lack as much as they would."""
+        assert self.base is not None
+        if not drift.workloads:
+            return set()
+        short = {pod.workload for pod in drift.before.tasks if not pod.placed}
+        short.update(shortfall.workload for shortfall in find_shortfalls(self.cluster.records, self.cluster.session))
+        changes = (change for change in drift.workloads if change.before or change.workload.kind in _LASTING_KINDS)
+        keys = {change.workload for change in changes if change.grows or change.workload not in short}
+        # A deployed base leaves no trace of these: hooks are deleted, and refused manifests are never stored.
+        hooks = map(user_facing_key, filter(is_hook, self.base.objects))
+        refusals = (caveat for caveat in self._caveats_of_base if caveat.blocks and caveat.stage == "apply")
+        return keys.difference(hooks, *map(_keys, refusals))
 
     def helm_findings(
         self, results: Sequence[ExpectationResult], caveats: Sequence[Caveat], excused: Sequence[Caveat]
@@ -198,6 +239,12 @@ class Baseline(Struct, frozen=True, dict=True):
     @cached_property
     def _scope(self) -> ReleaseScope:
         return ReleaseScope(self.release, self.question.pruned, self._changed_keys, self.cluster.objects)
+
+    @cached_property
+    def _required_keys(self) -> set[WorkloadKey]:
+        """The workloads that need new pods for the change to take effect. Nothing excuses their failure."""
+        edited = new_template_keys(self.base, self.release) if self.base else ()
+        return self._scope.hooks.union(edited, map(user_facing_key, self.release.restarted))
 
     @cached_property
     def _caveats_of_base(self) -> list[Caveat]:

@@ -18,7 +18,8 @@ from kschedctl.sources.untyped_data import mapping_at
 from kschedctl.whatif.resource_edits import changes_only_settings, restarted_workloads
 from kschedctl.workloads import WORKLOAD_TYPES, WorkloadKey, workload_key
 from kschedctl.workloads.manifest_set import ManifestSet
-from kschedctl.workloads.workload import user_facing_key
+from kschedctl.workloads.replica_sets import is_same_template
+from kschedctl.workloads.workload import pod_template, user_facing_key
 
 _VERSION_LABELS: Final = ("helm.sh/chart", "chart", "app.kubernetes.io/version")
 """Labels that a new version of a chart changes on all its objects."""
@@ -111,6 +112,17 @@ def unchanged_keys(base: ManifestSet, release: ManifestSet) -> set[WorkloadKey]:
         if obj.is_unchanged and (metadata := mapping_at(obj.data, "metadata"))
     }
     return {*map(user_facing_key, after.values()), *skipped_keys} - changed_keys
+
+
+def new_template_keys(base: ManifestSet, release: ManifestSet) -> set[WorkloadKey]:
+    """Return the workloads whose pod template the change edits."""
+    before = _by_key(base)
+    return {
+        user_facing_key(obj)
+        for key, obj in _by_key(release).items()
+        if isinstance(obj, WORKLOAD_TYPES) and isinstance(old := before.get(key), WORKLOAD_TYPES)
+        if obj != old and not is_same_template(pod_template(obj), pod_template(old))
+    }
 
 
 def _by_key(manifest_set: ManifestSet) -> Mapping[WorkloadKey, TopLevel]:

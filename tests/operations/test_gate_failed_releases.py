@@ -46,7 +46,7 @@ def verdict(gate):
     [
         (app("big", 1, 8000), 1),
         (app("big", 1, 9000, tolerations=[{"operator": "Exists"}]), 1),
-        (app("big", 1, 9000, image="app:2"), 0),
+        (app("big", 1, 9000, image="app:2"), 1),
         (app("big", 1, 900), 0),
     ],
 )

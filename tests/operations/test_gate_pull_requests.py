@@ -112,7 +112,8 @@ def test_failure_of_the_base_counts_only_if_it_gets_worse(gate, expect, base, he
 @pytest.mark.parametrize(
     ("head", "change"),
     [
-        (app("big", 1, 9000, image="app:2"), "existing"),
+        (STUCK, "existing"),
+        (app("big", 1, 9000, image="app:2"), None),
         (app("big", 1, 8000), None),
         (app("big", 1, 9500), "worse"),
         (app("big", 1, nodeSelector={"a": "b"}), "worse"),

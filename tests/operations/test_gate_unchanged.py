@@ -64,6 +64,8 @@ TROUBLES = {
     "syntax": lambda n: [f"{n}: [\n"],
     "repeated-key": lambda n: [yaml.safe_dump(app(n, 1, 10)) + f"status: {{{n}: a, {n}: b}}\n"],
 }
+STORED = ("too-large", "node-name", "other-scheduler", "no-priority-class", "no-claim", "cron-job")
+"""The failing workloads that the API server accepts, so a cluster that runs the base revision has them."""
 HARMLESS = {
     "nothing": [app("web")],
     "image": [app("web", image="app:2")],
@@ -86,11 +88,24 @@ def check(strict):
     return lambda base, head: strict("-f", save("head.yaml", head), "--base", save("base.yaml", base), "-o", "wide")
 
 
+def deploy_troubles(named_troubles):
+    stored = [obj for name, objects in named_troubles if name in STORED for obj in objects]
+    if not stored:
+        return
+    deploy([app("web"), *stored], [*NODES, *SYSTEM])
+    cluster = json.loads(Path("cluster.json").read_text())
+    for obj in cluster["items"]:
+        if obj["kind"] in ("Deployment", "ReplicaSet"):  # without a status, missing pods look like a gap in the input
+            obj["status"] = {"observedGeneration": 1}
+    Path("cluster.json").write_text(json.dumps(cluster))
+
+
 @pytest.mark.slow("gateway", "helm-release", "wrong-type")
 @pytest.mark.parametrize("name", TROUBLES)
 def test_trouble_stops_only_the_change_that_adds_it(check, name):
     old, new = TROUBLES[name]("old"), TROUBLES[name]("new")
     base = [app("web"), *old]
+    deploy_troubles([(name, old)])
 
     assert (done := check(base, [CONFIG_MAP, app("web", image="app:2"), *old])).code == 0, done.out
     assert (done := check(base, [app("web")])).code == 0, done.out
@@ -101,7 +116,9 @@ def test_trouble_stops_only_the_change_that_adds_it(check, name):
 @pytest.mark.parametrize("seed", range(int(os.environ.get("GATE_SEEDS", "40"))))
 def test_harmless_change_passes_whatever_the_rest_is(check, seed):
     generator = random.Random(seed)
-    troubles = [TROUBLES[name](f"t{i}") for i, name in enumerate(generator.choices(list(TROUBLES), k=6))]
+    names = generator.choices(list(TROUBLES), k=6)
+    troubles = [TROUBLES[name](f"t{i}") for i, name in enumerate(names)]
+    deploy_troubles(zip(names, troubles, strict=True))
     kept = generator.sample(troubles, generator.choice([5, 6]))
     change = generator.choice(list(HARMLESS.values()))
     done = check([app("web"), *sum(troubles, [])], [*change, *sum(kept, [])])  # noqa: RUF017

@@ -33,6 +33,14 @@ BASE_UNREADABLE = register(
     "The base revision is invalid, so a gate deleted nothing and excused no failure.",
     "the base revision was ignored",
 )
+BASE_NOT_DEPLOYED = register(
+    "base-not-deployed",
+    Stage.APPLY,
+    Weight.UNKNOWN,
+    "The base revision has a failure that the cluster lacks, so deploying the change may start it.",
+    "the cluster does not run the failing base revision",
+    "Pass the deployed revision as --base, or take a new snapshot",
+)
 
 
 @runs_on(CheckedScenario)

@@ -45,6 +45,14 @@ class WorkloadChange(Struct, frozen=True):
     before: Demand | None
     after: Demand | None
 
+    @property
+    def grows(self) -> bool:
+        """Whether it wants more pods, or more of a resource."""
+        before = self.before or Demand(0, {})
+        after = self.after or Demand(0, {})
+        has_more = any(amount > before.requests.get(name, 0) for name, amount in after.requests.items())
+        return has_more or after.pods > before.pods
+
 
 class PoolTotals(Struct, frozen=True):
     """A node pool's size and requests."""
