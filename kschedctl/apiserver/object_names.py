@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from functools import cached_property
+from functools import cached_property, reduce
 from typing import Final, NamedTuple
 
 from kschedctl.admission.validation.field import Field
@@ -12,7 +12,7 @@ from kschedctl.apiserver.request import AdmissionRequest
 from kschedctl.apiserver.state import AdmissionInputs, AdmissionState, KnownCluster
 from kschedctl.objects.apps import CronJob
 from kschedctl.objects.core import Namespace
-from kschedctl.objects.kinds import is_upstream_group
+from kschedctl.objects.kinds import NAMED_KINDS, is_upstream_group
 from kschedctl.objects.manifest_spec import ManifestPodSpec
 from kschedctl.objects.meta import TopLevel
 from kschedctl.objects.pod import Pod
@@ -20,6 +20,7 @@ from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE, Ob
 from kschedctl.products.deploy_tools import Option, Phase
 from kschedctl.products.generated_secrets import secret_generator
 from kschedctl.sources.completeness import PARTIAL_INPUT
+from kschedctl.sources.missing_kinds import TOO_MANY, UNAVAILABLE
 from kschedctl.sources.provenance import SkippedObject
 from kschedctl.sources.stored_kinds import unstored_kinds
 from kschedctl.workloads import WORKLOAD_TYPES, Ownership, Workload, WorkloadKey, workload_key
@@ -107,6 +108,12 @@ class ClusterNames:
         whole_lists = [names for names in self._listed.values() if names >= {*IN_EVERY_NAMESPACE.values()}]
         return set.intersection(*whole_lists or [self._listed.get("kube-public", set())])
 
+    def list_failure(self, kind: str, reasons: tuple[str, ...]) -> str:
+        """Return which of some reasons has left a kind's names incomplete, if any."""
+        resources = [named.resource for named in NAMED_KINDS if named.kind == kind]
+        gaps = (gap for header in self._cluster.headers for gap in header.missing if gap.resource in resources)
+        return next((gap.reason for gap in gaps if gap.reason in reasons), "")
+
     def _is_new(self, namespace: str) -> bool:
         is_partial = any(note.code in PARTIAL_INPUT for header in self._cluster.headers for note in header.notes)
         return not is_partial and "kube-system" in self._namespaces and namespace not in self._namespaces
@@ -144,7 +151,7 @@ class Suppliers:
         kept |= {("", name) for _, name in kept}
         base_records = names_of(manifests.base_objects or ())
         owned = _generated_secrets(manifests.base_objects or (), only_owned=True)
-        lost = [each for each in owned if _key(each) not in kept and not self._may_be_generated("Secret", each.name)]
+        lost = [record for record in owned if _key(record) not in kept and not self._is_still_generated(record)]
         removed = [each for each in base_records if _key(each) not in kept] + lost
         release = Release([*manifests.objects, *records], cluster.objects, removed)
         self._steps = release.steps
@@ -197,7 +204,11 @@ class Suppliers:
             return MissingName(text) if self._is_install or not keys & self._lasting else None
         if names.is_old or stored_form(reference) in names.in_use[namespace]:
             return None
-        if kind == "ServiceAccount" or any(each.startswith(f"{kind}/") for each in listed):
+        # Our own limits are no evidence against a live workload, such as a CronJob between its runs.
+        reason = names.list_failure(kind, (UNAVAILABLE, TOO_MANY) if manifest else (UNAVAILABLE,))
+        if reason and not names.is_redacted:
+            return MissingName(f"no pod uses {{}}, and its namespace's {kind}s could not be listed ({reason})")
+        if reason or kind == "ServiceAccount" or any(each.startswith(f"{kind}/") for each in listed):
             gap = "is redacted" if names.is_redacted else f"does not list all {kind}s of its namespace"
             return MissingName(f"no pod uses {{}}, and the input {gap}")
         return (
@@ -210,6 +221,19 @@ class Suppliers:
     def _is_install(self) -> bool:
         keys = {workload_key(obj) for obj in self._manifests.objects if isinstance(obj, WORKLOAD_TYPES)}
         return keys.isdisjoint(workload_key(obj) for obj in self._cluster.objects if isinstance(obj, WORKLOAD_TYPES))
+
+    def _is_still_generated(self, secret: ObjectNames) -> bool:
+        """Return whether a custom resource of the release may supply a Secret that one of the base revision owns."""
+        namespace = secret.metadata.namespace
+        for document in self._manifests.raw_input.documents if self._manifests.raw_input else ():
+            data = document.data
+            if document.object_indexes or is_upstream_group(data["apiVersion"]) or not _has_value(data, secret.name):
+                continue
+            # A known generator writes only to its own namespace.
+            is_elsewhere = namespace and Field("", data).at("metadata.namespace").text not in ("", namespace)
+            if not (is_elsewhere and secret_generator(data["apiVersion"], data["kind"])):
+                return True
+        return False
 
     def _may_be_generated(self, kind: str, name: str) -> bool:
         """Return whether a custom resource has the name, as a Certificate or an ExternalSecret does for its Secret."""
@@ -224,7 +248,9 @@ def _generated_secrets(objects: Iterable[SkippedObject], *, only_owned: bool = F
     """Yield the Secrets that custom resources stand for, with the annotations that decide about their pruning."""
     for obj in objects:
         row, fields = secret_generator(obj.api_version, obj.kind), Field("", obj.data)
-        if row is None or (only_owned and not row.is_owner):
+        if row is None or not (row.is_owner if only_owned else row.recreates):
+            continue
+        if only_owned and reduce(Field.__getitem__, row.orphan_flag, fields).text == "true":
             continue
         if all(fields.at(path).text in values for path, values in row.requires.items()):
             name = next(filter(None, (fields.at(path).text for path in row.names)), "")

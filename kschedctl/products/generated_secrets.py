@@ -1,4 +1,4 @@
-"""Custom resources whose controller creates a Secret, and creates it again if it is deleted."""
+"""Custom resources whose controller creates a Secret."""
 
 from __future__ import annotations
 
@@ -17,6 +17,8 @@ class SecretGenerator(ProductFact, frozen=True, kw_only=True):
         names: The fields that name the Secret. The first one that is set applies.
         requires: The values that other fields must have. An empty one means unset.
         is_owner: Whether the Secret is deleted with it.
+        orphan_flag: The path of a field that keeps the Secret after all, if it is "true".
+        recreates: Whether it creates the Secret once a namesake that it does not own is deleted.
     """
 
     group: str
@@ -24,9 +26,10 @@ class SecretGenerator(ProductFact, frozen=True, kw_only=True):
     names: tuple[str, ...]
     requires: Mapping[str, tuple[str, ...]] = {}
     is_owner: bool = False
+    orphan_flag: tuple[str, ...] = ()
+    recreates: bool = True
 
 
-# Not SealedSecret: its controller ignores the deletion of a Secret that it did not create.
 SECRET_GENERATORS: Final = (
     SecretGenerator(
         source="external-secrets/external-secrets cc5bfbc22: pkg/controllers/externalsecret/",
@@ -41,6 +44,21 @@ SECRET_GENERATORS: Final = (
         group="cert-manager.io",
         kind="Certificate",
         names=("spec.secretName",),
+    ),
+    SecretGenerator(
+        source="bitnami-labs/sealed-secrets v0.40.0: pkg/apis/sealedsecrets/v1alpha1/sealedsecret_expansion.go",
+        group="bitnami.com",
+        kind="SealedSecret",
+        names=("metadata.name",),
+        is_owner=True,
+        orphan_flag=(
+            "spec",
+            "template",
+            "metadata",
+            "annotations",
+            "sealedsecrets.bitnami.com/skip-set-owner-references",
+        ),
+        recreates=False,
     ),
 )
 

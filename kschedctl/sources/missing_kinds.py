@@ -13,6 +13,8 @@ from kschedctl.objects.leases import CONTROLLER_MANAGER_LEASE, SCHEDULER_LEASE
 from kschedctl.sources.snapshot import MissingKind, PolicyRule
 
 NOT_COLLECTED = "NotCollected"
+UNAVAILABLE = "Unavailable"
+TOO_MANY = "TooMany"
 ROLE_NAME = "kschedctl-reader"
 VERBS = ("list",)
 """The verbs for every kind that is not read by name."""
@@ -48,7 +50,12 @@ def forbidden(kind: Kind, message: str) -> MissingKind:
 
 def unavailable(kind: Kind, message: str) -> MissingKind:
     """Record a kind that could not be listed, for example because its aggregated API server is down."""
-    return MissingKind(resource=kind.resource, reason="Unavailable", message=message, weakens=_missing_effects(kind))
+    return MissingKind(resource=kind.resource, reason=UNAVAILABLE, message=message, weakens=_missing_effects(kind))
+
+
+def too_many(kind: Kind, message: str) -> MissingKind:
+    """Record a kind that was listed only in part, because of kschedctl's own limits."""
+    return MissingKind(resource=kind.resource, reason=TOO_MANY, message=message, weakens=_missing_effects(kind))
 
 
 def not_collected(kind: Kind) -> MissingKind:

@@ -55,7 +55,7 @@ class MissingKind(_HeaderPart, frozen=True):
     resource: str
     """The resource as kubectl names it: `plural.group`."""
     reason: str
-    """`Forbidden`, `NotServed`, `NotCollected`, `OtherVersion` or `Unavailable`."""
+    """`Forbidden`, `NotServed`, `NotCollected`, `OtherVersion`, `TooMany` or `Unavailable`."""
     message: str = ""
     """The API server's error message."""
     weakens: str = ""
