@@ -107,6 +107,12 @@ class ChangeOptions(Struct, frozen=True):
         """Whether a change may be a patch that edits a manifest."""
         return bool(self.change_files or self.strategic_patch)
 
+    @property
+    def has_changes(self) -> bool:
+        """Whether any change is given."""
+        names = (name for name in self.__struct_fields__ if _change_kind(name) in CHANGE_SYNTAXES)
+        return bool(self.change_files) or any(getattr(self, name) for name in names)
+
     def ordered_values(self, flag_order: Sequence[str]) -> list[tuple[str, str]]:
         """Return each change's kind and value in command-line order."""
         values_by_option = {

@@ -111,6 +111,7 @@ def check(
     from .inputs import load_cluster
     from .output import exit_code, observer_for, print_report
     from .progress import progress_observer
+    from .question_scope import QuestionScope
 
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     question = CheckQuestion(
@@ -132,6 +133,7 @@ def check(
             namespace=question.namespace,
             allowed=report.allowed,
             jobs=1 if listen else jobs,  # a process with a server thread must not fork
+            scope=QuestionScope(namespace, has_changes=changes.has_changes, is_cluster_wide=not question.namespace),
         )
         return run_request(prepared_changes.apply_to(loaded, namespace), question, observer=observer)
 

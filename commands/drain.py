@@ -130,6 +130,7 @@ def drain(
     from .inputs import load_cluster
     from .output import exit_code, print_report
     from .progress import progress_observer
+    from .question_scope import QuestionScope
     from .timings import collect_timings
 
     node_targets = [*(nodes or []), *map(selector_target, selector or [])]
@@ -140,6 +141,7 @@ def drain(
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     upgrade_settings = UpgradeSettings(max_surge, max_unavailable) if replace else None
     change_args = changes.ordered_values(option_order(context))
+    paths = mark_recursive(filename or (), recursive=recursive)
     with collect_timings(timing) as timings, progress_observer(report) as observer:
         loaded_cluster = load_cluster(
             cluster,
@@ -149,10 +151,11 @@ def drain(
             timings=timings,
             allowed=report.allowed,
             jobs=jobs,
+            scope=QuestionScope(namespace, paths, (), changes.has_changes, is_cluster_wide=True, is_release=True),
         )
         request = DrainQuestion(
             nodes=node_targets,
-            **changes.simulation(change_args, mark_recursive(filename or (), recursive=recursive), namespace),
+            **changes.simulation(change_args, paths, namespace),
             force=force,
             preemption=preemption,
             effects=effects,

@@ -123,6 +123,7 @@ def gate(
     from .inputs import check_stdin, load_cluster, scheduling_options
     from .output import display_options, exit_code, print_report, writer_for
     from .progress import progress_observer
+    from .question_scope import QuestionScope
 
     file_outputs = [
         (writer_for(WRITERS, output_format), path)
@@ -140,11 +141,15 @@ def gate(
     files = scenario_files or []
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes)
     check_stdin(cluster, scheduler, [*files, *manifests, *base_manifests])
+    has_changes = bool(files) or changes.has_changes
+    scope = QuestionScope(namespace, [*manifests, *base_manifests], has_changes=has_changes, is_release=True)
     with progress_observer(report) as observer:
 
         def load(paths: tuple[str, ...]) -> Cluster:
             cluster_options = cluster.with_files(paths) if paths else cluster
-            loaded_cluster = load_cluster(cluster_options, scheduler, observer, allowed=report.allowed, jobs=jobs)
+            loaded_cluster = load_cluster(
+                cluster_options, scheduler, observer, allowed=report.allowed, jobs=jobs, scope=scope
+            )
             _check_age(loaded_cluster, max_age, observer)
             return loaded_cluster
 
@@ -188,6 +193,8 @@ def _check_age(cluster: Cluster, max_age: float | None, observer: Observer) -> N
     """Warn about a stale snapshot, or enforce `--max-age`. Nothing else in a verdict depends on the clock."""
     from kschedctl.reports.sentences import format_duration
 
+    if cluster.live_context is not None and len(cluster.source) == 1:
+        return  # it was just read, and has the server's time
     hint = "Take a new one with kschedctl snapshot take."
     if cluster.taken_at is None:
         if max_age is not None:

@@ -38,6 +38,8 @@ if TYPE_CHECKING:
     from kschedctl.scheduler.framework.timings import Timings
     from kschedctl.sources.custom_workloads import PodTemplates
 
+    from .question_scope import QuestionScope
+
     _LoadedCluster = tuple[LoadedObjects, Sequence[str], Connection | None]
     """The objects, the names of their sources, and the connection for dry runs if they are requested."""
 
@@ -57,6 +59,7 @@ def load_cluster(
     timings: Timings | None = None,
     allowed: Sequence[str] = (),
     jobs: int | None = 1,
+    scope: QuestionScope | None = None,
 ) -> Cluster:
     """Load the cluster from files, the live cluster, or both.
 
@@ -70,6 +73,7 @@ def load_cluster(
         timings: Collects plugin timings.
         allowed: The ids of the accepted caveats.
         jobs: How many processes share the repeats.
+        scope: What the question names. Without it, a live read serves any question.
 
     Raises:
         KschedError: The options conflict, or the cluster or configuration is invalid.
@@ -90,6 +94,7 @@ def load_cluster(
         timings=timings,
         allowed=allowed,
         jobs=jobs,
+        scope=scope,
     )
     return clusters[0]
 
@@ -106,6 +111,7 @@ def load_clusters(
     timings: Timings | None = None,
     allowed: Sequence[str] = (),
     jobs: int | None = 1,
+    scope: QuestionScope | None = None,
 ) -> list[Cluster]:
     """Read the cluster once and return it with each scheduler version (see `load_cluster`)."""
     other_paths = list(other_paths)
@@ -119,7 +125,9 @@ def load_clusters(
     if cluster.earlier_snapshot and versions[1:]:
         raise UsageError("--since accepts only one --kubernetes-version")
     earlier = _load_earlier(cluster.earlier_snapshot, config_per_version[0], observer)
-    loaded_objects, cluster_sources, connection = _load_objects(cluster, namespace, observer, base_config, other_paths)
+    loaded_objects, cluster_sources, connection = _load_objects(
+        cluster, namespace, observer, base_config, other_paths, scope
+    )
     clusters = [
         with_autoscaling(Cluster.of(loaded_objects, cluster_sources, item, options)).with_allowed_caveats(*allowed)
         for item in config_per_version
@@ -196,6 +204,7 @@ def _load_objects(
     observer: Observer,
     scheduler: WrittenScheduler,
     other_paths: Sequence[Path | str | None] = (),
+    scope: QuestionScope | None = None,
 ) -> _LoadedCluster:
     """Read the files, then any remaining kinds from the live cluster if one is selected."""
     paths = [str(path) for path in cluster.cluster or ()]
@@ -231,6 +240,7 @@ def _load_objects(
         namespace=explicit_namespace(namespace) or "",
         given=supplied_kinds,
         keep_annotations=scheduler.plugin_annotations(),
+        names=None if scope is None or cluster.earlier_snapshot else scope.name_scope(),
     )
     live_objects = read_cluster(connection, datetime.now(UTC), options, observer)
     objects = live_objects if file_objects is None else concat_loaded(file_objects, live_objects)

@@ -43,6 +43,7 @@ from .inputs import load_cluster, load_clusters, split_arguments
 from .one_screen import MAX_REPORTS, one_screen
 from .options import ClusterOptions, ManifestOptions, ReportOptions, SchedulerOptions
 from .output import ReportedAnswers, display_options, emit_chunks
+from .question_scope import QuestionScope
 from .save_fix import FixFile, save_first_fix
 
 if TYPE_CHECKING:
@@ -133,6 +134,7 @@ def select_pods(
     timings: Timings | None = None,
     with_shortfalls: bool = False,
     with_resizes: bool = False,
+    with_victims: bool = False,
     allowed: Sequence[str] = (),
 ) -> SelectedPods:
     """Load the cluster and select pods by manifest, name or label. The default is all pending pods.
@@ -150,6 +152,7 @@ def select_pods(
         namespace=_fallback_namespace(manifest_options),
         timings=timings,
         allowed=allowed,
+        scope=_scope(manifest_options, manifest_paths, object_references, changes, with_victims=with_victims),
     )
     stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths and changes.options.may_edit_manifests else b""
     loaded_cluster = changes.apply_to(loaded_cluster, manifest_options.namespace, manifest_paths, stdin_bytes)
@@ -222,6 +225,7 @@ def explain_with_versions(
         every_failure=True,
         namespace=_fallback_namespace(manifest_options),
         allowed=allowed,
+        scope=_scope(manifest_options, manifest_paths, references, changes),
     )
     stdin_bytes = sys.stdin.buffer.read() if "-" in manifest_paths else b""
     first, second = (
@@ -245,6 +249,20 @@ def explain_with_versions(
         manifest_api_changes((first, second), manifest_paths, namespace, stdin_bytes) if manifest_paths else []
     )
     return explain_in_versions(requests, api_changes)
+
+
+def _scope(
+    options: ManifestOptions,
+    paths: Sequence[str],
+    references: Sequence[str],
+    changes: PreparedChanges,
+    *,
+    with_victims: bool = False,
+) -> QuestionScope:
+    """Return what a selection of pods is about. The victims of a preemption can be in any namespace."""
+    is_narrowed = not options.all_namespaces and (paths or references or explicit_namespace(options.namespace))
+    namespace = None if options.all_namespaces else options.namespace
+    return QuestionScope(namespace, paths, references, changes.options.has_changes, with_victims or not is_narrowed)
 
 
 def _fallback_namespace(manifest_options: ManifestOptions) -> str:

@@ -93,6 +93,7 @@ def preempt(
             every_failure=True,
             timings=timings,
             with_resizes=True,
+            with_victims=True,
             allowed=report.allowed,
         )
         with_free_capacity = (report.includes_node_details or not report.quiet) and not selected_pods.pending

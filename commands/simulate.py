@@ -136,6 +136,7 @@ def simulate(
     from .inputs import load_clusters
     from .output import exit_code, print_report
     from .progress import progress_observer
+    from .question_scope import QuestionScope
     from .timings import collect_timings
     from .versions import print_version_comparison
 
@@ -149,6 +150,8 @@ def simulate(
         cluster = cluster.with_files(loaded_scenario.cluster) if loaded_scenario.cluster else cluster
     versions = parse_version_pair(scheduler.kubernetes_version)
     fix_file = prepare_fix_file(save_fix, changes.change_files, searches=not scheduler.no_fixes and versions is None)
+    has_changes = bool(scenario or replay.arrivals) or changes.has_changes
+    scope = QuestionScope(candidates.namespace, manifest_paths, (), has_changes, is_cluster_wide=True, is_release=True)
     with collect_timings(timing) as timings, progress_observer(report) as observer:
         loaded_clusters = load_clusters(
             cluster,
@@ -160,6 +163,7 @@ def simulate(
             timings=timings,
             allowed=report.allowed,
             jobs=jobs,
+            scope=scope,
         )
         request = SimulationQuestion(
             **changes.simulation(change_args, manifest_paths, candidates.namespace),

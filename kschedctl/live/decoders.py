@@ -73,6 +73,13 @@ class ApiGroup(msgspec.Struct, frozen=True):
     """The versions of an API group."""
 
     versions: tuple[_GroupVersion, ...] = ()
+    name: str = ""
+
+
+class ApiGroups(msgspec.Struct, frozen=True):
+    """The response of `/apis`."""
+
+    groups: tuple[ApiGroup, ...] = ()
 
 
 class _Resource(msgspec.Struct, frozen=True):
@@ -97,4 +104,5 @@ TABLE_DECODER: Final = msgspec.json.Decoder(NameTable)
 STATUS_DECODER: Final = msgspec.json.Decoder(ApiStatus)
 VERSION_DECODER: Final = msgspec.json.Decoder(ServerVersion)
 GROUP_DECODER: Final = msgspec.json.Decoder(ApiGroup)
+GROUPS_DECODER: Final = msgspec.json.Decoder(ApiGroups)
 RESOURCES_DECODER: Final = msgspec.json.Decoder(Resources)

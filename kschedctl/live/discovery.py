@@ -11,9 +11,11 @@ import msgspec
 from kschedctl.live.decoders import (
     DECODE_ERRORS,
     GROUP_DECODER,
+    GROUPS_DECODER,
     RESOURCES_DECODER,
     VERSION_DECODER,
     ApiGroup,
+    ApiGroups,
     Resources,
     ServerVersion,
 )
@@ -30,6 +32,15 @@ _API_VERSION = re.compile(r"[a-z0-9][-a-z0-9.]*/[a-z0-9]+")
 def server_version(reader: RetryingReader) -> str:
     """Return the server version, or an empty string if a proxy blocks `/version`."""
     return _get_and_decode(reader, "/version", VERSION_DECODER, ServerVersion()).text
+
+
+def served_groups(reader: RetryingReader) -> set[str]:
+    """Return the installed API groups, or none if the server does not say."""
+    try:
+        served = _get_and_decode(reader, "/apis", GROUPS_DECODER, ApiGroups(), optional=True)
+    except Unavailable:
+        return set()
+    return {group.name for group in served.groups}
 
 
 def unsupported_versions(reader: RetryingReader, kind: Kind) -> tuple[str, ...]:

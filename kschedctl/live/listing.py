@@ -191,7 +191,7 @@ class _Lister:
         if self._restart_count > _MAX_RESTARTS + 1:
             raise ClusterError(
                 f"{self._reader.connection}: the list of {self._kind.plural} keeps expiring before it is complete",
-                hint="increase --chunk-size to send fewer requests",
+                hint="run kschedctl snapshot take with a larger --chunk-size, and pass its file with -c",
             )
         note_text = f"the list of {self._kind.plural} expired and was restarted"
         self._listing = Listing(notes=[Note(code="list-restarted", text=note_text)], namespace=self._namespace)

@@ -6,8 +6,10 @@ metadata do not name their namespace, so each namespace takes its own requests.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from kschedctl.errors import ClusterError
 from kschedctl.live.connection import Connection
@@ -16,16 +18,43 @@ from kschedctl.live.errors import decode_status
 from kschedctl.live.listing import Listing
 from kschedctl.live.parallel import run_all
 from kschedctl.live.retry import RetryingReader
+from kschedctl.objects.core import Namespace
 from kschedctl.objects.kinds import NAMED_KINDS, Kind
-from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE, object_names
+from kschedctl.objects.meta import TopLevel
+from kschedctl.objects.pod import Pod, PodTemplateSpec
+from kschedctl.objects.references import AUTOMATIC_NAMES, IN_EVERY_NAMESPACE, ObjectNames, object_names
 from kschedctl.products.deploy_tools import CHART_LABEL
 from kschedctl.sources import missing_kinds
 from kschedctl.sources.snapshot import MissingKind
+from kschedctl.workloads import WORKLOAD_TYPES
+from kschedctl.workloads.workload import pod_template
 
 MAX_NAMESPACES = 250
 MAX_NAMES = 5_000
 """Beyond these limits, a namespace counts as not listed."""
 _HELM_SELECTOR = "=".join(CHART_LABEL)
+_SAMPLE_NAMESPACES = frozenset({"default", "kube-node-lease", "kube-public", "kube-system"})
+"""What these have in common shows what a new namespace gets."""
+
+
+class NameScope(NamedTuple):
+    """The names that a question can depend on.
+
+    Attributes:
+        namespaces: Those in which it may need any name.
+        is_cluster_wide: Whether it also needs what the live workloads of other namespaces refer to.
+        has_manifests: Whether it may create a namespace, or collide with an object that Helm does not manage.
+    """
+
+    namespaces: frozenset[str]
+    is_cluster_wide: bool = False
+    has_manifests: bool = False
+
+
+class _Request(NamedTuple):
+    namespace: str
+    kinds: Sequence[Kind]
+    with_helm_labels: bool
 
 
 def names_of_kind(connection: Connection, kind: Kind, namespace: str | None, timeout: float) -> list[str]:
@@ -37,35 +66,80 @@ def names_of_kind(connection: Connection, kind: Kind, namespace: str | None, tim
     return [str(row.cells[0]) for row in rows or ()]
 
 
-def list_names(reader: RetryingReader, namespaces: Sequence[str], workers: int) -> tuple[Listing, list[MissingKind]]:
-    """Return a record for each namespace, and the kinds that could not be listed. The first failure ends a kind."""
-    namespaces, failures = namespaces[:MAX_NAMESPACES], dict[Kind, MissingKind]()
+def list_names(
+    reader: RetryingReader, objects: Sequence[TopLevel], scope: NameScope | None, own_namespace: str, workers: int
+) -> tuple[Listing, list[MissingKind]]:
+    """Return a record for each namespace in scope, and the kinds that could not be listed in all of them."""
+    requests = _requests(objects, scope, own_namespace)
+    lister = _NameLister(reader)
+    jobs = [partial(lister.record, request) for request in requests[:MAX_NAMESPACES]]
+    # The first goes alone, so that a role without these permissions is refused only once.
+    records = [job() for job in jobs[:1]] + run_all(jobs[1:], workers, reader.stop)
+    truncated = lister.truncated.union(*(request.kinds for request in requests[MAX_NAMESPACES:]))
+    limits = f"the limits are {MAX_NAMESPACES} namespaces and {MAX_NAMES:,} names in each"
+    gaps = {kind: missing_kinds.too_many(kind, limits) for kind in truncated} | lister.failures
+    listing = Listing([record for record in sorted(records, key=lambda record: record.namespace) if record.names])
+    return listing, [gaps[kind] for kind in NAMED_KINDS if kind in gaps]
 
-    def names_of(kind: Kind, namespace: str, **query: str) -> list[str]:
+
+def _requests(objects: Sequence[TopLevel], scope: NameScope | None, own_namespace: str) -> list[_Request]:
+    """Return what to list: the namespaces of the question first, and then the others by their number of pods."""
+    counts = Counter(obj.namespace for obj in objects if type(obj) is Pod)
+    counts.update(obj.name for obj in objects if type(obj) is Namespace)
+    namespaces = sorted(counts, key=lambda name: (name != own_namespace, -counts[name], name))
+    if scope is None:
+        return [_Request(namespace, NAMED_KINDS, True) for namespace in namespaces]
+    asked = scope.namespaces
+    if scope.has_manifests and not asked <= counts.keys():
+        asked |= _SAMPLE_NAMESPACES
+    requests = [_Request(name, NAMED_KINDS, scope.has_manifests) for name in namespaces if name in asked]
+    referenced = set(_referenced_kinds(objects)) if scope.is_cluster_wide else set()
+    for namespace in (name for name in namespaces if name not in asked):
+        kinds = [kind for kind in NAMED_KINDS if (namespace, kind.kind) in referenced]
+        requests.append(_Request(namespace, kinds, False))
+    return [request for request in requests if request.kinds]
+
+
+def _referenced_kinds(objects: Sequence[TopLevel]) -> Iterator[tuple[str, str]]:
+    """Yield the namespace and kind of each object that a pod or template needs, unless every namespace has it."""
+    for obj in (obj for obj in objects if isinstance(obj, (Pod, *WORKLOAD_TYPES))):
+        template = PodTemplateSpec(spec=obj.spec) if isinstance(obj, Pod) else pod_template(obj)
+        account = f"ServiceAccount/{template.spec.service_account_name or 'default'}"
+        for reference in {account, *template.kschedctl_references} - AUTOMATIC_NAMES:
+            yield obj.namespace, reference.partition("/")[0]
+
+
+class _NameLister:
+    """Lists namespaces from any thread. The first failure ends a kind."""
+
+    def __init__(self, reader: RetryingReader) -> None:
+        self._reader = reader
+        self.failures: dict[Kind, MissingKind] = {}
+        self.truncated: set[Kind] = set()
+
+    def record(self, request: _Request) -> ObjectNames:
+        names: dict[str, bool | None] = {}
+        for kind in request.kinds:
+            listed = set() if kind in self.failures else self._names(kind, request.namespace)
+            needs_labels = request.with_helm_labels and listed - AUTOMATIC_NAMES
+            labeled = self._names(kind, request.namespace, labelSelector=_HELM_SELECTOR) if needs_labels else set()
+            names |= {name: name in labeled if labeled else None for name in listed}
+        return object_names(request.namespace, names)
+
+    def _names(self, kind: Kind, namespace: str, **selector: str) -> set[str]:
         path = f"/api/v1/namespaces/{namespace}/{kind.plural}"
+        query = {"includeObject": "None", "limit": str(MAX_NAMES), **selector}
         try:
-            response = reader.get(path, {"includeObject": "None", "limit": str(MAX_NAMES), **query}, optional=True)
+            response = self._reader.get(path, query, optional=True)
             if response.status == 200:
                 table = TABLE_DECODER.decode(response.body)
-                names = [f"{kind.kind}/{row.cells[0]}" for row in table.rows or ()]
-                return [] if table.metadata.continue_ else [*names, IN_EVERY_NAMESPACE[kind.kind]]  # marks it as whole
-            if response.status != 404:
-                record = missing_kinds.forbidden if response.status == 403 else missing_kinds.unavailable
-                failures[kind] = record(kind, decode_status(response.body).message)
+                if not table.metadata.continue_:
+                    names = {f"{kind.kind}/{row.cells[0]}" for row in table.rows or ()}
+                    return names | {IN_EVERY_NAMESPACE[kind.kind]}  # marks it as whole
+                self.truncated.add(kind)
+            elif response.status != 404:
+                describe = missing_kinds.forbidden if response.status == 403 else missing_kinds.unavailable
+                self.failures[kind] = describe(kind, decode_status(response.body).message)
         except (ClusterError, IndexError, *DECODE_ERRORS) as error:  # the cluster is usable without names
-            failures[kind] = missing_kinds.unavailable(kind, str(error))
-        return []
-
-    def names_in(namespace: str) -> dict[str, bool | None]:
-        names: dict[str, bool | None] = {}
-        for kind in NAMED_KINDS:
-            listed = set(() if kind in failures else names_of(kind, namespace))
-            labeled = set(names_of(kind, namespace, labelSelector=_HELM_SELECTOR) if listed - AUTOMATIC_NAMES else ())
-            names |= {name: name in labeled if labeled else None for name in listed}
-        return names
-
-    # The first goes alone, so that a role without these permissions is refused only once.
-    names = [*map(names_in, namespaces[:1])]
-    names += run_all([partial(names_in, namespace) for namespace in namespaces[1:]], workers, reader.stop)
-    listing = Listing([object_names(*each) for each in sorted(zip(namespaces, names, strict=True)) if each[1]])
-    return listing, [failures[kind] for kind in NAMED_KINDS if kind in failures]
+            self.failures[kind] = missing_kinds.unavailable(kind, str(error))
+        return set()

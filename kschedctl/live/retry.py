@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Mapping
+from email.utils import parsedate_to_datetime
 from math import inf
 from typing import Final
 
@@ -30,6 +31,10 @@ _REQUIRED_RETRY_SECONDS: Final = 30.0
 """How long to retry server errors for a required request. The server may be starting."""
 _OPTIONAL_RETRY_SECONDS: Final = 8.0
 """How long to retry an optional request."""
+_OPTIONAL_THROTTLED_SECONDS: Final = 30.0
+"""The same after a 429. That lasts if a kind's watch cache cannot start, as with a broken conversion webhook."""
+_MAX_CLOCK_ERROR_SECONDS: Final = 30.0
+"""A smaller difference between the clocks changes no result."""
 
 
 class Stopped(Exception):
@@ -45,6 +50,9 @@ class RetryingReader:
         request_seconds: The time limit for one request.
         clock: Returns monotonic seconds.
         observer: Receives a warning for each distinct failure that is retried.
+
+    Attributes:
+        clock_offset: By how many seconds the server's clock is ahead of this machine's, if that matters.
     """
 
     def __init__(
@@ -56,6 +64,7 @@ class RetryingReader:
         observer: Observer = SILENT,
     ) -> None:
         self.connection = connection
+        self.clock_offset = 0.0
         self._timeout = timeout_seconds
         self._request_seconds = request_seconds
         self._clock = clock
@@ -92,15 +101,22 @@ class RetryingReader:
                     return response
                 failure_reason = f"{response.status} {error_message(response.body)}".rstrip()
                 retry_after = _retry_after(response.headers)
-                retry_seconds = _OPTIONAL_RETRY_SECONDS if optional else _REQUIRED_RETRY_SECONDS
-                retry_seconds = inf if response.status == _TOO_MANY_REQUESTS else retry_seconds
+                retry_seconds = self._retry_seconds(response.status, start_time, optional=optional)
             wait_seconds = max(backoff, retry_after)
             budget = 0 if optional and self._is_failing(path) else retry_seconds
             if self._clock() + wait_seconds >= start_time + budget:
                 self._failing_groups.add(_api_group_path(path))
                 raise Unavailable(f"{self.connection}: GET {path} keeps failing: {failure_reason}")
-            self._wait(wait_seconds, path, failure_reason)
+            self._wait(wait_seconds, path, failure_reason, start_time + budget)
             backoff = min(2 * backoff, _MAX_BACKOFF)
+
+    def _retry_seconds(self, status: int, start_time: float, *, optional: bool) -> float:
+        """Return how long to retry a status. An optional request leaves half of the remaining time to the others."""
+        is_throttled = status == _TOO_MANY_REQUESTS
+        if not optional:
+            return inf if is_throttled else _REQUIRED_RETRY_SECONDS
+        max_seconds = _OPTIONAL_THROTTLED_SECONDS if is_throttled else _OPTIONAL_RETRY_SECONDS
+        return min(max_seconds, (self._deadline - start_time) / 2)
 
     def _get_once(self, path: str, query: Mapping[str, str]) -> Response:
         try:
@@ -109,6 +125,8 @@ class RetryingReader:
             if self._has_connected:
                 raise
             raise unreachable_error(str(self.connection), str(error)) from None
+        if not self._has_connected:
+            self.clock_offset = _clock_offset(response.headers)
         self._has_connected = True
         if response.status == 401:
             raise unauthorized_error(str(self.connection))
@@ -130,13 +148,14 @@ class RetryingReader:
             raise self._timeout_error(path, "request not sent")
         return min(remaining_seconds, self._request_seconds)
 
-    def _wait(self, backoff: float, path: str, failure_reason: str) -> None:
+    def _wait(self, backoff: float, path: str, failure_reason: str, end_time: float) -> None:
         remaining_seconds = self._deadline - self._clock()
         if backoff >= remaining_seconds:
             raise self._timeout_error(path, failure_reason)
         if failure_reason not in self._warned_failures:
             self._warned_failures.add(failure_reason)
-            time_limit_text = "" if remaining_seconds == inf else f" for up to {remaining_seconds:.0f}s"
+            max_seconds = min(remaining_seconds, end_time - self._clock())
+            time_limit_text = "" if max_seconds == inf else f" for up to {max_seconds:.0f}s"
             self._observer.warning(f"{self.connection}: GET {path}: {failure_reason}; retrying{time_limit_text}")
         if self._stop_event.wait(backoff):
             raise Stopped
@@ -151,6 +170,15 @@ class RetryingReader:
 def _api_group_path(path: str) -> str:
     """Return the API group prefix of a path, such as `/apis/policy`."""
     return "/".join(path.split("/")[:3])
+
+
+def _clock_offset(headers: Mapping[str, str]) -> float:
+    """Compare the Date header of a response that has just arrived with this machine's time."""
+    try:
+        offset = parsedate_to_datetime(headers.get("Date", "")).timestamp() - time.time()
+    except (ValueError, OverflowError):
+        return 0.0
+    return offset if abs(offset) > _MAX_CLOCK_ERROR_SECONDS else 0.0
 
 
 def _retry_after(headers: Mapping[str, str]) -> float:

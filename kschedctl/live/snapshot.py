@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import threading
-from collections import Counter
-from datetime import UTC, datetime
+from collections.abc import Sequence
+from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from msgspec import Struct
@@ -13,17 +13,22 @@ from kschedctl._version import __version__
 from kschedctl.errors import ClusterError
 from kschedctl.live.by_name import get_config_maps, get_leases
 from kschedctl.live.connection import Connection
-from kschedctl.live.discovery import discover_definitions, is_group_missing, server_version, unsupported_versions
+from kschedctl.live.discovery import (
+    discover_definitions,
+    is_group_missing,
+    served_groups,
+    server_version,
+    unsupported_versions,
+)
 from kschedctl.live.errors import Unavailable
 from kschedctl.live.errors import forbidden as forbidden_error
 from kschedctl.live.listing import Forbidden, Listing, NotServed, SourceCallback, list_kind
-from kschedctl.live.names import list_names
+from kschedctl.live.names import NameScope, list_names
 from kschedctl.live.parallel import run_all
 from kschedctl.live.policy_inputs import PolicyInputs
 from kschedctl.live.retry import RetryingReader
 from kschedctl.objects.admission_policies import ValidatingAdmissionPolicy
 from kschedctl.objects.apps import Deployment
-from kschedctl.objects.core import Namespace
 from kschedctl.objects.kinds import (
     AUTOSCALER_CONFIG_MAPS,
     CUSTOM_RESOURCE_DEFINITIONS,
@@ -60,6 +65,7 @@ class TakeOptions(Struct, frozen=True):
         namespace: The namespace to list if cluster-wide listing is forbidden.
         given: Kinds to skip because files supply them.
         keep_annotations: Patterns for extra annotations to keep.
+        names: Limits the lists of ServiceAccounts and ConfigMaps to what one question needs.
     """
 
     chunk_size: int = 500
@@ -68,6 +74,7 @@ class TakeOptions(Struct, frozen=True):
     namespace: str = ""
     given: frozenset[type[TopLevel]] = frozenset()
     keep_annotations: tuple[str, ...] = ()
+    names: NameScope | None = None
 
 
 def take_snapshot(
@@ -76,7 +83,7 @@ def take_snapshot(
     """Read all objects that affect scheduling, using only GET requests.
 
     Optional kinds that are forbidden, unavailable or not served are omitted and recorded in the header. `now`
-    is the snapshot's timestamp.
+    is the snapshot's timestamp. It is corrected if this machine's clock differs from the server's.
 
     Raises:
         ClusterError: The cluster is unreachable, rejects the credentials, or forbids listing nodes or pods.
@@ -95,6 +102,8 @@ def take_snapshot(
     with paused_gc():
         version = server_version(reader)
         kinds = [kind for kind in _kinds_pods_first() if kind.type not in options.given]
+        if groups := served_groups(reader):
+            kinds = [kind for kind in kinds if not kind.is_add_on or kind.group in groups]
         list_jobs = [partial(list_one, kind) for kind in kinds]
         list_results = run_all(list_jobs, options.workers, reader.stop)
         listings = {kind.type: listing for kind, listing in list_results if isinstance(listing, Listing)}
@@ -120,11 +129,13 @@ def take_snapshot(
     if CUSTOM_RESOURCE_DEFINITIONS.type not in options.given:
         custom_types = custom_owner_types(obj for listing in listings.values() for obj in listing.objects)
         listings[CUSTOM_RESOURCE_DEFINITIONS.type] = Listing(discover_definitions(reader, custom_types))
-    namespaces = _busiest_namespaces(listings, options.namespace)
-    listings[OBJECT_NAMES.type], unlisted_kinds = list_names(reader, namespaces, options.workers)
+    listed = [obj for listing in listings.values() for obj in listing.objects]
+    listings[OBJECT_NAMES.type], unlisted_kinds = list_names(
+        reader, listed, options.names, options.namespace, options.workers
+    )
     listed_kinds = [kind for kind in STORED_KINDS if kind.type in listings]
     header = Header(
-        taken_at=now.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+        taken_at=_server_time(now, reader, observer).strftime("%Y-%m-%dT%H:%M:%SZ"),
         taken_by=f"kschedctl {__version__}",
         origin=RecordedOrigin(server=connection.server, context=connection.context),
         kubernetes_version=version,
@@ -143,16 +154,28 @@ def take_snapshot(
         kept_annotations=options.keep_annotations,
         policy_outcomes={} if listings.get(ValidatingAdmissionPolicy, Listing()).objects else None,
     )
+    _warn_of_failures(header.missing, observer)
     objects = [obj for kind in listed_kinds for obj in listings[kind.type].objects]
     full_objects = policy_inputs.with_parameters(reader, objects)
     return Snapshot(header, without_irrelevant_events(objects) if Pod in listings else objects, full_objects)
 
 
-def _busiest_namespaces(listings: dict[type[TopLevel], Listing], own_namespace: str) -> list[str]:
-    """Return the namespaces, the user's own first and then by their number of pods."""
-    counts = Counter(pod.namespace for pod in listings.get(Pod, Listing()).objects)
-    counts.update(namespace.name for namespace in listings.get(Namespace, Listing()).objects)
-    return sorted(counts, key=lambda name: (name != own_namespace, -counts[name], name))
+def _server_time(now: datetime, reader: RetryingReader, observer: Observer) -> datetime:
+    """Correct a time of this machine, because the ages of Leases and pods are measured against it."""
+    offset = reader.clock_offset
+    if offset:
+        direction = "behind" if offset > 0 else "ahead of"
+        observer.warning(
+            f"this machine's clock is {abs(offset):,.0f}s {direction} the API server's; using the server's"
+        )
+    return (now + timedelta(seconds=offset)).astimezone(UTC)
+
+
+def _warn_of_failures(missing: Sequence[MissingKind], observer: Observer) -> None:
+    """Name the kinds that were given up on, since not every result has a caveat for them."""
+    if failures := [gap for gap in missing if gap.reason == missing_kinds.UNAVAILABLE]:
+        names_text = format_names([gap.resource for gap in failures], _MAX_NAMES)
+        observer.warning(f"continuing without {names_text}: {failures[0].message or 'unexpected response'}")
 
 
 def _namespace_only_notes(listings: dict[type[TopLevel], Listing]) -> list[Note]:

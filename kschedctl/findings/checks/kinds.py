@@ -20,6 +20,7 @@ from kschedctl.objects.phrases import format_names
 from kschedctl.objects.storage import CsiNode
 from kschedctl.objects.workload_autoscalers import HorizontalPodAutoscaler, ScaledObject, VerticalPodAutoscaler
 from kschedctl.simulation.stages import Stage
+from kschedctl.sources.missing_kinds import UNAVAILABLE
 from kschedctl.workloads import WORKLOAD_TYPES, workload_key
 
 PDB_STATUS_MISSING = register(
@@ -112,6 +113,7 @@ def unreadable_kinds(created: CreatedPods) -> Iterator[Finding]:
     """Report the kinds that could not be read, and the pods that cannot be evaluated without them."""
     gaps = created.cluster.gaps
     readings = [*_dependencies(created, gaps), *_blocking_kinds(created), *_unlisted_classes(created)]
+    readings += _failed_kinds(created)
     yield from gap_findings(gaps, readings, changes=created.effects.changes)
     yield from unevaluated_findings(created.unevaluated)
     if not (created.simulator or created.is_trial) and created.cluster.lacks_nodes(created.session):
@@ -124,6 +126,13 @@ def _blocking_kinds(created: CreatedPods) -> Iterator[Reading]:
         yield Reading(ResourceQuota, True)
     if created.effects.evicts:
         yield Reading(PodDisruptionBudget, True)
+
+
+def _failed_kinds(created: CreatedPods) -> Iterator[Reading]:
+    """Yield the kinds whose list kept failing. Unlike a missing permission, that is not what the user has chosen."""
+    if failed := [kind for kind, gap in created.cluster.gaps.items() if gap.reason == UNAVAILABLE]:
+        deciding = {reading.kind for reading in _autoscaler_kinds(created)}
+        yield from (Reading(kind, kind in deciding) for kind in failed)
 
 
 def _unlisted_classes(created: CreatedPods) -> Iterator[Reading]:

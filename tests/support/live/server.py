@@ -232,7 +232,7 @@ class _Handler(BaseHTTPRequestHandler):
         seen = Seen(self.command, parts.path, query, headers)
         reply = self.server.api.reply(seen)
         content = reply.content
-        self.send_response(reply.status)
+        self.send_response_only(reply.status)  # without a Date, unless the reply has one
         for name, value in {"Content-Type": "application/json", **reply.headers}.items():
             self.send_header(name, value)
         if not reply.cut and len(content) > 100_000 and "gzip" in headers.get("accept-encoding", ""):
