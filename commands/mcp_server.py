@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import anyio
 import msgspec
-from mcp import types
+from mcp import MCPError, types
 from mcp.server.lowlevel import Server
 from mcp.server.stdio import stdio_server
 
@@ -20,7 +20,7 @@ from kschedctl.operations.cluster import Cluster
 from kschedctl.sources.schema_messages import SchemaMessages, violations
 
 from .mcp_results import shortened, tool_result
-from .mcp_tools import ask
+from .mcp_tools import ask, scope_of
 
 MAX_ARGUMENT_BYTES: Final = 1_000_000
 _DEFINITIONS: Final = msgspec.json.decode(files(__package__).joinpath("mcp_tools.json").read_bytes())
@@ -35,10 +35,12 @@ def serve(load: Callable[..., Cluster], default_namespace: str | None) -> None:
         return types.ListToolsResult(tools=[_describe(name) for name in _DEFINITIONS["tools"]])
 
     async def call_tool(_: object, request: types.CallToolRequestParams) -> types.CallToolResult:
+        schema = _describe(request.name).input_schema
         try:
             # Models often fill in the optional arguments that they do not need.
             call = {name: value for name, value in (request.arguments or {}).items() if value not in (None, "")}
-            _validate(call, _describe(request.name).input_schema)
+            call = _with_integers(call)
+            _validate(call, schema)
             call["namespace"] = call.get("namespace", "").strip() or default_namespace
             result = await anyio.to_thread.run_sync(_answer, request.name, call, load, limiter=one_at_a_time)
         except KschedError as error:
@@ -63,11 +65,22 @@ def serve(load: Callable[..., Cluster], default_namespace: str | None) -> None:
 
 def _describe(name: str) -> types.Tool:
     if (tool := _DEFINITIONS["tools"].get(name)) is None:
-        raise UsageError(f"unknown tool {name!r}", hint=f"Use one of {', '.join(_DEFINITIONS['tools'])}.")
+        raise MCPError(
+            types.INVALID_PARAMS, f"unknown tool {name[:100]!r}; use one of {', '.join(_DEFINITIONS['tools'])}"
+        )
     properties = {key: _DEFINITIONS["arguments"][key] for key in tool["arguments"]}  # kubectl-ai cannot follow $ref
     schema = {"type": "object", "properties": properties, "required": tool["required"], "additionalProperties": False}
     hints = types.ToolAnnotations(read_only_hint=True, open_world_hint=False)
     return types.Tool(name=name, description=tool["description"], input_schema=schema, annotations=hints)
+
+
+def _with_integers(value: Any) -> Any:
+    """Turn numbers such as 2.0 into integers, which they are in JSON Schema. Some clients have only floats."""
+    if isinstance(value, dict):
+        return {key: _with_integers(entry) for key, entry in value.items()}
+    if isinstance(value, list):
+        return list(map(_with_integers, value))
+    return int(value) if isinstance(value, float) and value.is_integer() else value
 
 
 def _validate(arguments: dict[str, Any], schema: dict[str, Any]) -> None:
@@ -83,7 +96,7 @@ def _answer(tool: str, call: dict[str, Any], load: Callable[..., Cluster]) -> di
     observer = _CallObserver()
     # What to read if cluster-wide lists are forbidden. As in the commands, only explain accepts the context's default.
     namespace = {"explain": str(call["namespace"] or ""), "drain": None}.get(tool, call["namespace"])
-    cluster = load(observer, namespace=namespace, every_failure=tool == "explain")
+    cluster = load(observer, namespace=namespace, every_failure=tool == "explain", scope=scope_of(tool, call))
     return tool_result(ask(tool, call, cluster, observer), cluster, observer.warnings)
 
 

@@ -18,6 +18,16 @@ from kschedctl.whatif.risks.effects import RiskEffect
 
 from .change_options import ChangeOptions, PreparedChanges
 from .pod_selection import select_in_cluster
+from .question_scope import QuestionScope
+
+
+def scope_of(tool: str, call: dict[str, Any]) -> QuestionScope:
+    """Return what a validated call is about."""
+    paths = [_manifests_file(call["manifests"])] if "manifests" in call else []
+    names = call.get("names", ())
+    has_changes = bool(call.get("changes") or call.get("laterChanges"))
+    is_narrowed = tool in ("explain", "check") and (paths or names or explicit_namespace(call["namespace"]))
+    return QuestionScope(call["namespace"], paths, names, has_changes, not is_narrowed, is_release=tool != "explain")
 
 
 def ask(tool: str, call: Mapping[str, Any], cluster: api.Cluster, observer: api.Observer) -> ReportList:

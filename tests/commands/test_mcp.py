@@ -109,7 +109,6 @@ def test_result_equals_the_command_and_its_fixes_pass(assistant, run, cluster, m
 
 
 BAD_CALLS = [
-    ("apply", {}, "apply"),
     ("simulate", {"manifest": "x"}, "manifests"),
     ("check", {"manifests": "x"}, "manifests"),
     ("explain", {"plugin": "a.py:B"}, "plugin"),
@@ -119,6 +118,7 @@ BAD_CALLS = [
     ("drain", {"nodes": ["nope"]}, "nope"),
     ("drain", {"nodes": ["a"], "force": "false"}, "force"),
     ("capacity", {"target": -1}, "target"),
+    ("capacity", {"target": 2.5}, "target"),
     ("check", {"namespace": "../secrets"}, "namespace"),
     ("explain", {"names": ["pod.json"]}, "pod.json"),
     ("simulate", {"manifests": "pod.json"}, "manifests"),
@@ -140,6 +140,22 @@ BAD_CALLS = [
 @pytest.mark.parametrize(("tool", "arguments", "culprit"), BAD_CALLS)
 def test_bad_arguments_and_paths_are_errors(assistant, tool, arguments, culprit):
     assert culprit in assistant.call(tool, **arguments)["errors"][0]["message"]
+
+
+def test_unknown_tool_is_a_protocol_error(assistant):
+    from mcp import MCPError
+
+    with pytest.raises(MCPError, match="unknown tool 'apply'") as caught:
+        assistant.call("apply")
+    assert caught.value.code == -32602
+
+
+def test_whole_number_may_have_a_decimal_point(assistant):
+    def ask(count):
+        changes = [{"add-node": {"like": "a", "count": count}}]
+        return assistant.call("capacity", names=["pod/batch-a1"], manifests="", target=count, changes=changes)
+
+    assert ask(2.0)["verdict"] == ask(2)["verdict"] == "yes"
 
 
 @pytest.mark.slow
