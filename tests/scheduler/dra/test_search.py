@@ -11,6 +11,7 @@ from kschedctl.objects.dra import ResourceClaim, ResourceSlice
 from kschedctl.scheduler.dra import allocator, search
 from kschedctl.scheduler.dra.cel import DeviceSelectors
 from kschedctl.scheduler.dra.features import Features
+from kschedctl.scheduler.framework.versions import parse_version
 from tests.support.dra import (
     IN_1_34,
     IN_1_36,
@@ -24,6 +25,7 @@ from tests.support.dra import (
     devices,
     every,
     exactly,
+    features_of,
     first_available,
     ledger,
     node,
@@ -95,6 +97,12 @@ def test_admin_access_shares_a_device_only_if_requested_last(
         for name, admin in (("A", first), ("B", second))
     ]
     assert allocate(book, *claims) == expected
+
+
+@pytest.mark.parametrize(("version", "fits"), [("1.37.3", False), ("1.37.4", True), ("1.37", True), ("1.38.0", True)])
+def test_admin_access_stops_holding_a_device_in_a_patch_release(version: str, fits: bool) -> None:
+    book = ledger(resource_slice("s", devices("d")), features=features_of(parse_version(version)))
+    assert (allocate(book, claim("A", exactly(adminAccess=True)), claim("B", exactly())) != "none") == fits
 
 
 def test_admin_access_allocation_leaves_the_device_free() -> None:

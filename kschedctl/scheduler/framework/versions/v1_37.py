@@ -10,6 +10,7 @@ from kschedctl.scheduler.framework.versions.behavior import GroupCycle, ImageVol
 from kschedctl.scheduler.framework.versions.default_plugin import DefaultPlugin
 from kschedctl.scheduler.framework.versions.gate_spec import LOCKED, OFF_ALPHA, OFF_BETA, ON_BETA, ON_GA
 from kschedctl.scheduler.framework.versions.v1_36 import VERSION as V1_36
+from kschedctl.scheduler.framework.versions.version import PatchRelease
 
 _NODE_NAME_PLUGIN: Final = DefaultPlugin("NodeName")
 _DEFERRED_POD_PLUGIN: Final = DefaultPlugin(
@@ -33,7 +34,6 @@ def _update_default_plugins(previous_plugins: tuple[DefaultPlugin, ...]) -> tupl
 
 _STABLE_1_36, _INCUBATING_1_36 = (allocator.rules for allocator in V1_36.facts.devices.allocators)
 _ALLOCATOR_CHANGES: Final[dict[str, Any]] = {
-    "admin_access_holds_devices": True,  # 1.37.3 lacks the fix of 1.35.12 and 1.36.8
     "counters_reach_every_node": False,
     "shared_use": SharedCounterUse.BY_SHARE,
     "selectors_see_lists": True,
@@ -64,6 +64,7 @@ _DEVICE_RULES: Final = replace(
     alpha_fields_exist=True,
     taint_rule_requires_selector=True,
 )
+_DEVICES_UNTIL_PATCH_3: Final = _DEVICE_RULES.with_allocator_rules(admin_access_holds_devices=True)
 
 VERSION: Final = V1_36.successor(
     "1.37",
@@ -135,6 +136,7 @@ VERSION: Final = V1_36.successor(
         "DeferredPodScheduling": frozenset({P.BIND}),
         "GangScheduling": frozenset({P.RESERVE, P.PLACEMENT_FEASIBLE}),
     },
+    patches=(PatchRelease(last_patch=3, facts={"devices": _DEVICES_UNTIL_PATCH_3}),),
     image_volumes=ImageVolumes.COUNTED,
     in_use_by_whole_pod=True,
     declared_features=V1_36.facts.declared_features | {"VolumeBindMountOptions"},

@@ -29,7 +29,6 @@ _DEVICE_RULES: Final = replace(
     node_costs_by_container=True,
     declared_features_requeue=True,
 ).with_allocator_rules(
-    admin_access_holds_devices=False,
     admin_access_consumes=False,
     broken_pools_fail_the_cycle=False,
     driver_domain_is_implied=True,
@@ -41,7 +40,7 @@ _DEVICE_RULES: Final = replace(
 
 VERSION: Final = V1_37.successor(
     "1.38",
-    prerelease="1.38.0-rc.0",
+    prerelease="1.38.0-rc.0",  # 1.38.0 is released, but no decisions were recorded from it
     gates={
         "AtomicWriteVolumeUserFields": ON_BETA,
         "CSIControllerGetNodeInfo": NOT_SIMULATED,

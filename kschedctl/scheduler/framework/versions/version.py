@@ -125,7 +125,7 @@ class Version(Struct, frozen=True, eq=False):
             missing_points: Replaces `missing_points`, if given.
             patches: Differences in its early patch releases.
             graduated: Removed feature gates whose features stay on.
-            prerelease: The release candidate, if there is no final release yet.
+            prerelease: The release candidate, if no decisions were recorded from a final release.
             facts: The changed facts, by name.
         """
         always_on_gates = self.graduated.union(graduated)
