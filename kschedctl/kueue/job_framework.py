@@ -46,6 +46,8 @@ def construct_workload(
     priority = _extract_priority(job_labels, pod_sets, objects)
     if isinstance(priority, Waiting):
         return priority
+    if name := job_labels.get(PRIORITY_CLASS_LABEL):  # stands in for priorityClassRef
+        metadata = replace(metadata, labels={**metadata.labels, PRIORITY_CLASS_LABEL: name})
     spec = KueueWorkloadSpec(tuple(pod_sets), job_labels.get(QUEUE_LABEL) or DEFAULT_QUEUE, priority)
     return KueueWorkload(api_version=f"{KUEUE_GROUP}/v1beta2", kind="Workload", metadata=metadata, spec=spec)
 

@@ -5,13 +5,24 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import cached_property
 
+from kschedctl.admission.validation.field import Field
 from kschedctl.kueue.manager import QueueManager
 from kschedctl.kueue.quota_tree import QueueNode, QuotaNode
 from kschedctl.kueue.workload_info import WorkloadInfo
 from kschedctl.objects.apps import Deployment, Job, StatefulSet
 from kschedctl.objects.dra import DeviceClass
-from kschedctl.objects.kueue import TOPOLOGY_ANNOTATIONS, ClusterQueue, Cohort
+from kschedctl.objects.kueue import (
+    DEFAULT_QUEUE,
+    PRIORITY_CLASS_LABEL,
+    QUEUE_LABEL,
+    TOPOLOGY_ANNOTATIONS,
+    ClusterQueue,
+    Cohort,
+    LocalQueue,
+    WorkloadPriorityClass,
+)
 from kschedctl.products.add_on_versions import KUEUE, KUEUE_DEFAULTS
+from kschedctl.scheduler.cache.object_store import ObjectStore
 
 _JOB_TYPES: dict[str, type[Job | StatefulSet]] = {"Job": Job, "StatefulSet": StatefulSet}
 
@@ -75,6 +86,11 @@ class UnmodeledFeatures:
         is_waiting = workload.assigned is None and workload.waiting.code.is_temporary
         if is_waiting and any((each.type, each.status) == ("PodsReady", "False") for each in conditions):
             yield "waits for unready pods"
+        default_class = objects.find(WorkloadPriorityClass, "default")
+        has_priority = source.status.conditions or PRIORITY_CLASS_LABEL in source.metadata.labels
+        is_defaulted = default_class and not has_priority and default_class.value != workload.priority
+        if is_defaulted and queue.root in self._contested_trees:
+            yield "competes without a priority class"
 
     @cached_property
     def _contested_trees(self) -> set[QuotaNode]:
@@ -86,6 +102,21 @@ class UnmodeledFeatures:
             if workload.cluster_queue in queues
             and (workload.preemptions or (workload.assigned is None and workload.waiting.code.is_temporary))
         }
+
+
+def manifest_traits(manifest: Field, namespace: str, live: ObjectStore) -> Iterator[str]:
+    """Yield what a changed default for manifests can depend on. A kind counts only if the object is in a queue."""
+    yield manifest["apiVersion"].text
+    if not (manifest.at("metadata.labels")[QUEUE_LABEL].text or live.find(LocalQueue, DEFAULT_QUEUE, namespace)):
+        return
+    yield manifest["kind"].text
+    name = manifest.at("metadata.name").text
+    leaders = live.find(StatefulSet, name, namespace)
+    if manifest["kind"].text == "LeaderWorkerSet" and leaders and leaders.spec.replicas != 0:
+        workers = live.find(StatefulSet, f"{name}-0", namespace)
+        live_size = 1 + (workers.spec.replicas or 0) if workers else 1
+        if (manifest.at("spec.leaderWorkerTemplate.size").value or 1) != live_size:
+            yield "resized group"
 
 
 def fair_sharing_evidence(manager: QueueManager, queue: QueueNode) -> str:

@@ -57,6 +57,7 @@ class ChangedDefault(ProductFact, frozen=True):
     traits: tuple[str, ...]
     effect: str
     until: Version = (1000,)
+    next_step: str = ""
 
     def holds_in(self, version: Version) -> bool:
         """Return whether a version has this default."""
@@ -82,7 +83,36 @@ KUEUE_DEFAULTS: Final = (
         "evicts the Workloads whose pods are not ready after 30 minutes",
         source="kubernetes-sigs/kueue v0.19.2: apis/config/v1beta2/defaults.go",
     ),
+    ChangedDefault(
+        (0, 20),
+        ("competes without a priority class",),
+        "gives a job the WorkloadPriorityClass named default",
+        source="kubernetes-sigs/kueue ff69552e79: pkg/features/kube_features.go, WorkloadPriorityClassDefaulting",
+    ),
 )
+KUEUE_MANIFEST_DEFAULTS: Final = (
+    ChangedDefault(
+        (0, 20),
+        ("kueue.x-k8s.io/v1beta1",),
+        "no longer serves v1beta1",
+        next_step="Convert the manifest to kueue.x-k8s.io/v1beta2",
+        source="https://github.com/apache/spark-kubernetes-operator/pull/824, on Kueue's release candidate",
+    ),
+    ChangedDefault(
+        (0, 20),
+        ("resized group",),
+        "refuses a change of leaderWorkerTemplate.size",
+        next_step="Keep the size, or give the LeaderWorkerSet a new name",
+        source="kubernetes-sigs/kueue ff69552e79: pkg/features/kube_features.go, LWSImmutableGroupSize",
+    ),
+    ChangedDefault(
+        (0, 20),
+        ("SparkApplication",),
+        "also charges its cores and memory overhead, if its configuration lists this kind",
+        source="https://github.com/kubernetes-sigs/kueue/pull/15833",
+    ),
+)
+"""Those that concern a manifest before it has a Workload. A trait can also be an API version."""
 CHEAP_NODE_IS_EMPTY: Final = ChangedDefault(
     (1, 14),
     (),

@@ -18,7 +18,7 @@ class AutoscalerEvents(ProductFact, frozen=True):
 AUTOSCALER_EVENTS: Final = (
     AutoscalerEvents(
         "karpenter",
-        "Disrupt|Drain|Terminat|Repair|Consistency|TaintMissing|Interrupt|Instance(Stopping|Unhealthy)",
+        "Disrupt|Drain|Terminat|Repair|Reboot|Consistency|TaintMissing|Interrupt|Instance(Stopping|Unhealthy)",
         source="kubernetes-sigs/karpenter v1.15.2: pkg/events/reason.go; the AWS provider's interruption/events",
     ),
     AutoscalerEvents(

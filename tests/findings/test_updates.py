@@ -121,6 +121,55 @@ def test_changed_default_of_kueue_is_unknown_if_it_concerns_the_job(run_on, vers
     assert ("queue-feature-ignored" in codes) == is_unknown
 
 
+def is_kueue_unknown(run_on, cluster, release):
+    return "queue-feature-ignored" in outcome(run_on, "simulate", [*BASE, *cluster], release, "--orders", "1")[1]
+
+
+@pytest.mark.parametrize(
+    ("version", "api", "is_unknown"),
+    [("0.20.0", "v1beta1", True), ("0.20.0", "v1beta2", False), ("0.19.2", "v1beta1", False)],
+)
+def test_kueue_stops_serving_an_api_version(run_on, version, api, is_unknown):
+    flavor = m.manifest(f"kueue.x-k8s.io/{api}", "ResourceFlavor", "spot")
+    assert is_kueue_unknown(run_on, kueue(version), [flavor]) == is_unknown
+
+
+@pytest.mark.parametrize(
+    ("name", "count", "is_labeled", "is_unknown"),
+    [
+        ("default", 2, False, True),
+        ("default", 1, False, False),
+        ("default", 2, True, False),
+        ("high", 2, False, False),
+    ],
+)
+def test_default_priority_class_of_kueue_matters_if_jobs_compete(run_on, name, count, is_labeled, is_unknown):
+    cluster = kueue("0.20.0")
+    cluster[1]["spec"]["resourceGroups"][0]["flavors"][0]["resources"][0]["nominalQuota"] = "500m"
+    for class_name, value in ((name, 100), ("low", 0)):
+        cluster.append(m.manifest("kueue.x-k8s.io/v1beta2", "WorkloadPriorityClass", class_name, value=value))
+    spec = {"template": {"spec": SPEC | {"restartPolicy": "Never"}}}
+    jobs = [queued(m.manifest("batch/v1", "Job", f"train-{i}", m.NAMESPACE, spec=spec)) for i in range(count)]
+    for job in jobs if is_labeled else ():
+        job["metadata"]["labels"]["kueue.x-k8s.io/priority-class"] = "low"
+    assert is_kueue_unknown(run_on, cluster, jobs) == is_unknown
+
+
+@pytest.mark.parametrize(("size", "is_unknown"), [(2, False), (3, True)])
+def test_kueue_fixes_the_size_of_a_leader_worker_set(run_on, size, is_unknown):
+    spec = {"replicas": 1, "leaderWorkerTemplate": {"size": size, "workerTemplate": {"spec": SPEC}}}
+    group = queued(m.manifest("leaderworkerset.x-k8s.io/v1", "LeaderWorkerSet", "llm", m.NAMESPACE, spec=spec))
+    live = [m.stateful_set(name, 1, SPEC) for name in ("llm", "llm-0")]
+    assert is_kueue_unknown(run_on, [*kueue("0.20.0"), *live], [group]) == is_unknown
+
+
+@pytest.mark.parametrize("is_queued", [True, False])
+def test_kueue_charges_more_for_spark(run_on, is_queued):
+    spec = {"type": "Scala", "image": "spark:4", "driver": {"cores": 1}, "executor": {"cores": 1, "instances": 1}}
+    spark = m.manifest("sparkoperator.k8s.io/v1beta2", "SparkApplication", "pi", m.NAMESPACE, spec=spec)
+    assert is_kueue_unknown(run_on, kueue("0.20.0"), [queued(spark) if is_queued else spark]) == is_queued
+
+
 def test_long_chain_of_cohorts_is_unsupported():
     cohorts = [
         Cohort(metadata=ObjectMeta(name=f"c{i}"), spec=CohortSpec(parent_name=f"c{i + 1}")) for i in range(2000)

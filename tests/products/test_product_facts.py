@@ -11,6 +11,7 @@ import pytest
 from kschedctl import products
 from kschedctl.objects.meta import ObjectMeta
 from kschedctl.objects.node import Node
+from kschedctl.products.autoscaler_events import may_concern_new_nodes
 from kschedctl.products.fact import ProductFact
 from kschedctl.products.platforms import PLATFORMS
 from kschedctl.whatif.disruption.upgrade_strategy import UpgradeSettings, upgrade_pools
@@ -288,3 +289,10 @@ def test_drain_gives_the_next_step_of_an_unknown(run_on):
     labels = {"longhorn.io/component": "instance-manager"}
     pod = custom_pod(m.manifest("longhorn.io/v1beta2", "InstanceManager", "im"), "im", "a1", labels)
     assert "node-drain-policy" in run_on("drain", [*BASE, pod, budget("im", labels)], [], "a1")[1]
+
+
+def test_only_launch_warnings_of_karpenter_concern_new_nodes():
+    launches = ["FailedScheduling", "InsufficientCapacityError", "NoCompatibleInstanceTypes", "NodeClassNotReady"]
+    others = ["FailedConsistencyCheck", "FailedDraining", "InvalidDoNotDisruptAnnotation", "NodeRepairBlocked"]
+    others += ["RebootFailed", "TerminationGracePeriodExpiring", "UnregisteredTaintMissing"]
+    assert list(filter(may_concern_new_nodes, [*launches, *others])) == launches

@@ -5,14 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from kschedctl.admission.validation.field import Field
 from kschedctl.findings.finding import Finding, Weight, blocker_if
 from kschedctl.findings.registry import register, runs_on
-from kschedctl.findings.subjects import ClusterInput, CreatedPods, SettledCluster
-from kschedctl.objects.apps import Job
-from kschedctl.objects.kinds import KIND_BY_TYPE
+from kschedctl.findings.subjects import AppliedObjects, ClusterInput, CreatedPods, SettledCluster
+from kschedctl.objects.apps import Deployment, Job
+from kschedctl.objects.kinds import KIND_BY_TYPE, kind_of
 from kschedctl.objects.kueue import QUEUE_LABEL, ClusterQueue, Cohort, KueueWorkload, LocalQueue, is_queued
 from kschedctl.objects.mismatch import Mismatch, mismatch_settings, missing_object
 from kschedctl.objects.phrases import format_names, join_with_or
+from kschedctl.products.add_on_versions import KUEUE, KUEUE_MANIFEST_DEFAULTS
 from kschedctl.scheduler.queue.timed_changes import to_api_pod
 from kschedctl.simulation.controllers.kueue import QUEUE_KINDS, KueueController, admission_of
 from kschedctl.simulation.stages import BlockReason, Stage
@@ -111,6 +113,31 @@ def queued_workloads(created: CreatedPods) -> Iterator[Finding]:
     victims = [owner_key(w.source) for w in admission.manager.workloads.values() if w.preemptions]
     if victims and created.simulator is not None:  # a report on one pod lists them itself
         yield QUEUE_PREEMPTS.finding(f"Kueue preempts {format_names(list(map(str, victims)))}", victims)
+
+
+@runs_on(AppliedObjects)
+def manifests_under_later_kueue(applied: AppliedObjects) -> Iterator[Finding]:
+    """Report the manifests that the cluster's version of Kueue treats otherwise than the simulated one."""
+    release = applied.release
+    if release.raw_input is None:
+        return
+    live = applied.cluster.session.admission_inputs.cluster.store
+    deployments = (obj for obj in release.objects if isinstance(obj, Deployment))
+    version = KUEUE.version(deployments) or KUEUE.version(live.all(Deployment).values())
+    if not (rows := [row for row in KUEUE_MANIFEST_DEFAULTS if row.holds_in(version)]):
+        return
+    from kschedctl.kueue.unmodeled import manifest_traits
+
+    for document in release.raw_input.documents:
+        manifest = Field("", document.data)
+        namespace = manifest.at("metadata.namespace").text or release.namespace
+        traits = set(manifest_traits(manifest, namespace, live))
+        for row in (row for row in rows if traits.intersection(row.traits)):
+            key = WorkloadKey(manifest["kind"].text, namespace, manifest.at("metadata.name").text)
+            if (kind := kind_of(manifest["apiVersion"].text, key.kind)) and not kind.namespaced:
+                key = key._replace(namespace="")
+            text = f"{key}: Kueue {'.'.join(map(str, version))} {row.effect}"
+            yield QUEUE_FEATURE.finding(text, [key], place=document.place, next_step=row.next_step)
 
 
 @runs_on(SettledCluster)
