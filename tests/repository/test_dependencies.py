@@ -1,5 +1,7 @@
 """A plain install requires the CEL library only on platforms that have a wheel for it."""
 
+import subprocess
+import sys
 import tomllib
 from pathlib import Path
 
@@ -31,3 +33,16 @@ def test_cel_library_is_required_only_on_platforms_with_a_wheel(platform, has_wh
 def test_plan_needs_no_extra_and_extras_keep_their_names():
     assert REQUIRED["highspy"].marker is None
     assert {"plan", "sweep", "dask", "ray", "dev"} <= set(PROJECT["optional-dependencies"])
+
+
+@pytest.mark.skipif(sys.version_info[:2] != (3, 11), reason="the lowest releases go with the lowest Python")
+def test_every_dependency_has_a_lowest_release():
+    extras = ("mcp", "prometheus", "sweep")
+    output = subprocess.check_output(
+        [sys.executable, ".ci/lowest.py", *extras], cwd=Path(__file__).parents[2], text=True
+    )
+    declared = PROJECT["dependencies"] + [entry for name in extras for entry in PROJECT["optional-dependencies"][name]]
+
+    for pin, requirement in zip(map(Requirement, output.splitlines()), map(Requirement, declared), strict=True):
+        assert (pin.name, pin.extras, pin.marker) == (requirement.name, requirement.extras, requirement.marker)
+        assert str(pin.specifier).replace("==", ">=") in map(str, requirement.specifier)
