@@ -269,8 +269,9 @@ def _run_scenario(
     caveats = [each for each in summary.caveats if each.code not in violation_codes]  # expectations report those
     excused_caveats = baseline.excused(caveats)
     skipped = [skipped_document(problem, cluster.allowed_caveats) for problem in revisions.shared_problems]
-    helm_findings = list(baseline.helm_findings(check_results, caveats, excused_caveats))
-    caveats = [*caveats, *skipped, *(caveat_of(finding, cluster.allowed_caveats) for finding in helm_findings)]
+    base_findings = list(baseline.helm_findings(check_results, caveats, excused_caveats))
+    base_findings += baseline.undeployed_findings(check_results, excused_caveats)
+    caveats = [*caveats, *skipped, *(caveat_of(finding, cluster.allowed_caveats) for finding in base_findings)]
     excused_caveats += (caveat for caveat in skipped if not baseline.stops_change(caveat))
     summary = replace(summary, caveats=[caveat for caveat in caveats if caveat not in excused_caveats])
     gate_result = replace(
