@@ -7,7 +7,7 @@ inputs:
     required: true
   render:
     description: >-
-      Arguments of fixtures/ci/render, such as `--base ../base clusters/prod`. Its results replace manifests and base.
+      Arguments of `kschedctl render`, such as `--base ../base clusters/prod`. Its results replace manifests and base.
   manifests:
     description: Rendered files or directories, one per line. Directories are read recursively.
   base:
@@ -48,7 +48,7 @@ runs:
       shell: bash
       run: echo "hash=$(git hash-object "$GITHUB_ACTION_PATH/requirements.lock")" >> "$GITHUB_OUTPUT"
     # It holds only downloads, which pip checks against the lock file again.
-    - uses: actions/cache@v4
+    - uses: actions/cache@v5
       with:
         path: ${{ runner.temp }}/kschedctl-pip
         key: kschedctl-${{ runner.os }}-${{ runner.arch }}-${{ steps.lock.outputs.hash }}
@@ -70,7 +70,7 @@ runs:
         GATE_RENDER: ${{ inputs.render }}
       run: |
         PATH="$RUNNER_TEMP/kschedctl/bin:$PATH"
-        python -I "$GITHUB_ACTION_PATH/fixtures/ci/render" --output "$RUNNER_TEMP/rendered" @<(printenv GATE_RENDER)
+        kschedctl render --output "$RUNNER_TEMP/rendered" @<(printenv GATE_RENDER)
     - id: gate
       name: Run the gate
       shell: bash

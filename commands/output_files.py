@@ -42,6 +42,8 @@ def _snapshot_files(path: str, options: _Options) -> Iterator[OutputTarget]:
     from kschedctl.sources.list_writer import directory_files, is_own_list
     from kschedctl.sources.snapshot import KIND
 
+    if "redact" not in options:  # `render` replaces only files with its own suffix
+        return
     form = options.get("to") or ("snapshot" if options["redact"] else None)
     if path == "-":
         return

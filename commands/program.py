@@ -34,6 +34,7 @@ COMMAND_SUMMARIES: Final = {
     "plan": "Find the cheapest nodes to add, or nodes to remove.",
     "preempt": "Show which pods a pod would preempt.",
     "sweep": "Run a grid of scenarios, such as the loss of each zone.",
+    "render": "Render what Argo CD, Flux or Helm would apply.",
     "view": "Convert a saved report to HTML or another format.",
     "mcp": "Serve simulations to an AI assistant.",
     "completion": "Print a shell completion script.",
@@ -45,7 +46,7 @@ COMMAND_SUMMARIES: Final = {
 _COMMAND_SECTIONS: Final = {
     "Everyday commands": ("explain", "check", "simulate", "drain", "capacity", "gate", "snapshot"),
     "Planning commands": ("plan", "preempt", "sweep"),
-    "Other commands": ("view", "mcp", "completion"),
+    "Other commands": ("render", "view", "mcp", "completion"),
     "Scheduler research commands": ("compare", "config", "conformance"),
 }
 

@@ -18,6 +18,7 @@ COMMON_FLAGS: Final[Mapping[str, str]] = {
     "plan": "--cluster --catalogue --survive --headroom --shrink --keep --output",
     "sweep": "--cluster --jobs --results --resume --output",
     "gate": "--cluster --filename --base --strict-caveats --output --output-file",
+    "render": "--output --base --repo --destination --offline",
     "mcp": "--cluster --context --kubeconfig --autoscale",
     "take": "--context --output --redact --names-to",
     "convert": "--output --to --redact --names-to",

@@ -7,13 +7,14 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import PurePosixPath
 from string import Formatter
-from typing import Any, Final
+from typing import Any
 
 from kschedctl.findings.finding import Finding, Weight
 from kschedctl.findings.registry import register, runs_on
 from kschedctl.findings.subjects import AppliedObjects
 from kschedctl.objects.phrases import format_names
 from kschedctl.products.bundles import BundleKind, bundle_kind
+from kschedctl.products.sync_errors import NEXT_STEPS, REASON, RENDERED, SYNC_ERROR
 from kschedctl.simulation.stages import Stage
 from kschedctl.sources.content import KUSTOMIZE_PREFIX
 from kschedctl.sources.provenance import SkippedObject
@@ -34,14 +35,10 @@ SYNC_FAILS = register(
     "sync-fails",
     Stage.APPLY,
     Weight.BLOCKER,
-    "The GitOps script `render` found that an application's directory is deleted, or that an object is too large for "
-    "Argo CD's client-side apply.",
+    "`kschedctl render` found that Argo CD or Flux would refuse an application. The message ends with the code of "
+    "the sync error.",
     "{} cannot be synced",
 )
-_SYNC_ERROR: Final = "kschedctl.dev/sync-error"
-"""The annotation with which a renderer says why a sync must fail and, on a second line, what to do."""
-_RENDERED: Final = "kschedctl.dev/rendered"
-"""The annotation with which a renderer says whether it has added a resource's objects."""
 
 
 @runs_on(AppliedObjects)
@@ -54,15 +51,11 @@ def unrendered_bundles(manifests: AppliedObjects) -> Iterator[Finding]:
         if row is None or skipped.is_unchanged or mapping_at(skipped.data, "spec").get("suspend"):
             continue
         rendered_objects = rendered_objects or _RenderedObjects(manifests.release)
-        bundle, stated = _Bundle(row, skipped), mapping_at(mapping_at(skipped.data, "metadata"), "annotations")
-        if _SYNC_ERROR in stated:
-            text, _, step = str(stated[_SYNC_ERROR]).partition("\n")
-            yield SYNC_FAILS.finding(f"{bundle.key}: {text}", [bundle.key], place=skipped.place, next_step=step)
-        elif stated.get(_RENDERED, "true") != "true":
-            step = "See the render warning in the CI log. A broken build fails in the cluster too"
-            text = f"{bundle.key} could not be rendered, so its pods are not counted"
-            yield NOT_RENDERED.finding(text, [bundle.key], place=skipped.place, next_step=step)
-        elif _RENDERED not in stated and not rendered_objects.include(bundle):
+        bundle = _Bundle(row, skipped)
+        annotations = mapping_at(mapping_at(skipped.data, "metadata"), "annotations")
+        if SYNC_ERROR in annotations or RENDERED in annotations:
+            yield from _renderer_findings(bundle, annotations)
+        elif not rendered_objects.include(bundle):
             bundles_by_kind[row.kind].append(bundle)
     for bundles in bundles_by_kind.values():
         first, keys = bundles[0], [bundle.key for bundle in bundles]
@@ -73,6 +66,23 @@ def unrendered_bundles(manifests: AppliedObjects) -> Iterator[Finding]:
             keys,
             place=first.skipped.place,
         )
+
+
+def _renderer_findings(bundle: _Bundle, annotations: Mapping[str, Any]) -> Iterator[Finding]:
+    """Report the outcome that `kschedctl render` has recorded on a resource."""
+    keys = [bundle.key]
+    place = bundle.skipped.place
+    reason = annotations.get(REASON)
+    if SYNC_ERROR in annotations:
+        code, _, step = str(annotations[SYNC_ERROR]).partition("\n")
+        text = f"{bundle.key}: {reason} ({code})" if reason else f"{bundle.key}: {code}"
+        yield SYNC_FAILS.finding(text, keys, place=place, next_step=NEXT_STEPS.get(code, step))
+    elif annotations[RENDERED] != "true":
+        step = "Read the warning of kschedctl render, and check this application yourself"
+        text = f"{bundle.key} could not be rendered" + (f": {reason}" if reason else ", so its pods are not counted")
+        yield NOT_RENDERED.finding(text, keys, place=place, next_step=step)
+    elif reason:
+        yield NOT_RENDERED.finding(f"{bundle.key}: {reason}", keys, weight=Weight.NOTE, place=place)
 
 
 class _Bundle:

@@ -1,0 +1,1 @@
+"""Render what Argo CD, Flux or Helm would apply from a Git repository."""

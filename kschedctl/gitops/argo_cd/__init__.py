@@ -1,0 +1,1 @@
+"""Render Argo CD Applications and ApplicationSets."""

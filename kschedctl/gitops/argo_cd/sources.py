@@ -1,0 +1,183 @@
+"""Render one source of an Argo CD Application.
+
+This follows reposerver/repository/repository.go, util/helm/cmd.go and util/kustomize/kustomize.go.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable
+from fnmatch import fnmatchcase
+from pathlib import Path
+
+from kschedctl.gitops.checkout import Checkout, RenderedApplication
+from kschedctl.gitops.documents import Document, Object, get, load, map_strings, merged, parse
+from kschedctl.gitops.failures import RenderError
+from kschedctl.gitops.fields import unsupported_fields
+from kschedctl.gitops.helm import ChartRelease, template
+from kschedctl.gitops.kustomize import build, selected_components
+from kschedctl.gitops.repository_files import inside, kustomization_in, read_text
+from kschedctl.products.sync_errors import SyncErrorCode
+
+TOOLS = ("helm", "kustomize", "directory")
+
+
+class ApplicationSource:
+    """A source with its files. `references` has the Application's sources by `$ref`."""
+
+    def __init__(
+        self, checkout: Checkout, application: RenderedApplication, source: Object, references: Object
+    ) -> None:
+        self._checkout = checkout
+        self._application = application
+        self._references = references
+        self._name = application.resource["metadata"]["name"]
+        self._namespace = get(application.resource, "spec.destination.namespace", "")
+        url = source["repoURL"]
+        revision = str(get(source, "targetRevision", ""))
+        if source.get("chart") or url.startswith("oci://"):
+            self._root = checkout.programs.pull(url, source.get("chart", ""), revision)
+            self._directory = self._root
+        else:
+            self._root = checkout.git_source(url, revision, get(source, "path", ""))
+            self._directory = checkout.require_directory(application, self._root, get(source, "path", "."))
+        self._source = self._with_overrides(source)
+
+    def render(self) -> list[Document]:
+        """Return the source's objects."""
+        tool = self._tool()
+        options = get(self._source, tool, {})
+        if tool == "directory":
+            return _directory(self._directory, options)
+        if tool == "kustomize":
+            if not kustomization_in(self._directory):
+                path = self._directory.relative_to(self._root)
+                raise RenderError(f"{path} has no kustomization file", SyncErrorCode.PATH_NOT_FOUND)
+            edits = _kustomize_edits(options, self._expand)
+            edits["components"] = selected_components(self._directory, options)
+            return list(parse(build(self._checkout.programs, self._root, self._directory, edits)))
+        values, flags = _helm_arguments(options, self._files_at, self._expand)
+        release = ChartRelease(
+            root=self._root,
+            chart=self._directory,
+            name=get(options, "releaseName", self._name),
+            namespace=get(options, "namespace", self._namespace),
+            values=values,
+            flags=flags,
+        )
+        return template(self._checkout.programs, release)
+
+    def _with_overrides(self, source: Object) -> Object:
+        for name in (".argocd-source.yaml", f".argocd-source-{self._name}.yaml"):
+            if (path := self._directory / name).is_file():
+                overrides = load(path.read_bytes()) or {}
+                for problem in unsupported_fields({"kind": "Application", "spec": {"source": overrides}}):
+                    self._application.doubts[f"{name}: {problem}"] = None
+                source = merged(source, overrides)
+        return source
+
+    def _tool(self) -> str:
+        if self._source.get("plugin") is not None:
+            raise RenderError("config management plugins are not supported")
+        tools = [tool for tool in TOOLS if self._source.get(tool) is not None]
+        if len(tools) > 1:
+            raise RenderError(f"a source has both {tools[0]} and {tools[1]}", SyncErrorCode.INVALID_SPEC)
+        if tools:
+            return tools[0]
+        if kustomization_in(self._directory):
+            return "kustomize"
+        return "helm" if (self._directory / "Chart.yaml").is_file() else "directory"
+
+    def _expand(self, text: object) -> str:
+        """Replace the build variables. The commit is a constant, or every change would touch the application."""
+        variables = {
+            "$": "$",
+            "ARGOCD_APP_NAME": self._name,
+            "ARGOCD_APP_NAMESPACE": self._namespace,
+            "ARGOCD_APP_PROJECT_NAME": get(self._application.resource, "spec.project", "default"),
+            "ARGOCD_APP_REVISION": "a" * 40,
+            "ARGOCD_APP_REVISION_SHORT": "a" * 7,
+            "ARGOCD_APP_REVISION_SHORT_8": "a" * 8,
+            "ARGOCD_APP_SOURCE_PATH": get(self._source, "path", ""),
+            "ARGOCD_APP_SOURCE_REPO_URL": self._source["repoURL"],
+            "ARGOCD_APP_SOURCE_TARGET_REVISION": str(get(self._source, "targetRevision", "")),
+        }
+        return re.sub(r"\$(?:\{(\w+)\}|(\w+|\$))", lambda match: variables.get(match[1] or match[2], ""), str(text))
+
+    def _files_at(self, path: str) -> list[Path]:
+        if "://" in path:
+            raise RenderError("a values file is not in a repository", detail=path)
+        first, _, rest = path.partition("/")
+        root = self._root
+        if other := self._references.get(first):
+            root = self._checkout.git_source(other["repoURL"], str(get(other, "targetRevision", "")), rest)
+        resolved = inside(root, root if other else self._directory, self._expand(rest if other else path))
+        return [resolved] if resolved.exists() else sorted(root.glob(str(resolved.relative_to(root))))
+
+
+def _helm_arguments(
+    helm: Object, files_at: Callable[[str], list[Path]], expand: Callable[[object], str]
+) -> tuple[list[str], list[str]]:
+    """Return values and flags. Parameters win over inline values, and those over files."""
+    matches = {path: files_at(path) for path in helm.get("valueFiles") or ()}
+    named = {file for path, files in matches.items() if not re.search(r"[*?\[]", path) for file in files}
+    files: list[Path] = []
+    for path, matched_files in matches.items():
+        if not (matched_files or helm.get("ignoreMissingValueFiles")):
+            raise RenderError(f"values file {path} not found", SyncErrorCode.PATH_NOT_FOUND)
+        files += (file for file in matched_files if file not in named or not re.search(r"[*?\[]", path))
+    values = [read_text(file) for file in dict.fromkeys(files)]
+    # valuesObject replaces values; the two are not merged.
+    values.append(helm.get("values") or "" if helm.get("valuesObject") is None else json.dumps(helm["valuesObject"]))
+    flags = [] if helm.get("skipCrds") else ["--include-crds"]
+    flags += ["--skip-schema-validation"] if helm.get("skipSchemaValidation") else []
+    flags += [f"--kube-version={helm['kubeVersion']}"] if helm.get("kubeVersion") else []
+    flags += [f"--api-versions={version}" for version in helm.get("apiVersions") or ()]
+    for parameter in helm.get("parameters") or ():
+        value = expand(parameter.get("value", ""))
+        value = value if re.fullmatch(r"\{.*\}", value) else re.sub(r"(?<!\\),", r"\\,", value)
+        flags.append(f"--set{'-string' if parameter.get('forceString') else ''}={parameter['name']}={value}")
+    flags += [f"--set-file={entry['name']}={files_at(entry['path'])[0]}" for entry in helm.get("fileParameters") or ()]
+    return values, flags
+
+
+def _kustomize_edits(options: Object, expand: Callable[[object], str]) -> Object:
+    names = ("namePrefix", "nameSuffix", "namespace", "commonAnnotations", "patches")
+    edits: Object = {name: options.get(name) for name in names} | {"images": []}
+    edits["replicas"] = [entry | {"count": int(entry["count"])} for entry in options.get("replicas") or ()]
+    if options.get("commonAnnotationsEnvsubst"):
+        edits["commonAnnotations"] = map_strings(edits["commonAnnotations"], expand)
+    if labels := map_strings(options.get("commonLabels"), expand):
+        scope = {"includeSelectors": not options.get("labelWithoutSelector")}
+        edits["labels"] = [{"pairs": labels, "includeTemplates": bool(options.get("labelIncludeTemplates")), **scope}]
+    for image in map(expand, options.get("images") or ()):
+        old_name, _, reference = image.rpartition("=")
+        tagged_name, _, checksum = reference.partition("@")
+        tag = tagged_name.rpartition("/")[2].partition(":")[2]
+        name = tagged_name.removesuffix(f":{tag}")
+        entry = {"name": old_name or name, "newName": name, "newTag": tag, "digest": checksum}
+        edits["images"].append({field: value for field, value in entry.items() if value})
+    return edits
+
+
+def _directory(directory: Path, options: Object) -> list[Document]:
+    def matches(pattern: str, path: str) -> bool:
+        if braces := re.fullmatch(r"(.*)\{([^{}]*)\}(.*)", pattern):
+            return any(matches(braces[1] + entry + braces[3], path) for entry in braces[2].split(","))
+        return fnmatchcase(path, pattern)
+
+    documents: list[Document] = []
+    for path in sorted(directory.rglob("*") if options.get("recurse") else directory.iterdir()):
+        name = path.relative_to(directory).as_posix()
+        if (
+            not path.is_file()
+            or matches(get(options, "exclude", ""), name)
+            or not matches(get(options, "include", "*"), name)
+        ):
+            continue
+        if path.suffix == ".jsonnet":
+            raise RenderError("Jsonnet is not supported")
+        text = read_text(path) if path.suffix in (".yaml", ".yml", ".json") else ""
+        documents += () if "+argocd:skip-file-rendering" in text else parse(text, is_manifest=False)
+    return documents

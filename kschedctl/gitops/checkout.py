@@ -1,0 +1,140 @@
+"""The state that the renderers of one revision share."""
+
+from __future__ import annotations
+
+import os
+import re
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct, field
+
+from kschedctl.gitops.documents import Document, Key, Object, application_name, key_of, objects_in
+from kschedctl.gitops.failures import RenderError
+from kschedctl.gitops.programs import Programs
+from kschedctl.gitops.repository_files import inside
+from kschedctl.products.sync_errors import SyncErrorCode
+
+_PINNED_REVISION: Final = re.compile(r"[0-9a-f]{40}|refs/tags/.*|([\w-]*[-/])?v?\d+\.\d+\.\d.*")
+
+
+class RenderedApplication(Struct):
+    """What one path or resource, such as a HelmRelease, applies.
+
+    Attributes:
+        resource: The resource. Empty for a path.
+        documents: Its objects.
+        error: Why some or all of its objects are missing.
+        refusal: Why its sync fails, although it has rendered.
+        doubts: What makes it uncertain, with the data that a change must touch for that. None means all of it.
+        assumptions: What was assumed about data that only the cluster has.
+        withheld_keys: The objects that are left out because a value in them is unknown.
+        failed_spec: If only some of its sources fail, its spec without the others.
+        destination: Its cluster, for Argo CD.
+        is_suspended: Whether Flux currently does not apply it.
+        state: The value of its `RENDERED` annotation.
+    """
+
+    resource: Object = {}
+    documents: list[Document] = []
+    error: RenderError | None = None
+    refusal: RenderError | None = None
+    doubts: dict[str, object] = {}
+    assumptions: list[str] = []
+    withheld_keys: set[Key] = field(default_factory=set)
+    failed_spec: Object | None = None
+    destination: str = ""
+    is_suspended: bool = False
+    state: str = "true"
+
+    @property
+    def name(self) -> str:
+        """The kind, namespace and name of its resource."""
+        return application_name(self.resource)
+
+    @property
+    def namespace(self) -> str:
+        """The namespace of its resource."""
+        return key_of(self.resource)[2]
+
+    @property
+    def keys(self) -> set[Key]:
+        """The keys of its objects."""
+        return set(map(key_of, objects_in(self.documents)))
+
+    @property
+    def failure(self) -> RenderError | None:
+        """The most definite of its errors."""
+        return self.refusal or self.error
+
+
+class Checkout:
+    """The files of one revision, and what has been rendered from them so far.
+
+    Attributes:
+        previous: The base revision, if this is the change. It shows what only the cluster has.
+        is_deployed: Whether this is a base revision.
+        applications: By path or resource.
+        objects: The rendered objects.
+        references: What Flux resources require, whether the repository has it or not.
+        variable_names: The Flux variables that manifests use.
+        branches: The branches of this repository that sources name.
+        possible_url: The URL of another repository whose path also exists in this one.
+    """
+
+    def __init__(self, root: Path, programs: Programs, previous: Checkout | None = None) -> None:
+        self.root = root
+        self.programs = programs
+        self.options = programs.options
+        self.previous = previous
+        self.is_deployed = root != self.options.root
+        self.applications: dict[str, RenderedApplication] = {}
+        self.objects: dict[Key, Object] = {}
+        self.references: set[Key] = set()
+        self.variable_names: set[str] = set()
+        self.branches: set[str] = set()
+        self.possible_url = ""
+
+    def in_base(self, name: str) -> RenderedApplication | None:
+        """Return an application of the base revision."""
+        return self.previous.applications.get(name) if self.previous else None
+
+    def is_own(self, url: str) -> bool:
+        """Return whether a URL names this repository."""
+        return _repository_name(url) in map(_repository_name, self.options.repositories)
+
+    def git_source(self, url: str, revision: str, path: str = "") -> Path:
+        """Return the files of a Git source. Any branch of this repository stands for the revision under test."""
+        if not self.is_own(url):
+            if path.strip("./") and os.path.exists(self.root / path):
+                self.possible_url = url
+            return self.programs.clone(url, revision or "HEAD")
+        self.branches.add(revision)
+        patterns = (f"refs/heads/{revision}", f"refs/remotes/*/{revision}")
+        if _PINNED_REVISION.fullmatch(revision) and not self.programs.run("git", "for-each-ref", *patterns):
+            return self.programs.clone(str(self.options.root), revision)
+        return self.root
+
+    def require_directory(self, application: RenderedApplication, root: Path, path: str) -> Path:
+        """Return the directory of a source. One that was never here may be on another branch."""
+        if (directory := inside(root, root, path)).is_dir():
+            return directory
+        is_lost = False
+        if self.previous and self.branches <= self.previous.branches:
+            before = self.in_base(application.name)
+            is_lost = bool(before and not before.error) or (self.previous.root / directory.relative_to(root)).is_dir()
+        raise RenderError(f"directory {path} not found", SyncErrorCode.PATH_NOT_FOUND if is_lost else None)
+
+    def created_namespace(
+        self, name: str, labels: Object, annotations: Object, documents: list[Document]
+    ) -> list[Document]:
+        """Return the Namespace that a tool creates, unless a manifest defines it."""
+        if ("", "Namespace", "", name) in (*self.objects, *map(key_of, objects_in(documents))):
+            return []
+        metadata = {"name": name, "labels": labels, "annotations": annotations}
+        return [{"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}]
+
+
+def _repository_name(url: str) -> list[str]:
+    """Return the owner and name in a Git URL, which are the same for HTTPS and SSH."""
+    return re.split("[/:]", url.lower().rstrip("/").removesuffix(".git"))[-2:]

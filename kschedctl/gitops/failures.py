@@ -1,0 +1,42 @@
+"""The ways in which rendering one application can fail."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import yaml
+
+from kschedctl.errors import KschedError
+from kschedctl.products.sync_errors import SyncErrorCode
+
+
+class RenderError(KschedError):
+    """An application cannot be rendered.
+
+    Attributes:
+        sync_error: Why the deploy tool would fail too. None if that is not proven.
+        detail: A program's output. It can quote any value, so it goes to the log and never into a report.
+    """
+
+    code = "not-rendered"
+
+    def __init__(self, message: str, sync_error: SyncErrorCode | None = None, detail: str = "") -> None:
+        super().__init__(message)
+        self.sync_error = sync_error
+        self.detail = detail
+
+
+@contextmanager
+def reading_repository() -> Iterator[None]:
+    """Convert what a malformed file or resource raises, so that it stops only its own application."""
+    try:
+        yield
+    except (yaml.YAMLError, UnicodeError, RecursionError) as error:
+        raise RenderError("a file or an inline value is not valid YAML", detail=str(error)) from error
+    except OSError as error:
+        raise RenderError(f"cannot read a file: {error.strerror}", detail=str(error.filename)) from error
+    except KeyError as error:
+        raise RenderError(f"the field {error} is missing") from error
+    except (ValueError, IndexError, TypeError, AttributeError) as error:
+        raise RenderError("a field has an invalid type or value", detail=str(error)) from error

@@ -1,0 +1,1 @@
+"""Render Flux Kustomizations and HelmReleases."""

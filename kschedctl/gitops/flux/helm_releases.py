@@ -1,0 +1,129 @@
+"""Render HelmReleases, as helm-controller's internal/action and internal/postrender do."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from pathlib import Path
+
+from kschedctl.gitops.checkout import Checkout, RenderedApplication
+from kschedctl.gitops.documents import Document, Object, dump, get, in_namespace, merged, parse
+from kschedctl.gitops.failures import RenderError
+from kschedctl.gitops.flux.kustomizations import mark_owner
+from kschedctl.gitops.flux.references import controller_has, resolve, source_files
+from kschedctl.gitops.flux.values import read_values, release_values
+from kschedctl.gitops.helm import ChartRelease, template
+from kschedctl.gitops.kustomize import build
+from kschedctl.gitops.repository_files import inside, read_text
+from kschedctl.products.gitops_fields import POST_RENDERED_HOOKS
+from kschedctl.products.sync_errors import SyncErrorCode
+
+
+def render_helm_release(checkout: Checkout, application: RenderedApplication) -> list[Document]:
+    """Return the objects of the install or upgrade that helm-controller would run."""
+    resource = application.resource
+    spec = resource["spec"]
+    if spec.get("kubeConfig"):  # another cluster
+        return []
+    before = checkout.in_base(application.name)
+    is_upgrade = checkout.is_deployed or bool(before and _release_name(before.resource) == _release_name(resource))
+    action = get(spec, "upgrade" if is_upgrade else "install", {})
+    values = release_values(checkout, application)
+    root, chart, chart_spec = _chart(checkout, application)
+    release = ChartRelease(
+        root=root,
+        chart=chart,
+        name=_release_name(resource),
+        namespace=spec.get("targetNamespace") or application.namespace,
+        values=[json.dumps(values, ensure_ascii=False)],
+        flags=["--skip-tests=false", *(["--skip-schema-validation"] if action.get("disableSchemaValidation") else [])],
+        defaults=_default_values(root, chart_spec),
+        is_upgrade=is_upgrade,
+    )
+    documents = _post_rendered(checkout, resource, template(checkout.programs, release))
+    if get(spec, "test.enable") and not get(spec, "test.ignoreFailures") and any(map(_is_test, documents)):
+        application.doubts["spec.test.enable runs test hooks, which are not simulated"] = None
+    is_skipped = _hook_events if action.get("disableHooks") else _is_test
+    documents = in_namespace([document for document in documents if not is_skipped(document)], release.namespace)
+    if get(spec, "install.createNamespace"):
+        documents += checkout.created_namespace(release.namespace, {}, {"helm.sh/resource-policy": "keep"}, documents)
+    return documents
+
+
+def _release_name(resource: Object) -> str:
+    parts = (get(resource, "spec.targetNamespace"), resource["metadata"]["name"])
+    name = get(resource, "spec.releaseName") or "-".join(filter(None, parts))
+    return name if len(name) <= 53 else f"{name[:40]}-{hashlib.sha256(name.encode()).hexdigest()[:12]}"
+
+
+def _hook_events(document: Document) -> set[str]:
+    return set(str(get(document, "metadata.annotations", {}).get("helm.sh/hook", "")).replace(",", " ").split())
+
+
+def _is_test(document: Document) -> bool:
+    events = _hook_events(document)
+    return bool(events) and events <= {"test", "test-success"}
+
+
+def _post_rendered(checkout: Checkout, resource: Object, documents: list[Document]) -> list[Document]:
+    default_strategy = "combined" if controller_has(checkout, POST_RENDERED_HOOKS) else "nohooks"
+    strategy = get(resource, "spec.postRenderStrategy", default_strategy)
+    if strategy == "combined":
+        return _run_post_renderers(checkout, resource, documents)
+    hooks = list(filter(_hook_events, documents))
+    others = _run_post_renderers(checkout, resource, [obj for obj in documents if not _hook_events(obj)])
+    return others + (_run_post_renderers(checkout, resource, hooks) if strategy == "separate" else hooks)
+
+
+def _run_post_renderers(checkout: Checkout, resource: Object, documents: list[Document]) -> list[Document]:
+    for renderer in get(resource, "spec.postRenderers", []) if documents else ():
+        directory = checkout.programs.directory()
+        (directory / "all.yaml").write_text(dump(documents), "utf-8")
+        edits = {field: get(renderer, f"kustomize.{field}") for field in ("patches", "images")}
+        documents = list(parse(build(checkout.programs, directory, directory, edits | {"resources": ["all.yaml"]})))
+    mark_owner(documents, resource)
+    return documents
+
+
+def _chart(checkout: Checkout, application: RenderedApplication) -> tuple[Path, Path, Object]:
+    """Return the repository, the directory and the spec of a HelmRelease's chart."""
+    spec = application.resource["spec"]
+    if bool(spec.get("chart")) == bool(spec.get("chartRef")):
+        raise RenderError("exactly one of spec.chart and spec.chartRef must be set", SyncErrorCode.INVALID_SPEC)
+    chart_spec = get(spec, "chart.spec", {})
+    reference = spec.get("chartRef") or chart_spec["sourceRef"]
+    if reference["kind"] == "HelmChart":
+        chart_spec = _source_spec(checkout, application, reference)
+        reference = chart_spec["sourceRef"] | {"namespace": reference.get("namespace")}
+    if reference["kind"] not in ("HelmRepository", "OCIRepository"):
+        root = source_files(checkout, application, reference, chart_spec["chart"])
+        if chart_spec["chart"].endswith(".tgz"):
+            raise RenderError("a packaged chart in a Git repository is not supported")
+        return root, checkout.require_directory(application, root, chart_spec["chart"]), chart_spec
+    source = _source_spec(checkout, application, reference)
+    if reference["kind"] == "HelmRepository":
+        chart = checkout.programs.pull(source["url"], chart_spec["chart"], str(chart_spec.get("version", "")))
+    elif get(source, "ref.semverFilter") or (get(source, "ref.digest") and not get(source, "ref.tag")):
+        raise RenderError(f"OCIRepository {reference['name']}: only ref.tag and ref.semver are supported")
+    else:
+        chart = checkout.programs.pull(source["url"], "", str(get(source, "ref.semver") or get(source, "ref.tag", "")))
+    return chart, chart, chart_spec
+
+
+def _source_spec(checkout: Checkout, application: RenderedApplication, reference: Object) -> Object:
+    if (source := resolve(checkout, application, reference)) is None:
+        raise RenderError(f"{reference['kind']} {reference['name']} not found")
+    return dict(source["spec"])
+
+
+def _default_values(root: Path, chart_spec: Object) -> Object | None:
+    """Merge `valuesFiles`. source-controller replaces the chart's values.yaml with them."""
+    if not chart_spec.get("valuesFiles"):
+        return None
+    values: Object = {}
+    for name in chart_spec["valuesFiles"]:
+        if (path := inside(root, root, name)).is_file():
+            values = merged(values, read_values(read_text(path), name))
+        elif not chart_spec.get("ignoreMissingValuesFiles"):
+            raise RenderError(f"values file {name} not found", SyncErrorCode.PATH_NOT_FOUND)
+    return values

@@ -1,0 +1,127 @@
+"""Render a chart with `helm template`."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+
+from kschedctl.gitops.documents import Document, Object, get, load, parse
+from kschedctl.gitops.failures import RenderError
+from kschedctl.gitops.programs import Programs
+from kschedctl.gitops.repository_files import digest
+from kschedctl.products.sync_errors import SyncErrorCode
+
+_STABLE_KINDS: Final = {
+    "v1": "ConfigMap LimitRange Namespace PersistentVolumeClaim Pod ResourceQuota Secret Service ServiceAccount",
+    "admissionregistration.k8s.io/v1": "MutatingWebhookConfiguration ValidatingWebhookConfiguration",
+    "apiextensions.k8s.io/v1": "CustomResourceDefinition",
+    "apiregistration.k8s.io/v1": "APIService",
+    "apps/v1": "DaemonSet Deployment ReplicaSet StatefulSet",
+    "autoscaling/v1": "HorizontalPodAutoscaler",
+    "autoscaling/v2": "HorizontalPodAutoscaler",
+    "batch/v1": "CronJob Job",
+    "discovery.k8s.io/v1": "EndpointSlice",
+    "networking.k8s.io/v1": "Ingress IngressClass NetworkPolicy",
+    "node.k8s.io/v1": "RuntimeClass",
+    "policy/v1": "PodDisruptionBudget",
+    "rbac.authorization.k8s.io/v1": "ClusterRole ClusterRoleBinding Role RoleBinding",
+    "scheduling.k8s.io/v1": "PriorityClass",
+    "storage.k8s.io/v1": "CSIDriver StorageClass",
+}
+"""Every supported cluster serves them. Without a cluster, Helm lists API versions but not their kinds."""
+
+
+class ChartRelease(Struct, frozen=True, kw_only=True):
+    """The inputs of one Helm release.
+
+    Attributes:
+        root: The repository that has the chart.
+        chart: The chart's directory.
+        name: The release name.
+        namespace: The release namespace.
+        values: The text of each values file.
+        flags: Further options of `helm template`.
+        defaults: What replaces the chart's own values.yaml.
+        is_upgrade: Whether the release exists.
+    """
+
+    root: Path
+    chart: Path
+    name: str
+    namespace: str
+    values: Sequence[str]
+    flags: Sequence[str] = ()
+    defaults: Object | None = None
+    is_upgrade: bool = False
+
+
+def template(programs: Programs, release: ChartRelease) -> list[Document]:
+    """Return the objects of a release. As in the chart, they may lack a namespace."""
+    api_versions = [f"{version}/{kind}" for version, kinds in _STABLE_KINDS.items() for kind in kinds.split()]
+    arguments = [f"--name-template={release.name}", f"--namespace={release.namespace or 'default'}", "--skip-tests"]
+    arguments += [f"--kube-version={programs.options.kube_version}", *release.flags]
+    arguments += [f"--api-versions={version}" for version in (*api_versions, *programs.options.api_versions)]
+    key = digest(release.root, [release.chart], arguments, release.values, release.defaults, release.is_upgrade)
+    if key not in programs.helm_outputs:
+        chart = _with_defaults(programs, _with_dependencies(programs, release.root, release.chart), release.defaults)
+        for text in release.values:
+            path = programs.directory() / "values.yaml"
+            path.write_text(text, "utf-8")
+            arguments.append(f"--values={path}")
+        programs.helm_outputs[key] = _run_template(programs, chart, arguments, release.is_upgrade)
+    return list(parse(programs.helm_outputs[key]))
+
+
+def _run_template(programs: Programs, chart: Path, arguments: list[str], is_upgrade: bool) -> str:
+    try:
+        return programs.run("helm", "template", chart, *arguments, *(["--is-upgrade"] if is_upgrade else []))
+    except RenderError as error:
+        # Such charts insist on finding the passwords of the installed release.
+        if is_upgrade and "password" in error.detail.lower() and _may_mention(chart, b"lookup"):
+            return _run_template(programs, chart, arguments, is_upgrade=False)
+        if not error.detail or "kubeVersion" in error.detail or "unknown flag" in error.detail:
+            raise
+        is_malformed = "parse error" in error.detail or "specifications of the schema" in error.detail
+        if not is_malformed and _may_mention(chart, b"lookup", b".Capabilities"):
+            raise RenderError("helm template fails, but the chart may need a cluster", detail=error.detail) from None
+        raise RenderError("helm template fails", SyncErrorCode.BUILD_FAILED, error.detail) from None
+
+
+def _may_mention(chart: Path, *words: bytes) -> bool:
+    files = (path for path in chart.rglob("*") if path.is_file())
+    return any(path.suffix == ".tgz" or any(word in path.read_bytes() for word in words) for path in files)
+
+
+def _with_defaults(programs: Programs, chart: Path, defaults: Object | None) -> Path:
+    if defaults is None:
+        return chart
+    copy = Path(shutil.copytree(chart, programs.directory() / chart.name))
+    (copy / "values.yaml").write_text(json.dumps(defaults, ensure_ascii=False), "utf-8")
+    return copy
+
+
+def _with_dependencies(programs: Programs, root: Path, chart: Path) -> Path:
+    if not (chart / "Chart.yaml").is_file():
+        raise RenderError(f"{chart.relative_to(root)} has no Chart.yaml", SyncErrorCode.PATH_NOT_FOUND)
+    dependencies = get(load((chart / "Chart.yaml").read_bytes()), "dependencies")
+    if not (
+        dependencies and re.search("\t(missing|wrong version)", programs.run("helm", "dependency", "list", chart))
+    ):
+        return chart
+    chart = programs.writable(root, chart)
+    configuration = programs.directory()
+    flags = [f"--repository-config={configuration}/repositories.yaml", f"--repository-cache={configuration}"]
+    for index, dependency in enumerate(dependencies):
+        url = dependency.get("repository") or "file:"
+        if url.startswith(("http", "oci")):
+            programs.require_network(url)
+        if url.startswith("http"):
+            programs.run("helm", "repo", "add", *flags, f"repository-{index}", url)
+    programs.run("helm", "dependency", "build", "--skip-refresh", *flags, chart)
+    return chart

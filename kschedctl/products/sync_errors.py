@@ -1,0 +1,43 @@
+"""Why a deploy tool refuses an application, and the annotations in which `render` reports that to the gate."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import Final
+
+RENDERED: Final = "kschedctl.dev/rendered"
+"""`true`, or `false` and a hash of what could not be evaluated, so that a change to it changes the resource."""
+SYNC_ERROR: Final = "kschedctl.dev/sync-error"
+"""A `SyncErrorCode`. Copies of the earlier script write a sentence and, on a second line, what to do."""
+REASON: Final = "kschedctl.dev/reason"
+"""The details of either, or what was assumed for an application that has rendered."""
+
+
+class SyncErrorCode(StrEnum):
+    """A stable name for the cause of a failed sync."""
+
+    PATH_NOT_FOUND = "path-not-found"
+    BUILD_FAILED = "build-failed"
+    INVALID_SPEC = "invalid-spec"
+    REFERENCE_NOT_FOUND = "reference-not-found"
+    SUBSTITUTION_FAILED = "substitution-failed"
+    INVALID_VALUES = "invalid-values"
+    TEMPLATE_FAILED = "template-failed"
+    NAMESPACE_MISSING = "namespace-missing"
+    DECRYPTION_MISSING = "decryption-missing"
+    OBJECT_TOO_LARGE = "object-too-large"
+
+
+NEXT_STEPS: Final[Mapping[str, str]] = {
+    SyncErrorCode.PATH_NOT_FOUND: "Restore the path, or update or delete the resource that names it",
+    SyncErrorCode.BUILD_FAILED: "Repair the build. The warning of kschedctl render has the error",
+    SyncErrorCode.INVALID_SPEC: "Correct that field",
+    SyncErrorCode.REFERENCE_NOT_FOUND: "Restore it, or update the reference",
+    SyncErrorCode.SUBSTITUTION_FAILED: "Correct or define the variable, or write $${...} to keep the text",
+    SyncErrorCode.INVALID_VALUES: "Correct those values",
+    SyncErrorCode.TEMPLATE_FAILED: "Correct the template or its generators",
+    SyncErrorCode.NAMESPACE_MISSING: "Set metadata.namespace, or the Kustomization's targetNamespace",
+    SyncErrorCode.DECRYPTION_MISSING: "Set the Kustomization's spec.decryption",
+    SyncErrorCode.OBJECT_TOO_LARGE: "Add ServerSideApply=true to the Application's syncOptions",
+}
