@@ -25,7 +25,7 @@ jobs:
         run: |
           pipx install dist/*.whl
           packaging/smoke-test --no-extras kschedctl
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: dist-wheel, path: dist/, if-no-files-found: error}
 
   archive:
@@ -38,13 +38,13 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: packaging/build-archive
       - name: Test the archive
         run: |
           tar -xzf dist/*.tar.gz -C "$RUNNER_TEMP"
           packaging/smoke-test "$RUNNER_TEMP/kschedctl/kubectl-whatif"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: "dist-${{ matrix.runner }}", path: dist/, if-no-files-found: error}
 
   image:
@@ -64,7 +64,7 @@ jobs:
       - run: packaging/build-image --tag "kschedctl:$ARCH" --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
       - run: packaging/smoke-test docker run --rm -i --read-only --tmpfs /tmp --network none --volume .:/data:ro "kschedctl:$ARCH"
       - run: docker save --output image.tar "kschedctl:$ARCH"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: "image-${{ matrix.arch }}", path: image.tar, retention-days: 7}
 
   publish:
@@ -80,9 +80,9 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with: {persist-credentials: false}
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with: {pattern: dist-*, path: dist, merge-multiple: true}
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with: {pattern: image-*}
       - name: Write the krew manifest and the checksums
         working-directory: dist

@@ -21,7 +21,7 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-python@v6
         with: {python-version: "3.11", cache: pip, cache-dependency-path: pyproject.toml}
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: ~/.cache/kschedctl/e2e
           key: control-plane-${{ hashFiles('.ci/e2e') }}
