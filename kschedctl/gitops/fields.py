@@ -33,6 +33,8 @@ def unsupported_fields(resource: Object) -> Iterator[str]:
 
 def invalid_fields(resource: Object) -> Iterator[str]:
     """Describe each field for which the API server would reject the resource."""
+    if not re.fullmatch(r"[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?", str(resource["metadata"].get("name") or "")):
+        yield "metadata.name must be a DNS subdomain name"
     for path, data, fields in _parts(resource):
         yield from (f"{path}.{name} is required" for name in fields.required.split() if data.get(name) is None)
         for name in f"{fields.handled} {fields.no_effect}".split():

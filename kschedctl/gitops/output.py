@@ -60,6 +60,6 @@ def write_applications(
     dropped_ids = {id(obj) for obj in objects if last_copies.get(key_of(obj)) is not obj}
     for name in names:
         if kept := [document for document in documents.get(name, ()) if id(document) not in dropped_ids]:
-            stem = re.sub(r"[^\w-]+", ".", name).strip(".") or "root"
+            stem = re.sub(r"[^A-Za-z0-9_-]+", ".", name).strip(".")[:200] or "root"
             with (directory / f"{stem}.rendered.yaml").open("a", encoding="utf-8") as file:  # stems may collide
                 file.write(dump(kept))

@@ -53,7 +53,9 @@ def evaluate(programs: Programs, template: Object, parameter_sets: list[Object],
     chart = programs.directory()
     (chart / "templates").mkdir()
     (chart / "Chart.yaml").write_text("{apiVersion: v2, name: templates, version: 0.0.0}")
-    (chart / "values.yaml").write_text(json.dumps({"texts": sources, "parameters": parameter_sets}))
+    (chart / "values.yaml").write_text(
+        json.dumps({"texts": sources, "parameters": parameter_sets}, ensure_ascii=False), "utf-8"
+    )
     (chart / "templates/_helpers.tpl").write_text(_HELPERS + slug_helpers)
     (chart / "templates/all.yaml").write_text(_RESULTS)
     try:

@@ -129,7 +129,11 @@ def _helm_arguments(
         files += (file for file in matched_files if file not in named or not re.search(r"[*?\[]", path))
     values = [read_text(file) for file in dict.fromkeys(files)]
     # valuesObject replaces values; the two are not merged.
-    values.append(helm.get("values") or "" if helm.get("valuesObject") is None else json.dumps(helm["valuesObject"]))
+    values.append(
+        helm.get("values") or ""
+        if helm.get("valuesObject") is None
+        else json.dumps(helm["valuesObject"], ensure_ascii=False)
+    )
     flags = [] if helm.get("skipCrds") else ["--include-crds"]
     flags += ["--skip-schema-validation"] if helm.get("skipSchemaValidation") else []
     flags += [f"--kube-version={helm['kubeVersion']}"] if helm.get("kubeVersion") else []

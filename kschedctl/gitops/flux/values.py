@@ -96,7 +96,7 @@ def _set_path(values: Object, path: str, value: object) -> None:
     for position, step in enumerate(steps, start=1):
         if not isinstance(parent, list if isinstance(step, int) else dict):
             raise RenderError(f"targetPath {path} leads through a value of another type")
-        if isinstance(step, int):
+        if isinstance(parent, list) and isinstance(step, int):
             parent += [None] * (step + 1 - len(parent))
         if position == len(steps):
             parent[step] = value
