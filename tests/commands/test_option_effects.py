@@ -467,6 +467,7 @@ def options_by_command(command, path=()):
 
 
 OPTIONS = dict(options_by_command(root_command()))
+del OPTIONS["render"]  # it needs Git checkouts, so tests/gitops/test_options.py has its cases
 PAIRS = {(command, option) for command, options in OPTIONS.items() for option in options}
 
 

@@ -55,6 +55,7 @@ def application_set(generator, path, **fields):
 
 def flux(*documents, **spec):
     spec = {"path": "./apps", "sourceRef": {"kind": "GitRepository", "name": "flux-system"}, "prune": True} | spec
+    spec["decryption"] = {"provider": "sops"}
     root = m.manifest("kustomize.toolkit.fluxcd.io/v1", "Kustomization", "apps", "flux-system", spec=spec)
     return {**CHART, "clusters/prod/apps.yaml": [root], "apps/all.yaml": [ENCRYPTED, *documents]}
 
@@ -65,7 +66,7 @@ def helm_release(chart="chart", kind="GitRepository", **spec):
 
 
 def values(cpu):
-    return m.manifest("v1", "ConfigMap", "values", "shop", data={"values.yaml": f"cpu: {cpu}", "CPU": str(cpu)})
+    return m.manifest("v1", "ConfigMap", "values", "shop", data={"values.yaml": f"cpu: {cpu}"})
 
 
 def patches(cpu):
@@ -134,7 +135,11 @@ REPOSITORIES = {
             app("web", cpu="${CPU:=1}", env={"A": "${DOMAIN}"}),
             postBuild={"substituteFrom": [*VALUES_FROM, {"kind": "Secret", "name": "hidden"}]},
         )
-        | {"clusters/prod/values.yaml": [values(cpu) | {"metadata": {"name": "values", "namespace": "flux-system"}}]}
+        | {
+            "clusters/prod/values.yaml": [
+                m.manifest("v1", "ConfigMap", "values", "flux-system", data={"CPU": str(cpu)})
+            ]
+        }
     ),
     "Flux: valuesFrom": lambda cpu, _: flux(values(cpu), helm_release(valuesFrom=VALUES_FROM)),
     "Flux: values": lambda cpu, url: flux(
@@ -168,7 +173,6 @@ def charts(tmp_path_factory):
 def follow(in_tmp_path):
     """Return a function that commits some revisions, and follows a recipe for the last two."""
     deploy([], [*NODES, *SYSTEM])
-    shutil.copytree(ROOT / "fixtures/ci/render", "render")
     environment = os.environ | {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", "no_proxy": "*"}
 
     def shell(script):
@@ -189,7 +193,7 @@ def follow(in_tmp_path):
             re.search(r"```sh\n(.*?)```", text, re.DOTALL)[1] for text in (GUIDE, GUIDE.split(f"## {section}\n")[1])
         )
         # The cluster is a List, which has no timestamp.
-        script = "".join(blocks).replace("../render ", f"../render {flags} ")
+        script = "".join(blocks).replace(" render ", f" render {flags} ")
         done = shell(script.replace("prod.json.gz", "../cluster.json").replace("--max-age 3d", "--no-fixes"))
         assert shell("git status --short; git -C ../base status --short").stdout == ""
         print(done.stdout, done.stderr)
@@ -256,7 +260,7 @@ def test_repair_is_compared_with_the_last_commit_that_renders(follow):
     working = argo({"path": "apps/a"}) | PLAIN | {"apps/a/web.yaml": [app("web"), widget]}
     broken = working | {"apps/a/kustomization.yaml": [{"resources": ["missing.yaml"]}]}
 
-    assert [follow("Argo CD", working, broken), follow("Argo CD", working, broken, dict(working))] == [2, 0]
+    assert [follow("Argo CD", working, broken), follow("Argo CD", working, broken, dict(working))] == [1, 0]
 
 
 @pytest.mark.parametrize("broken_count", [2, 5, 12])
@@ -271,12 +275,20 @@ def test_repair_finds_the_newest_commit_that_renders(follow, broken_count):
     assert follow("Argo CD", *[files(1)] * 4, files(2), *[broken] * broken_count, files(2)) == 0
 
 
+@pytest.mark.parametrize(("deployed_cpu", "code"), [(200, 1), (9000, 0)])
+def test_resumed_kustomization_is_compared_with_the_commit_before_its_suspension(follow, deployed_cpu, code):
+    large = app("web", cpu=9000)
+    deploy([app("web", cpu=deployed_cpu)], [*NODES, *SYSTEM])
+
+    assert follow("Flux", flux(app("web", cpu=deployed_cpu)), flux(large, suspend=True), flux(large)) == code
+
+
 def test_objects_of_a_broken_application_are_not_pruned(follow):
     child = application({"path": "apps/a"}, name="child")
     parent = {"parent/kustomization.yaml": [{"resources": ["all.yaml"]}], "parent/all.yaml": [child, CONFIG_MAP]}
     working = argo({"path": "parent"}) | PLAIN | parent
 
-    assert follow("Argo CD", working, working | {"parent/kustomization.yaml": [{"resources": ["missing.yaml"]}]}) == 2
+    assert follow("Argo CD", working, working | {"parent/kustomization.yaml": [{"resources": ["missing.yaml"]}]}) == 1
     base = [each for path in Path("rendered/base").iterdir() for each in yaml.safe_load_all(path.read_text())]
     assert [(each["kind"], each["metadata"]["name"]) for each in base] == [("Application", "shop")]
 

@@ -1,0 +1,49 @@
+import pytest
+
+from tests.support.gitops import CHART, NEEDS_HELM, OVERSIZED, RenderedChange, config_map, helm_release
+
+pytestmark = pytest.mark.usefixtures("in_tmp_path")
+VALUES = {"values.yaml": "cpu: 200m"}
+
+
+def files(*objects, **spec):
+    return CHART | {"root/all.yaml": [helm_release(**spec), *objects]}
+
+
+@pytest.mark.parametrize(
+    ("values", "code"),
+    [
+        (config_map("renamed", "shop", **VALUES), "reference-not-found"),
+        (config_map("values", "shop", renamed="cpu: 200m"), "reference-not-found"),
+        (config_map("values", "shop", **{"values.yaml": "cpu: ["}), "invalid-values"),
+    ],
+)
+def test_release_that_loses_its_values_is_refused(values, code):
+    references = [{"kind": "ConfigMap", "name": "values"}]
+    base = files(config_map("values", "shop", **VALUES), valuesFrom=references)
+    change = RenderedChange(base, files(values, valuesFrom=references))
+
+    assert (change.outcome, change.gate()["verdict"]) == (code, "no")
+
+
+@NEEDS_HELM
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("kind", "is_optional", "verdict"),
+    [("ConfigMap", False, "unknown"), ("ConfigMap", True, "yes"), ("Secret", False, "yes")],
+)
+def test_values_that_only_the_cluster_has(kind, is_optional, verdict):
+    references = [{"kind": kind, "name": "values", "optional": is_optional}]
+    base, head = (files(valuesFrom=references, values={"cpu": cpu}) for cpu in ("1m", "2m"))
+
+    assert RenderedChange(base, head).gate()["verdict"] == verdict
+
+
+@NEEDS_HELM
+@pytest.mark.slow
+def test_upgrade_hook_runs_only_in_an_upgrade_that_allows_hooks():
+    head = files(values={"hookCpu": OVERSIZED}, install={"disableHooks": True})
+
+    assert RenderedChange(files(), head).cpu("Job/migrate") == OVERSIZED
+    assert "Job/migrate" not in RenderedChange({}, files()).head
+    assert "Job/migrate" not in RenderedChange(files(), files(upgrade={"disableHooks": True})).head
