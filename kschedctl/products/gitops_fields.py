@@ -194,8 +194,8 @@ _ARGO_SOURCE: Final = _argo(
         ),
         "kustomize": _argo(
             handled="commonAnnotations commonAnnotationsEnvsubst commonLabels components ignoreMissingComponents "
-            "images labelIncludeTemplates labelWithoutSelector namePrefix nameSuffix namespace patches replicas",
-            no_effect="forceCommonAnnotations forceCommonLabels",
+            "images labelIncludeTemplates labelWithoutSelector namePrefix nameSuffix namespace patches replicas "
+            "forceCommonAnnotations forceCommonLabels",
             unsupported="apiVersions kubeVersion version",
             children={
                 "patches": _argo(handled="options patch path target", children={"target": _TARGET}),

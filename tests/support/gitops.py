@@ -1,7 +1,9 @@
 """Small GitOps repositories, and what `render` and a strict gate make of a change to them."""
 
 import contextlib
+import gzip
 import json
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -134,26 +136,36 @@ def _name(obj):
     return f"{obj['kind']}/{obj['metadata']['name']}"
 
 
-def flux_verdict(case):
-    """Return `no` if Flux refuses the change, or applies a pod that fits no node."""
-    workloads = [obj for obj in case["flux"]["objects"] if obj["kind"] in ("Deployment", "Job")]
-    return "no" if case["flux"]["failed"] or OVERSIZED in json.dumps(workloads) else "yes"
+def recorded_cases(test_file, default_count):
+    """Return the cases that are stored next to a test module. All but the first few are slow."""
+    lines = gzip.decompress(Path(test_file).with_name("recorded.jsonl.gz").read_bytes()).splitlines()
+    cases = []
+    for index, case in enumerate(map(json.loads, lines)):
+        marks = [NEEDS_HELM] * ("chart/Chart.yaml" in case["head"]) + [pytest.mark.slow] * (index >= default_count)
+        cases.append(pytest.param(case, id=str(case["seed"]), marks=[NEEDS_KUSTOMIZE, *marks]))
+    return cases
 
 
-def compare_with_flux(case):
-    """Compare the verdict, and every field of each written object, with a case of tools/flux_oracle."""
+def expected_verdict(case):
+    """Return `no` if the deploy tool refuses the change, or applies a pod that fits no node."""
+    workloads = [obj for obj in case["expected"]["objects"] if obj["kind"] in ("Deployment", "Job")]
+    return "no" if case["expected"]["failed"] or OVERSIZED in json.dumps(workloads) else "yes"
+
+
+def compare_with_tool(case):
+    """Compare the verdict, and every field of each written object, with a recorded case."""
     change = RenderedChange(case["base"], case["head"])
     verdict = change.gate()["verdict"]
-    if verdict != flux_verdict(case):
+    if verdict != expected_verdict(case):
         return {"yes": "false pass", "no": "false alarm"}.get(verdict, "uncertain")
     refused = {name for name, obj in change.head.items() if SYNC_ERROR in obj["metadata"].get("annotations", {})}
     if change.outcome == "uncertain":
         return "uncertain"
-    if refused or case["flux"]["failed"]:
-        return "agrees" if refused and refused <= set(case["flux"]["failed"]) else "other cause"
-    expected = {_name(obj): _without_marks(obj) for obj in case["flux"]["objects"]}
+    if refused or case["expected"]["failed"]:
+        return "agrees" if refused and refused <= set(case["expected"]["failed"]) else "other cause"
+    expected = {_name(obj): _without_marks(obj) for obj in case["expected"]["objects"]}
     is_equal = all(_without_marks(obj) == expected.get(name) for name, obj in change.head.items())
-    is_complete = change.head.keys() >= {*case["flux"]["changed"], *(expected.keys() & change.base.keys())}
+    is_complete = change.head.keys() >= {*case["expected"]["changed"], *(expected.keys() & change.base.keys())}
     return "agrees" if is_equal and is_complete else "other objects"
 
 
@@ -161,5 +173,7 @@ def _without_marks(obj):
     metadata = dict(obj["metadata"])
     for field in ("labels", "annotations"):
         items = metadata.get(field, {}).items()
-        metadata[field] = {key: value for key, value in items if "fluxcd.io/name" not in key and "ksched" not in key}
+        metadata[field] = {
+            key: value for key, value in items if not re.search("fluxcd.io/name|tracking-id|kschedctl", key)
+        }
     return obj | {"metadata": metadata}

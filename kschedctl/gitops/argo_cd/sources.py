@@ -16,7 +16,7 @@ from kschedctl.gitops.documents import Document, Object, get, load, map_strings,
 from kschedctl.gitops.failures import RenderError
 from kschedctl.gitops.fields import unsupported_fields
 from kschedctl.gitops.helm import ChartRelease, template
-from kschedctl.gitops.kustomize import build, selected_components
+from kschedctl.gitops.kustomize import build, read_kustomization, selected_components
 from kschedctl.gitops.repository_files import inside, kustomization_in, read_text
 from kschedctl.products.sync_errors import SyncErrorCode
 
@@ -54,7 +54,7 @@ class ApplicationSource:
             if not kustomization_in(self._directory):
                 path = self._directory.relative_to(self._root)
                 raise RenderError(f"{path} has no kustomization file", SyncErrorCode.PATH_NOT_FOUND)
-            edits = _kustomize_edits(options, self._expand)
+            edits = _kustomize_edits(read_kustomization(self._directory), options, self._expand)
             edits["components"] = selected_components(self._directory, options)
             return list(parse(build(self._checkout.programs, self._root, self._directory, edits)))
         values, flags = _helm_arguments(options, self._files_at, self._expand)
@@ -146,23 +146,36 @@ def _helm_arguments(
     return values, flags
 
 
-def _kustomize_edits(options: Object, expand: Callable[[object], str]) -> Object:
+def _kustomize_edits(content: Object, options: Object, expand: Callable[[object], str]) -> Object:
+    """Return what `kustomize edit` would add to a kustomization with this content."""
     names = ("namePrefix", "nameSuffix", "namespace", "commonAnnotations", "patches")
-    edits: Object = {name: options.get(name) for name in names} | {"images": []}
-    edits["replicas"] = [entry | {"count": int(entry["count"])} for entry in options.get("replicas") or ()]
+    edits: Object = {name: options.get(name) for name in names}
+    edits["replicas"] = [entry | {"count": int(entry["count"])} for entry in get(options, "replicas", [])]
+    edits["images"] = [_image_entry(content, expand(image)) for image in get(options, "images", [])]
     if options.get("commonAnnotationsEnvsubst"):
         edits["commonAnnotations"] = map_strings(edits["commonAnnotations"], expand)
-    if labels := map_strings(options.get("commonLabels"), expand):
-        scope = {"includeSelectors": not options.get("labelWithoutSelector")}
-        edits["labels"] = [{"pairs": labels, "includeTemplates": bool(options.get("labelIncludeTemplates")), **scope}]
-    for image in map(expand, options.get("images") or ()):
-        old_name, _, reference = image.rpartition("=")
-        tagged_name, _, checksum = reference.partition("@")
-        tag = tagged_name.rpartition("/")[2].partition(":")[2]
-        name = tagged_name.removesuffix(f":{tag}")
-        entry = {"name": old_name or name, "newName": name, "newTag": tag, "digest": checksum}
-        edits["images"].append({field: value for field, value in entry.items() if value})
+    labels = map_strings(options.get("commonLabels"), expand)
+    if labels and options.get("labelWithoutSelector"):
+        edits["labels"] = [{"pairs": labels, "includeTemplates": bool(options.get("labelIncludeTemplates"))}]
+    else:
+        edits["commonLabels"] = labels
+    for field, flag in (("commonLabels", "forceCommonLabels"), ("commonAnnotations", "forceCommonAnnotations")):
+        if not options.get(flag) and (keys := get(edits, field, {}).keys() & get(content, field, {}).keys()):
+            message = f"the kustomization already has {min(keys)} in {field}, and {flag} is not set"
+            raise RenderError(message, SyncErrorCode.INVALID_SPEC)
     return edits
+
+
+def _image_entry(content: Object, image: str) -> Object:
+    """Follow `kustomize edit set image`, in which `*` keeps a part of the existing entry."""
+    old_name, _, reference = image.rpartition("=")
+    tagged_name, _, checksum = reference.partition("@")
+    tag = tagged_name.rpartition("/")[2].partition(":")[2]
+    name = tagged_name.removesuffix(f":{tag}")
+    entry = {"name": old_name or name, "newName": name, "newTag": tag, "digest": checksum}
+    existing = next((other for other in get(content, "images", []) if other["name"] == entry["name"]), None)
+    entry |= {field: get(existing, field) for field, value in entry.items() if value == "*"}
+    return {field: value for field, value in entry.items() if value}
 
 
 def _directory(directory: Path, options: Object) -> list[Document]:
