@@ -150,6 +150,7 @@ class ApiState(Store):
         lost_pods: Evicted pods that have no controller to replace them.
         notes: Remarks for the report.
         documents: What changes last wrote to each object, and whether that is a whole manifest. Forks share it.
+        load_factors: By how much `Grow` changes have multiplied the load of autoscaled workloads.
         right_sizings: What each `RightSize` change has patched and skipped.
         dropped_fields: What JSON merge patches removed without naming it.
         maybe_changed_workloads: Applied workloads that were not rolled out, although their template may have changed.
@@ -173,6 +174,7 @@ class ApiState(Store):
         self.max_equivalent_pods: int | None = None
         self.recreated: list[TopLevel] = []  # the manifests whose live objects were deleted first
         self.documents: Mapping[WorkloadKey, tuple[Mapping[str, Any], bool]] = {}
+        self.load_factors: dict[WorkloadKey, float] = {}
         self.right_sizings: tuple[RightSizing, ...] = ()
         self.loaded = self.snapshot()
         self.immediate_volumes = ImmediateVolumes(self.loaded)

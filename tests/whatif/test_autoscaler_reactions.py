@@ -193,3 +193,12 @@ def test_gate_answers_for_the_pods_that_its_vpa_evicts(options, cpu, verdict):
     release = [patched(base, spec={"updatePolicy": {"updateMode": "Recreate"}})]
 
     assert Case(f"gate {options}", objects, release, base=[base]).report()["verdict"] == verdict
+
+
+def test_growth_multiplies_the_replicas_that_a_lower_request_needs():
+    objects = [*nodes(), *app("web", "a1", "b1", cpu=1000), hpa()]
+    release = [m.deployment("web", 2, m.pod_spec(500))]
+
+    today, doubled = (Case(f"simulate --grow {percent}%", objects, release).report() for percent in (0, 100))
+
+    assert len(doubled["pods"]) == 2 * len(today["pods"]) > 4

@@ -160,6 +160,15 @@ def test_since_names_the_workloads_behind_a_change():
     assert changes == [("web", 1000, 4000)]
 
 
+@pytest.mark.parametrize(("limits", "percent"), [([], 100), ([m.quota({"pods": "30"})], 50)])
+def test_search_for_large_clusters_finds_the_same_growth(monkeypatch, limits, percent):
+    monkeypatch.setattr("kschedctl.whatif.growth.search._CYCLES_FOR_ORDERS", 1)
+
+    growth = Case("capacity", [*NODES, *app("web", *"ab" * 10, cpu=200), *limits]).report()["growth"]
+
+    assert percent - 10 <= growth["percent"] <= percent < growth["limit"]["percent"]
+
+
 def test_commands_agree_on_growth(sample_size):
     percentages = set()
     for seed in range(sample_size(30, at_least=3)):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from kschedctl.objects.phrases import format_names, plural
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.units import format_total
 from kschedctl.reports.charts import Chart
 from kschedctl.reports.consolidation.model import Consolidation
 from kschedctl.reports.consolidation.right_sizing_document import right_sizing_blocks, right_sizing_step, saving_lines
@@ -226,7 +226,7 @@ def _note_rows(report: Consolidation) -> Iterator[tuple[str, str]]:
         yield "next step", step
         yield from (("" if index else "gives up", text) for index, text in enumerate(_lost_margins(report)))
         freed_texts = (
-            f"{format_resource_amount(name, amount)} {name}"
+            f"{format_total(name, amount)} {name}"
             for name, amount in report.given_back.items()
             if not name.startswith("attachable-volumes-")
         )

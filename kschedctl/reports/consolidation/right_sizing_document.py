@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from kschedctl.objects.phrases import plural
-from kschedctl.objects.units import format_resource_amount
+from kschedctl.objects.units import format_total
 from kschedctl.reports.cause.chains import title_of
 from kschedctl.reports.consolidation.model import ClusterSize, Consolidation, ResizedWorkload, RightSizingReport
 from kschedctl.reports.document import Block, MediaSpecificBlock
@@ -93,7 +93,7 @@ def _workloads_table(workloads: Sequence[ResizedWorkload]) -> Table:
 
 
 def _change_text(row: ResizedWorkload, resource: str) -> str:
-    amounts = (format_resource_amount(resource, getattr(side, resource)) for side in (row.before, row.after))
+    amounts = (format_total(resource, getattr(side, resource)) for side in (row.before, row.after))
     return " to ".join(dict.fromkeys(amounts))
 
 

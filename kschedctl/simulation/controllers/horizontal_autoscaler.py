@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from math import ceil
+
 from msgspec.structs import replace
 
 from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
@@ -169,7 +171,7 @@ def replica_demand(api_state: ApiState, key: WorkloadKey, new: PodSpec) -> Repli
     autoscalers = api_state.index(HorizontalPodAutoscaler, scale_target_key).get(key, {}).values()
     demands = [replicas_for_requests(hpa, running, new) for hpa in autoscalers]
     return ReplicaDemand(
-        max((demand.replicas for demand in demands), default=0),
+        ceil(round(max((demand.replicas for demand in demands), default=0) * api_state.load_factors.get(key, 1), 6)),
         tuple(resource for demand in demands for resource in demand.unknown_loads),
     )
 

@@ -26,7 +26,7 @@ from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_parsers import MalformedChangeError, parse_reference
 from kschedctl.whatif.changes.changes import Change
 from kschedctl.whatif.changes.targets import DEFAULT_NAMESPACE, find_object
-from kschedctl.workloads.replica_bounds import ReplicaBounds
+from kschedctl.workloads.replica_bounds import ReplicaBounds, scale_target_key
 from kschedctl.workloads.workload import (
     ReplicatedWorkload,
     WorkloadKey,
@@ -97,6 +97,12 @@ class Grow(Change):
         """See `Change.apply`."""
         for workload in self.targets(world):
             workload.grow(world, self.percent, self.place)
+            if workload.bounds is not None:
+                key = scale_target_key(workload.bounds.source)
+                world.load_factors = {
+                    **world.load_factors,
+                    key: world.load_factors.get(key, 1) * (1 + self.percent / 100),
+                }
             if workload.exceeds_bounds(self.percent):
                 world.ignored_scaling.append(f"{workload.key} {workload.bounds_text(self.percent)}")
 

@@ -36,6 +36,8 @@ from kschedctl.workloads.workload import WorkloadKey
 T = TypeVar("T")
 
 _STEP: Final = 5
+_USABLE_SHARE: Final = 0.98
+"""Some capacity is always left in gaps that fit no pod."""
 _MAX_PODS_BEYOND_DOUBLING: Final = 1000
 _CYCLES_FOR_CONFIRMATION: Final = 6000
 """Work is counted and not timed, so that the result is the same on every machine."""
@@ -134,6 +136,7 @@ class GrowthSearch(Generic[T]):
         self.workloads = Grow(0, selection).targets(self.simulator.api_state)
         self._simulators = {0: self.simulator}
         self._spare_cycles = _CYCLES_FOR_CONFIRMATION
+        self._first_leap = 0
         self._stopped_at: dict[WorkloadKey, int] = {}
         self._estimates: dict[_Scope, GrowthRange[T]] = {}
         self._full_pools: dict[str, FullPool] = {}
@@ -153,7 +156,7 @@ class GrowthSearch(Generic[T]):
         losses = {name: scope for name, scope in losses.items() if scope.workloads}
         scopes = {name: _Scope(scope.workloads) for name, scope in losses.items()}
         self._estimate([everything, *scopes.values(), *losses.values()], pools, check, observer)
-        overall = self._confirm(everything, is_required=True)
+        overall = self._confirm(everything, self._first_leap, is_required=True)
         today = {}
         for name, scope in scopes.items():
             if (obstacle := overall.obstacle) and obstacle.workloads[0] in scope.workloads:
@@ -179,10 +182,11 @@ class GrowthSearch(Generic[T]):
     ) -> None:
         """Grow step by step, and note where each scope is blocked."""
         self._estimates = dict.fromkeys(scopes, GrowthRange(-1, is_estimate=True))
-        added_count = 0
-        previous = 0
         with self.simulator.fork() as cluster:
-            for percent in _steps():
+            self._first_leap = self._leap(cluster, pools, check)
+            previous = self._first_leap
+            added_count = self._added_pods(previous)
+            for percent in (step for step in _steps() if step > self._first_leap or not self._first_leap):
                 growing = [workload for workload in self.workloads if workload.key not in self._stopped_at]
                 scaled = (own for own in growing if own.replicas_at(percent) > own.replicas_at(previous))
                 if percent and (not growing or (percent > 100 and added_count > _MAX_PODS_BEYOND_DOUBLING)):
@@ -197,6 +201,43 @@ class GrowthSearch(Generic[T]):
                         check(trial)
                 added_count += len(trial.tasks)
                 previous = percent
+
+    def _leap(self, cluster: Simulator, pools: Sequence[PoolNodes], check: Callable[[GrowthTrial], None]) -> int:
+        """In a large cluster, start with the growth that the totals suggest. Return it, or 0 if it fails."""
+        percent = self._growth_by_totals(pools)
+        is_large = self._added_pods(percent) > _CYCLES_FOR_ORDERS and (self._options.orders or 1) == 1
+        if not is_large or any(workload.exceeds_bounds(percent) for workload in self.workloads):
+            return 0
+        with cluster.fork() as fork:
+            trial = GrowthTrial(fork, self._spec, self._demands(percent))
+            if any(self._obstacle(trial, scope.workloads, scope.lost_nodes[:1], percent) for scope in self._estimates):
+                return 0
+            fork.keep()
+            check(trial)
+        self._estimates = dict.fromkeys(self._estimates, GrowthRange(percent, is_estimate=True))
+        return percent
+
+    def _growth_by_totals(self, pools: Sequence[PoolNodes]) -> int:
+        """Return the last step up to 100% at which the requests add up, in each set of pools that share workloads."""
+        percent = 100
+        for pool in pools:
+            keys = {workload.key for workload in self.workloads}.intersection(pool.workloads)
+            peers = [peer for peer in pools if not keys.isdisjoint(peer.workloads)]
+            usages = pool_usage(self.simulator.session.cluster, [node for peer in peers for node in peer.nodes])
+            requests = [
+                (own, peer.workloads[own.key]) for peer in peers for own in self.workloads if own.key in peer.workloads
+            ]
+            for resource, usage in usages.items():
+                free = _USABLE_SHARE * usage.allocatable - usage.requested
+                while (
+                    percent
+                    and sum(
+                        totals[resource] * (own.replicas_at(percent) / own.replicas - 1) for own, totals in requests
+                    )
+                    > free
+                ):
+                    percent -= _STEP
+        return percent
 
     def _record_step(self, trial: GrowthTrial, percent: int) -> None:
         for scope, estimate in self._estimates.items():

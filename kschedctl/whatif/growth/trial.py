@@ -8,8 +8,7 @@ from msgspec.structs import replace
 
 from kschedctl.admission.rejection import AdmissionRejection
 from kschedctl.apiserver.request import Refused
-from kschedctl.causes.base import named
-from kschedctl.objects.report_object import Setting
+from kschedctl.objects.report_object import NamedObject, Setting
 from kschedctl.scheduler.cycle.options import SchedulingOptions
 from kschedctl.simulation.session import Session
 from kschedctl.simulation.simulator import Simulator
@@ -59,7 +58,7 @@ def _bounds_reason(workload: GrowingWorkload, percent: float) -> BlockReason:
         BlockCode.MAX_REPLICAS,
         autoscaler,
         text,
-        settings=(Setting(object=named(autoscaler), path=f"/spec/{field}"),),
+        settings=(Setting(object=NamedObject(**autoscaler._asdict()), path=f"/spec/{field}"),),
         next_step=f"Raise {field} of {autoscaler}",
     )
 
