@@ -28,7 +28,7 @@ COMMAND_SUMMARIES: Final = {
     "check": "Find the workloads that would not come back.",
     "simulate": "Apply manifests and changes, then schedule all pending pods.",
     "drain": "Simulate draining nodes and report blockers.",
-    "capacity": "Count how many more replicas fit.",
+    "capacity": "Show how full each pool is, or how many more replicas fit.",
     "gate": "Check the expectations in scenario files, typically in CI.",
     "snapshot": "Take, inspect, compare or redact cluster snapshots.",
     "plan": "Find the cheapest nodes to add, or nodes to remove.",

@@ -35,7 +35,7 @@ from kschedctl.reports.overview.model import CapacityOverview, CapacityTrend
 from kschedctl.reports.summaries import caveat_of, with_caveats
 from kschedctl.simulation.modes import FailMode
 from kschedctl.simulation.stages import BlockReason, Stage
-from kschedctl.whatif.growth.pools import PoolNodes, pools_of
+from kschedctl.whatif.growth.pools import MeasuredPool, pools_of
 from kschedctl.whatif.growth.search import GrowthSearch
 from kschedctl.whatif.growth.trial import GrowthTrial
 from kschedctl.whatif.simulate import SimulationResult, SimulationSpec, simulate
@@ -117,7 +117,7 @@ def capacity_overview(
     return with_blocked(report, blocked_cluster(cluster, simulator.session, prepared.release), causes)
 
 
-def _cpu_share(pools: Sequence[PoolNodes], keys: Container[WorkloadKey]) -> float:
+def _cpu_share(pools: Sequence[MeasuredPool], keys: Container[WorkloadKey]) -> float:
     requests = [(key, amounts["cpu"]) for pool in pools for key, amounts in pool.workloads.items()]
     return round(sum(cpu for key, cpu in requests if key in keys) / max(sum(cpu for _, cpu in requests), 1), 4)
 

@@ -119,12 +119,7 @@ def with_preemption_note(fix: Fix) -> Fix:
 def _release_parts(
     main: Question, failed: Sequence[ExpectationResult], result: SimulationResult
 ) -> Iterator[FailedPart]:
-    violations = [
-        v
-        for outcome in failed
-        for v in outcome.findings
-        if not (v.drained or v.failed or outcome.upgrade or outcome.grown)
-    ]
+    violations = [v for outcome in failed for v in outcome.findings if not (v.drained or v.failed or outcome.upgrade)]
     counts_old_pods = any(violation.already_pending for violation in violations)
     workloads = {violation.workload for violation in violations}
     part = FailedPart(main, lambda pod: counts_old_pods or not pod.was_pending or pod.workload in workloads)

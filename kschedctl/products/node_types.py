@@ -82,7 +82,7 @@ MACHINE_NAMES: Final = (
     MachineNames(r"nvidia\.com/", source="NVIDIA/k8s-device-plugin v0.20.0: README.md"),
     MachineNames(
         r"feature\.node\.kubernetes\.io/(cpu|pci)-",
-        source="https://kubernetes-sigs.github.io/node-feature-discovery/stable/usage/features.html",
+        source="kubernetes-sigs/node-feature-discovery bf7902ecfa: docs/usage/features.md",
     ),
 )
 

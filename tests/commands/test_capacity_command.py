@@ -60,7 +60,7 @@ def test_counts_how_many_copies_of_a_running_pod_fit(run):
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ((), "no pod or workload to count"),
+        (("--target", "3"), "--target requires a pod or workload"),
         (("deployment/web",), "Deployment web not found in namespace default"),
         (("service/web",), "Service web not found"),
         (("poddisruptionbudget/db", "-n", "shop"), "is neither a pod nor a workload"),

@@ -6,7 +6,7 @@ from kschedctl.simulation.stages import BlockCode
 from tests.support import manifests as m
 from tests.support import recorded_states as s
 from tests.support.cases import Case, annotated, job, web
-from tests.support.check_clusters import app, running
+from tests.support.check_clusters import app, hpa, running
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
@@ -66,6 +66,7 @@ CASES = {
         4001,
     ),
     "quota-exceeded": (lambda n: release(web(n), cluster=[m.quota({"pods": "2"})]), 2, 3),
+    "max-replicas": (lambda n: Case("capacity", [m.node("a1"), *app("web", "a1", "a1"), hpa(1, n)]), 3, 2),
     "earlier-replica": (scaled_database, True, False),
     "old-pod-terminating": (
         lambda mode: zone_failure(running(m.stateful_set("db", 1, s.SPEC), "a1"), mode),

@@ -89,6 +89,7 @@ def test_every_built_in_kind_has_a_kubernetes_client_model():
         "VpaUpdatePolicy",
         "VpaStartupBoost",
         "VpaSpec",
+        "VpaEvictionRequirement",
         "VpaContainerPolicy",
         "OpenShiftSchedulerSpec",
         "ScaledObjectSpec",

@@ -2,11 +2,13 @@
 
 import copy
 import json
+import random
 
 from msgspec.structs import replace
 
 from kschedctl import CheckQuestion, Cluster, check
 from tests.support import manifests as m
+from tests.support.cases import labeled
 
 NODES = {"a1": "a", "a2": "a", "b1": "b", "b2": "b"}
 
@@ -79,3 +81,33 @@ def etcd(node):
     owner = {"apiVersion": "v1", "kind": "Node", "name": node, "controller": True}
     pod = m.pod(f"etcd-{node}", m.pod_spec(100, nodeName=node), "kube-system")
     return annotated(pod, labels={"component": "etcd"}, ownerReferences=[owner])
+
+
+def generated(seed, node_counts=(3, 4)):
+    rng = random.Random(seed)
+    zones = {f"n{index}": "ab"[index % 2] for index in range(rng.choice(node_counts))}
+    free = dict.fromkeys(zones, 4000)
+    objects = [m.storage_class(), m.priority_class("high", 10)]
+    objects += [
+        labeled(m.node(name, zone), {"disk": rng.choice(["ssd", "ssd", "hdd"])}) for name, zone in zones.items()
+    ]
+    for name in (f"app{index}" for index in range(rng.randint(2, 5))):
+        cpu = rng.choice([200, 900, 1700, 2500])
+        fitting = [node for node in zones if free[node] >= cpu]
+        hosts = rng.sample(fitting, min(rng.randint(1, 4), len(fitting)))
+        free |= {host: free[host] - cpu for host in hosts}
+        rules = [{}, {}, m.one_per_node(name), m.zone_spread(name), {"nodeSelector": {"disk": "ssd"}}]
+        spec = m.pod_spec(cpu, **rng.choice([*rules, {"priorityClassName": "high", "priority": 10}]))
+        is_stateful = rng.random() < 0.3
+        workload = (
+            m.stateful_set(name, len(hosts), spec, zonal=True) if is_stateful else m.deployment(name, len(hosts), spec)
+        )
+        objects += running(workload, *hosts, zones=zones)
+        objects += [m.pdb(name, maxUnavailable=rng.choice([0, 1, 1, 1]))] * (rng.random() < 0.4)
+    return list(zones), objects
+
+
+def hpa(minimum, maximum):
+    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
+    spec = {"scaleTargetRef": target, "minReplicas": minimum, "maxReplicas": maximum}
+    return m.manifest("autoscaling/v2", "HorizontalPodAutoscaler", "web", m.NAMESPACE, spec=spec)

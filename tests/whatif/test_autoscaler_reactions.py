@@ -202,3 +202,10 @@ def test_growth_multiplies_the_replicas_that_a_lower_request_needs():
     today, doubled = (Case(f"simulate --grow {percent}%", objects, release).report() for percent in (0, 100))
 
     assert len(doubled["pods"]) == 2 * len(today["pods"]) > 4
+
+
+@pytest.mark.parametrize(("maximum", "codes"), [(3, ["hpa-maximum-reached"]), (20, [])])
+def test_right_sizing_does_not_rely_on_the_maximum_of_an_hpa(maximum, codes):
+    objects = [*nodes(), *app("web", "a1", "b1", cpu=1000), hpa(maxReplicas=maximum), LOWER]
+
+    assert open_findings(Case("simulate --right-size vpa", objects).report()) == codes

@@ -1,6 +1,5 @@
 """Every command sees the same effect of a lost or drained node, and the shortcuts of `check` change no risk."""
 
-import random
 from collections import Counter
 
 import pytest
@@ -8,36 +7,12 @@ import pytest
 from kschedctl.whatif.disruption import spare_nodes
 from kschedctl.whatif.risks import search
 from tests.support import manifests as m
-from tests.support.cases import Case, gate, labeled
-from tests.support.check_clusters import running
+from tests.support.cases import Case, gate
+from tests.support.check_clusters import generated
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 FLAGS = "--orders 1"
-
-
-def generated(seed, node_counts=(3, 4)):
-    rng = random.Random(seed)
-    zones = {f"n{index}": "ab"[index % 2] for index in range(rng.choice(node_counts))}
-    free = dict.fromkeys(zones, 4000)
-    objects = [m.storage_class(), m.priority_class("high", 10)]
-    objects += [
-        labeled(m.node(name, zone), {"disk": rng.choice(["ssd", "ssd", "hdd"])}) for name, zone in zones.items()
-    ]
-    for name in (f"app{index}" for index in range(rng.randint(2, 5))):
-        cpu = rng.choice([200, 900, 1700, 2500])
-        fitting = [node for node in zones if free[node] >= cpu]
-        hosts = rng.sample(fitting, min(rng.randint(1, 4), len(fitting)))
-        free |= {host: free[host] - cpu for host in hosts}
-        rules = [{}, {}, m.one_per_node(name), m.zone_spread(name), {"nodeSelector": {"disk": "ssd"}}]
-        spec = m.pod_spec(cpu, **rng.choice([*rules, {"priorityClassName": "high", "priority": 10}]))
-        is_stateful = rng.random() < 0.3
-        workload = (
-            m.stateful_set(name, len(hosts), spec, zonal=True) if is_stateful else m.deployment(name, len(hosts), spec)
-        )
-        objects += running(workload, *hosts, zones=zones)
-        objects += [m.pdb(name, maxUnavailable=rng.choice([0, 1, 1, 1]))] * (rng.random() < 0.4)
-    return list(zones), objects
 
 
 def hit(report, event, node=None):

@@ -5,20 +5,13 @@ import pytest
 from tests.support import cli
 from tests.support import manifests as m
 from tests.support.cases import Case, container, gate, labeled, patched
-from tests.support.check_clusters import app, running
-from tests.whatif.test_events_agree import generated
+from tests.support.check_clusters import app, generated, hpa, running
 
 pytestmark = pytest.mark.usefixtures("in_tmp_path")
 
 NODES = [labeled(m.node(name), {"pool": "main"}) for name in "ab"]
 WEB = app("web", *"aabb", cpu=1000)
 GPU = "nvidia.com/gpu"
-
-
-def hpa(minimum, maximum):
-    target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web"}
-    spec = {"scaleTargetRef": target, "minReplicas": minimum, "maxReplicas": maximum}
-    return m.manifest("autoscaling/v2", "HorizontalPodAutoscaler", "web", m.NAMESPACE, spec=spec)
 
 
 def with_allocatable(amounts):
@@ -131,6 +124,8 @@ def test_changes_that_strand_a_pod_leave_no_growth(node, verdict):
     cluster = [*NODES, *small("web", 2), *small("pinned", 1, nodeSelector={m.HOSTNAME: "a"})]
 
     assert Case(f"capacity --drain {node} --allow-caveat kind-absent", cluster).report()["verdict"] == verdict
+    options = f"--drain {node} --allow-caveat kind-absent"
+    assert gate({"growth": "10%"}, cluster, options=options).report()["verdict"] == verdict
 
 
 def test_growth_of_another_scheduler_is_no_firm_yes():
@@ -171,8 +166,8 @@ def test_search_for_large_clusters_finds_the_same_growth(monkeypatch, limits, pe
 
 def test_commands_agree_on_growth(sample_size):
     percentages = set()
-    for seed in range(sample_size(30, at_least=3)):
-        names, cluster = generated(seed, (4, 6, 8))
+    for seed in range(sample_size(30, at_least=4)):
+        names, cluster = generated(seed + 2, (4, 6, 8))
         cluster += [m.manifest("storage.k8s.io/v1", "CSINode", name, spec={"drivers": []}) for name in names]
         growth = Case("capacity", cluster).report()["growth"]
         if growth is None or growth["limit"] is None:

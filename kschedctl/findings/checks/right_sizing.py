@@ -55,6 +55,14 @@ HPA_LOAD_UNKNOWN = register(
     "an HPA may add replicas to {}",
     "Take a new snapshot while the HPA reports metrics, or test its maximum with --replicas max",
 )
+HPA_MAXIMUM_REACHED = register(
+    "hpa-maximum-reached",
+    Stage.CREATE,
+    Weight.UNKNOWN,
+    "With a lower request, an HPA needs more replicas than it allows. A note without `--right-size` or `--grow`.",
+    "the HPA of {} cannot meet its target",
+    "Raise maxReplicas or the utilization target of the HPA, or keep the request",
+)
 
 
 @runs_on(SettledCluster)
@@ -90,9 +98,17 @@ def uncounted_replicas(settled: SettledCluster) -> Iterator[Finding]:
     for key, bounds in replica_bounds_by_workload(api_state).items() if has_changes else ():
         workload = scale_target(api_state, key)
         replicas = (workload and replica_count(workload)) or 0
-        if bounds.paused or not bounds.scales_out or not 0 < replicas < bounds.maximum:
+        if bounds.paused or not bounds.scales_out or not replicas:
             continue
-        if resources := demand_of_new_pods(api_state, key).unknown_loads:
+        demand = demand_of_new_pods(api_state, key)
+        if demand.replicas > bounds.maximum:
+            # Replicas that are missing would pass for a saving, or for growth that fits.
+            is_planning = bool(api_state.right_sizings) or key in api_state.load_factors
+            message = f"with the lower requests, {key} needs {demand.replicas} replicas, more than {bounds} allows"
+            yield HPA_MAXIMUM_REACHED.finding(message, [key], weight=unknown_if(is_planning))
+        if replicas >= bounds.maximum:
+            continue
+        if resources := demand.unknown_loads:
             yield HPA_LOAD_UNKNOWN.finding(
                 f"with the new {resources[0]} request, {bounds} may add replicas; its status has no current load",
                 [key],

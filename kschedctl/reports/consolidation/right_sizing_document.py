@@ -72,7 +72,7 @@ def _sizes_table(comparison: RightSizingReport, *, has_prices: bool) -> Table:
     table.add(Column("cluster"), str)
     table.add(Column("nodes", CellKind.NUMBER), lambda title: sizes[title].nodes)
     table.add(Column("per hour", CellKind.NUMBER), lambda title: format_price(sizes[title].cost), when=has_prices)
-    table.add(Column("runs out first"), lambda title: _limit_text(sizes[title]))
+    table.add(Column("limit of resized pools"), lambda title: _limit_text(sizes[title]))
     return Table(table.columns, table.rows, is_essential=True, min_rows=len(sizes))
 
 

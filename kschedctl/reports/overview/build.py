@@ -19,7 +19,7 @@ from kschedctl.reports.overview.model import (
 from kschedctl.reports.simulate.model import Load
 from kschedctl.scheduler.cache.state import ClusterState
 from kschedctl.whatif.changes.utilization import ResourceUsage
-from kschedctl.whatif.growth.pools import PoolNodes, largest_fitting_pod, pool_usage, pools_of
+from kschedctl.whatif.growth.pools import MeasuredPool, largest_fitting_pod, pool_usage, pools_of
 from kschedctl.whatif.growth.search import GrowthRange, PoolGrowth
 from kschedctl.whatif.simulate import SimulationResult
 
@@ -41,7 +41,7 @@ def growth_report(growth: GrowthRange[BlockedWorkload]) -> Growth:
     return Growth(percent=None if growth.percent < 0 else growth.percent, estimated=growth.is_estimate, limit=limit)
 
 
-def pool_report(cluster: ClusterState, pool: PoolNodes, growth: PoolGrowth[BlockedWorkload] | None) -> PoolOverview:
+def pool_report(cluster: ClusterState, pool: MeasuredPool, growth: PoolGrowth[BlockedWorkload] | None) -> PoolOverview:
     """Describe one pool."""
     usage = pool_usage(cluster, pool.nodes)
     full = growth.full if growth else None
@@ -65,8 +65,8 @@ def trend_report(source: str, before: SimulationResult, after: SimulationResult)
     new_pools = {pool.name: pool for pool in pools_of(after.session.cluster, after.api_state)}
     trends = []
     for name in sorted(old_pools | new_pools):
-        old = old_pools.get(name, PoolNodes(name, (), {}))
-        new = new_pools.get(name, PoolNodes(name, (), {}))
+        old = old_pools.get(name, MeasuredPool(name, (), {}))
+        new = new_pools.get(name, MeasuredPool(name, (), {}))
         old_loads = _loads(pool_usage(before.session.cluster, old.nodes))
         new_loads = _loads(pool_usage(after.session.cluster, new.nodes))
         trends.append(
@@ -82,7 +82,7 @@ def trend_report(source: str, before: SimulationResult, after: SimulationResult)
     return CapacityTrend(source=source, pools=trends)
 
 
-def _workload_trends(old: PoolNodes, new: PoolNodes, loads: Mapping[str, Load]) -> list[WorkloadTrend]:
+def _workload_trends(old: MeasuredPool, new: MeasuredPool, loads: Mapping[str, Load]) -> list[WorkloadTrend]:
     """Rank the workloads by the largest share of a resource that they have taken or freed."""
     ranked = []
     for key in sorted({*old.workloads, *new.workloads}):

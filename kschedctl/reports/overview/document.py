@@ -89,6 +89,8 @@ def _verdict(report: CapacityOverview) -> str:
     first = workload_title(growth.limit.first.workload)
     if growth.limit.first.cause.code == "not-judged":
         return f"More than {growth.percent}% {subject} cannot be evaluated for {first}"
+    if not report.changes_fit:
+        return f"The changes do not fit: {first} lacks pods"
     return f"{f'{growth.percent}%' if growth.percent else 'No'} {subject} fits; {first} is blocked first"
 
 
@@ -99,6 +101,7 @@ def _blocks(report: CapacityOverview) -> Iterator[Block]:
         yield from _trend_blocks(report.since)
     if report.pools:
         yield _usage_table(report.pools)
+    if report.pools and report.changes_fit:
         yield _growth_table(report.pools)
     yield MediaSpecificBlock(frozenset(OutputMedium) - _HTML, lambda: limits)
     losses = ((pool, pool.growth_after_node_loss) for pool in report.pools)
@@ -183,10 +186,10 @@ def _growth_table(pools: Sequence[PoolOverview]) -> Table:
 
 
 def _limit_text(limit: GrowthLimit, pools: Sequence[PoolOverview] = ()) -> str:
-    when = f"at {limit.percent}%" if limit.percent else "today"
+    when = f"at {limit.percent}%" if limit.percent else "before any growth"
     if any(pool.pool for pool in pools):
         when = f"{format_names(list(map(_name, pools)), 2)}, {when}"
-    loss = f" without {limit.lost_node}" if limit.lost_node else ""
+    loss = f", without {limit.lost_node}" if limit.lost_node else ""
     order = ", in some orders of events" if limit.depends_on_order else ""
     return f"{when}{loss}{order}: {format_names(list(map(workload_title, limit.workloads)), 1)}"
 
@@ -208,6 +211,9 @@ def _limit_facts(report: CapacityOverview) -> Iterator[Fact]:
 
 
 def _closing_rows(report: CapacityOverview) -> Iterator[tuple[str, str]]:
+    if not report.changes_fit:
+        yield "next step", "For fixes, run kschedctl simulate with the same changes"
+        return
     if report.growth is not None:
         if (limit := report.growth.limit) and limit.first.cause.type in SHORTAGES:
             yield "next step", "Find the nodes for more growth with kschedctl plan --grow PERCENT"

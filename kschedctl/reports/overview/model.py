@@ -50,7 +50,7 @@ class PoolOverview(ReportObject, frozen=True, kw_only=True):
     resources: Annotated[dict[str, Load], _LOADS]
     runs_out_first: Annotated[list[str], doc("The resources that are fullest once growth has filled it, or else now.")]
     largest_pod: Annotated[LargestPod | None, doc("Null if no node has a free pod slot.")]
-    growth: Annotated[Growth | None, doc("For its workloads, while all others grow too. Null if none of them grows.")]
+    growth: Annotated[Growth | None, doc("For its workloads, while all others grow too. Null if none was grown.")]
     growth_after_node_loss: Annotated[Growth | None, doc("The growth at which it still survives its worst node loss.")]
     growth_until_full: Annotated[
         int | None, doc("An estimate in percent, if workloads that reach a limit of their own just stop growing.")
@@ -98,6 +98,11 @@ class CapacityOverview(DiagnosedReport, frozen=True, kw_only=True):
     other_nodes: Annotated[list[str], doc("The cordoned, not ready and control plane nodes, which no pool counts.")]
     since: Annotated[CapacityTrend | None, doc("Null without an earlier snapshot.")] = None
     fixes: Annotated[list[FixReport], doc("Always empty. `plan --grow` finds the nodes for more growth.")] = []
+
+    @property
+    def changes_fit(self) -> bool:
+        """Whether the changes leave no pod without a node. Otherwise, growth is not tried."""
+        return not (self.growth and self.growth.limit and not self.growth.limit.percent)
 
     def simulated_answer(self) -> SimulatedAnswer:
         """See `Report.simulated_answer`."""

@@ -34,7 +34,7 @@ def headline(report: NodePlan, pool: PoolReplacement) -> Headline:
     if best.fits:
         return Headline(Tone.NO, f"Pool {pool.pool} on {target} exceeds the cost limit")
     if pool.options[1:]:
-        return Headline(Tone.NO, f"Pool {pool.pool} fits on none of {len(pool.options)} node types")
+        return Headline(Tone.NO, f"None of {len(pool.options)} node types for pool {pool.pool} fits all pods")
     if pool.searched:
         return Headline(Tone.NO, f"No plan found for pool {pool.pool} on {best.node_type or 'its node type'}")
     return Headline(Tone.NO, f"Pool {pool.pool} does not fit on {target}")
@@ -71,9 +71,11 @@ def fact_rows(report: NodePlan, pool: PoolReplacement) -> Iterator[tuple[str, st
         is_whole = len(pool.removed) == sum(pool.types_before.values())
         nodes = "the old nodes" if is_whole else format_names(pool.removed, 4)
         first = "Add the new nodes, cordon" if report.nodes else "Cordon"
-        yield "steps", f"{first} {nodes}, then drain and delete one node at a time"
+        others = [change for change in report.changes if not change.startswith("replace-pool")]
+        rollouts = f"roll out the other changes ({format_names(others)}), " if others else ""
+        yield "steps", f"{first} {nodes}, {rollouts}then drain and delete one node at a time"
         elsewhere = f", {pool.moved_elsewhere} of them to other pools" if pool.moved_elsewhere else ""
-        yield "moves", plural(pool.moved, "pod") + elsewhere
+        yield "moves", plural(pool.moved, "pod") + " by eviction" * bool(others) + elsewhere
 
 
 def comparison_blocks(pool: PoolReplacement) -> Iterator[Block]:
@@ -108,7 +110,7 @@ def _failure_rows(report: NodePlan, pool: PoolReplacement) -> Iterator[tuple[str
         yield CAUSE_LABEL, f"It costs more than {format_price(report.max_cost or 0)} per hour"
         yield "next step", "Raise --max-cost, or add cheaper node types to the catalog"
     elif pool.options[1:]:
-        yield "next step", "Add a node type that suits these pods to the catalog, or change the pods"
+        yield "next step", f"If these pods can use pool {pool.pool}, add a node type that suits them to the catalog"
     else:
         yield "next step", f"To compare node types and counts, run kschedctl plan --replace-pool {pool.pool}"
 

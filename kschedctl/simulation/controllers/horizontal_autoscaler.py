@@ -99,7 +99,7 @@ class HorizontalAutoscaler(Controller):
         if replicas <= len(pods) or bounds.paused or not bounds.scales_out:
             return False
         scale(api_state, workload, replicas, sender="HorizontalPodAutoscaler")
-        api_state.notes.append(f"{key}: with the lower requests, its HPA needs {replicas} replicas for today's load")
+        api_state.notes.append(f"{key}: with the lower requests, its HPA scales it to {replicas} replicas")
         return True
 
     def _scale_within_bounds(

@@ -15,7 +15,7 @@ from kschedctl.errors import Place, UsageError
 from kschedctl.objects.apps import Deployment, ReplicaSet, ReplicationController, StatefulSet
 from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.meta import ObjectMeta, TopLevel
-from kschedctl.objects.node_selection import parse_selector
+from kschedctl.objects.node_selection import did_you_mean, parse_selector
 from kschedctl.objects.phrases import format_names
 from kschedctl.objects.selectors import Selector
 from kschedctl.products.platforms import is_system_component
@@ -116,9 +116,11 @@ class Grow(Change):
             raise UsageError(f"cannot {self}: the percentage must be from 0% to {MAX_GROWTH}%")
         targets = growing_workloads(api_state, self.workloads)
         if not targets and self.workloads:
+            namespaces = sorted({pod.namespace for pod in api_state.pods} - {_namespace_in(self.workloads)})
             raise UsageError(
-                f"cannot {self}: it selects no workload that grows",
-                hint="A workload needs an autoscaler or at least 2 replicas, unless it is named as KIND/NAME.",
+                f"{self.workloads} selects no workload that grows",
+                hint=did_you_mean(_namespace_in(self.workloads), namespaces)
+                or "A workload needs an autoscaler or at least 2 replicas, unless it is named as KIND/NAME.",
             )
         if missing := sorted(set(_missing_workloads(api_state, self.workloads))):
             api_state.ignored_scaling.append(

@@ -23,7 +23,7 @@ ATTACHMENTS: Final = "attachments:"
 """With the name of a CSI driver, the resource that stands for its attach limit."""
 
 
-class PoolNodes(Struct, frozen=True):
+class MeasuredPool(Struct, frozen=True):
     """Schedulable nodes that the same pods can use.
 
     Attributes:
@@ -37,7 +37,7 @@ class PoolNodes(Struct, frozen=True):
     workloads: Mapping[WorkloadKey, Counter[str]]
 
 
-def pools_of(cluster: ClusterState, store: Store) -> list[PoolNodes]:
+def pools_of(cluster: ClusterState, store: Store) -> list[MeasuredPool]:
     """Return the pools, with the same nodes as in `check`."""
     pools = []
     requests_by_class = [
@@ -50,7 +50,7 @@ def pools_of(cluster: ClusterState, store: Store) -> list[PoolNodes]:
             key = store.workload_of(record.pod.source or Pod(metadata=record.pod.metadata))
             workloads.setdefault(key, Counter()).update(requests_by_class[record.pod_class.index])
         nodes = tuple(cluster.nodes.names[row] for row in _worst_first(cluster, rows))
-        pools.append(PoolNodes(name, nodes, workloads))
+        pools.append(MeasuredPool(name, nodes, workloads))
     return pools
 
 

@@ -25,7 +25,7 @@ from kschedctl.simulation.tracked_pod import TrackedPod
 from kschedctl.whatif.changes.growth import MAX_GROWTH, Grow
 from kschedctl.whatif.changes.utilization import ResourceUsage
 from kschedctl.whatif.disruption.spare_nodes import SpareNodes
-from kschedctl.whatif.growth.pools import PoolNodes, pool_usage
+from kschedctl.whatif.growth.pools import MeasuredPool, pool_usage
 from kschedctl.whatif.growth.trial import Demands, GrowthTrial, settle_for_growth
 from kschedctl.whatif.orders import ENOUGH_SLACK, can_repeat, options_for_order, slack_of
 from kschedctl.whatif.risks.disruption import Disruption
@@ -142,16 +142,15 @@ class GrowthSearch(Generic[T]):
         self._full_pools: dict[str, FullPool] = {}
 
     def run(
-        self, pools: Sequence[PoolNodes], check: Callable[[GrowthTrial], None], observer: Observer = SILENT
+        self, pools: Sequence[MeasuredPool], check: Callable[[GrowthTrial], None], observer: Observer = SILENT
     ) -> tuple[GrowthRange[T] | None, dict[str, PoolGrowth[T]]]:
         """Return the growth of all workloads, and by pool. `check` gets the trials that may rest on assumptions."""
         everything = _Scope(frozenset(workload.key for workload in self.workloads))
         settled = SimulationResult(self.simulator, replace(self._spec, ignore_pending=True), self._session)
-        broken = None
         if keys := sorted(settled.affected_workloads):  # the changes do not fit even without growth
-            broken = GrowthRange(0, GrowthObstacle(0, keys, self._diagnose(settled, keys[0])))
+            return GrowthRange(0, GrowthObstacle(0, keys, self._diagnose(settled, keys[0]))), {}
         if not everything.workloads:
-            return broken, {}
+            return None, {}
         losses = {pool.name: _Scope(everything.workloads.intersection(pool.workloads), pool.nodes) for pool in pools}
         losses = {name: scope for name, scope in losses.items() if scope.workloads}
         scopes = {name: _Scope(scope.workloads) for name, scope in losses.items()}
@@ -171,12 +170,12 @@ class GrowthSearch(Generic[T]):
             after_loss = self._confirm(scope)
             after_loss = today[name] if after_loss.percent > today[name].percent else after_loss
             by_pool[name] = PoolGrowth(today[name], after_loss, self._full_pools.get(name))
-        return broken or overall, by_pool
+        return overall, by_pool
 
     def _estimate(
         self,
         scopes: Collection[_Scope],
-        pools: Sequence[PoolNodes],
+        pools: Sequence[MeasuredPool],
         check: Callable[[GrowthTrial], None],
         observer: Observer = SILENT,
     ) -> None:
@@ -202,7 +201,7 @@ class GrowthSearch(Generic[T]):
                 added_count += len(trial.tasks)
                 previous = percent
 
-    def _leap(self, cluster: Simulator, pools: Sequence[PoolNodes], check: Callable[[GrowthTrial], None]) -> int:
+    def _leap(self, cluster: Simulator, pools: Sequence[MeasuredPool], check: Callable[[GrowthTrial], None]) -> int:
         """In a large cluster, start with the growth that the totals suggest. Return it, or 0 if it fails."""
         percent = self._growth_by_totals(pools)
         is_large = self._added_pods(percent) > _CYCLES_FOR_ORDERS and (self._options.orders or 1) == 1
@@ -217,7 +216,7 @@ class GrowthSearch(Generic[T]):
         self._estimates = dict.fromkeys(self._estimates, GrowthRange(percent, is_estimate=True))
         return percent
 
-    def _growth_by_totals(self, pools: Sequence[PoolNodes]) -> int:
+    def _growth_by_totals(self, pools: Sequence[MeasuredPool]) -> int:
         """Return the last step up to 100% at which the requests add up, in each set of pools that share workloads."""
         percent = 100
         for pool in pools:
@@ -249,7 +248,7 @@ class GrowthSearch(Generic[T]):
                 replace(estimate, obstacle=obstacle) if obstacle else replace(estimate, percent=percent)
             )
 
-    def _stop_blocked(self, trial: GrowthTrial, pools: Sequence[PoolNodes], percent: int, previous: int) -> None:
+    def _stop_blocked(self, trial: GrowthTrial, pools: Sequence[MeasuredPool], percent: int, previous: int) -> None:
         self._stopped_at |= dict.fromkeys(trial.affected_workloads, percent)
         samples = {pod.workload: pod for pod in trial.pending}.values()
         trial.simulator.explain(samples)

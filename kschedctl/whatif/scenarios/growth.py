@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
 
 from kschedctl.objects.phrases import plural
-from kschedctl.simulation.tracked_pod import pod_count
+from kschedctl.simulation.tracked_pod import TrackedPod, pod_count
 from kschedctl.whatif.changes.change_context import ChangeContext
 from kschedctl.whatif.changes.change_text import parse_change
 from kschedctl.whatif.changes.growth import Grow
@@ -28,7 +28,9 @@ def _check(changes: tuple[Grow, ...], context: CheckContext) -> Iterator[Expecta
     growth = " and ".join(
         f"{change.percent:g}% growth" + (change.workloads and f" of {change.workloads}") for change in changes
     )
-    violations = [violation.prefixed(f"with {growth}, ") for violation in _violations(trial)]
+    stranded = _pending_violations(context.result.simulator.newly_unscheduled)
+    violations = [violation.prefixed("even without growth, ") for violation in stranded]
+    violations += (violation.prefixed(f"with {growth}, ") for violation in _violations(trial))
     question = Question(partial(run_growth, changes), title=growth)
     yield ExpectationResult(
         ExpectationRule.GROWTH,
@@ -40,8 +42,8 @@ def _check(changes: tuple[Grow, ...], context: CheckContext) -> Iterator[Expecta
     )
 
 
-def _violations(trial: GrowthTrial) -> Iterator[Violation]:
-    pods_by_key = by_workload(sorted(trial.unscheduled, key=lambda pod: not pod.pending))
+def _pending_violations(unscheduled: Iterable[TrackedPod]) -> Iterator[Violation]:
+    pods_by_key = by_workload(sorted(unscheduled, key=lambda pod: not pod.pending))
     for key, pods in pods_by_key.items():
         yield Violation.of_pods(
             f"{plural(pod_count(pods), 'pod')} of {key} cannot start",
@@ -51,6 +53,10 @@ def _violations(trial: GrowthTrial) -> Iterator[Violation]:
             amounts=displaced_amounts(pods, {key}),
             depends_on_placement=True,
         )
+
+
+def _violations(trial: GrowthTrial) -> Iterator[Violation]:
+    yield from _pending_violations(trial.unscheduled)
     for key, reason in trial.unscaled.items():
         yield Violation(f"{key} cannot be scaled: {reason.message}", key, about=reason.blocker, code=reason.code)
 
