@@ -13,8 +13,9 @@ from msgspec.structs import replace
 from kschedctl.errors import KschedError, UsageError
 from kschedctl.findings.checks.deploy_tools import HISTORY_UNKNOWN, WAIT_TIMES_OUT
 from kschedctl.findings.checks.expectations import BASE_NOT_DEPLOYED
-from kschedctl.findings.finding import Finding
+from kschedctl.findings.finding import Finding, unknown_if
 from kschedctl.findings.subjects import AppliedRelease, CheckedScenario, SettledCluster
+from kschedctl.objects.grouping import group_pairs
 from kschedctl.objects.phrases import format_names
 from kschedctl.observer import Observer
 from kschedctl.operations.cluster import Cluster
@@ -166,9 +167,14 @@ class Baseline(Struct, frozen=True, dict=True):
         if not (failing or rules) or self._context is None or live._context is None:
             return
         drift = Impact(live._context.result, self._context.result)
-        if keys := sorted(self._not_failing_yet(drift) & failing):
+        # One that the cluster lacks has no pods to lose, and released pipelines rely on its being excused.
+        live_keys = {change.workload for change in drift.workloads if change.before}
+        undeployed = sorted(self._not_failing_yet(drift) & failing)
+        for is_live, keys in group_pairs((key in live_keys, key) for key in undeployed).items():
             text = f"the failing base revision of {format_names(list(map(str, keys)))} is not deployed"
-            yield BASE_NOT_DEPLOYED.finding(text, keys, place=self.release.locate_field(keys[0]))
+            yield BASE_NOT_DEPLOYED.finding(
+                text, keys, place=self.release.locate_field(keys[0]), weight=unknown_if(is_live)
+            )
         for rule in rules if drift.workloads or drift.other_objects else ():
             if not all(result.passed for result in live._compared(self._results(rule), drift)):
                 yield BASE_NOT_DEPLOYED.finding(f"{rule} fails in the base revision, which is not deployed")

@@ -77,12 +77,12 @@ MACHINE_NAMES: Final = (
     MachineNames(
         r"(karpenter|kubernetes)\.azure\.com/(sku-|accelerator)",
         r"Standard_[A-Z]+\d+p",
-        source="https://learn.microsoft.com/azure/virtual-machines/vm-naming-conventions",
+        source="MicrosoftDocs/azure-compute-docs 006d1a97ca: articles/virtual-machines/vm-naming-conventions.md",
     ),
     MachineNames(r"nvidia\.com/", source="NVIDIA/k8s-device-plugin v0.20.0: README.md"),
     MachineNames(
         r"feature\.node\.kubernetes\.io/(cpu|pci)-",
-        source="kubernetes-sigs/node-feature-discovery bf7902ecfa: docs/usage/features.md",
+        source="kubernetes-sigs/node-feature-discovery 03ea5cd01c: docs/usage/features.md",
     ),
 )
 

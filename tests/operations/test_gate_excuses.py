@@ -46,7 +46,6 @@ def test_blocker_of_a_new_template_counts(gate, image, code):
     ("running", "base", "expect"),
     [
         pytest.param([app("big", 1, 100)], [STUCK], None, id="healthy-revision"),
-        pytest.param([], [STUCK], None, id="absent"),
         pytest.param([STUCK], [app("big", 3, 9000)], None, id="worse"),
         pytest.param([app("web", 2, 3000)], [app("web", 2, 3000), *URGENT], {"noPreemption": True}, id="preemption"),
         pytest.param(BLOCKED[:1], BLOCKED, {"drainable": "*"}, id="pdb"),
@@ -99,3 +98,10 @@ def test_secret_is_deleted_with_its_sealed_secret(gate, base, head, code):
     done, result = gate([web, *base], [web, *head], "--strict-caveats", "--no-fixes", nodes=[*NODES, *SYSTEM])
 
     assert (done.code, open_codes(result)) == (code, {"config-missing"} if code else set())
+
+
+def test_failing_workload_that_the_cluster_never_ran_gets_a_note(gate):
+    done, result = gate([STUCK], [STUCK, CONFIG_MAP], "--strict-caveats", "--allow-caveat=kind-absent", running=[])
+
+    weights = {caveat["code"]: caveat["weight"] for caveat in result["simulation"]["cluster"]["caveats"]}
+    assert (done.code, weights["base-not-deployed"]) == (0, "note")

@@ -37,7 +37,8 @@ BASE_NOT_DEPLOYED = register(
     "base-not-deployed",
     Stage.APPLY,
     Weight.UNKNOWN,
-    "The base revision has a failure that the cluster lacks, so deploying the change may start it.",
+    "The base revision has a failure that the cluster lacks, so deploying the change may start it. "
+    "A note if the cluster does not have the workload.",
     "the cluster does not run the failing base revision",
     "Pass the deployed revision as --base, or take a new snapshot",
 )
